@@ -127,6 +127,16 @@ import Testing
     #expect(stage.node.stamp == right.stamp && stage.status.lostWrites == 0)
   }
 
+  /// It takes its clock for that of the release, and once called this a month.
+  @Test func `a node whose clock is 300 days behind says so`() {
+    var stage = Stage(wall: Stage.wall - 300 * Self.day)
+    // A month after the release.
+    var member = one
+    member.incarnation += 30 * Self.day
+    let differences = differences(stage.join([member]))
+    #expect(!differences.isEmpty && differences.allSatisfy { (329...330).contains($0.microseconds / 86_400_000_000) })
+  }
+
   @Test(arguments: [1, 2] as [UInt64])
   func `what was taken within the tolerance stays, and is written on top of`(years: UInt64) {
     // From a year ahead of the truth to a year behind.

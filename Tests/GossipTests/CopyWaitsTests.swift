@@ -140,11 +140,17 @@ import Testing
     #expect(stage.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
   }
 
-  @Test func `a member's copy counts once it is on its disk`() throws {
+  /// A node with one peer, which is silent, and a client that waits for it.
+  private func waiting(_ goal: CopyGoal, within time: Duration = .seconds(60)) -> Stage {
     var stage = Stage.settled(1)
     stage.answering = []
     _ = stage.handle(.setRequested(5, RequestID(1)))
-    _ = stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(9), RequestID(2)))
+    _ = stage.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
+    return stage
+  }
+
+  @Test func `a member's copy counts once it is on its disk`() throws {
+    var stage = waiting(.all)
     var peer = Peer(1)
     peer.stamp = stamp(1, 5)
     var message = peer.message(.gossip)
@@ -158,10 +164,7 @@ import Testing
 
   /// A client may wait for five minutes.
   @Test func `a member whose disk does not work is asked ten times a second, not a thousand times`() {
-    var stage = Stage.settled(1)
-    stage.answering = []
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    _ = stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(60), RequestID(2)))
+    var stage = waiting(.all)
     var peer = Peer(1)
     peer.stamp = stamp(1, 5)
     var pings = 0
@@ -178,10 +181,7 @@ import Testing
   }
 
   @Test func `in a stream of writes it is enough that the disk has passed the wanted one`() throws {
-    var stage = Stage.settled(1)
-    stage.answering = []
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    _ = stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(9), RequestID(2)))
+    var stage = waiting(.all)
     var peer = Peer(1)
     peer.stamp = stamp(9, 5)
     var message = peer.message(.gossip)
@@ -195,10 +195,7 @@ import Testing
 
   /// It has another disk, or the same with less on it.
   @Test func `what was on the disk of a member's former process does not count for the next`() throws {
-    var stage = Stage.settled(1)
-    stage.answering = []
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    _ = stage.handle(.copiesWanted(stamp(1, 5), .count(9), within: .seconds(2), RequestID(2)))
+    var stage = waiting(.count(9), within: .seconds(2))
     for (incarnation, generation) in [(0, 1), (1000, 0)] as [(UInt64, UInt64)] {
       var peer = Peer(1)
       peer.incarnation += incarnation

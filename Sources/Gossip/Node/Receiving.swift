@@ -81,7 +81,7 @@ extension Node {
       copies.heard(message, at: context.time)
     }
     if sender.incarnation > context.ceiling.tolerated {
-      clockDiffers(from: sender.address, by: sender.incarnation - context.ceiling.effectiveClock)
+      clockDiffers(from: sender.address, at: sender.incarnation)
     }
     if sender.incarnation > held {
       verifications.verify(sender.address, because: .known, context)

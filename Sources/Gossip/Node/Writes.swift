@@ -104,7 +104,7 @@ extension Node {
     guard stamp.generation <= context.ceiling.forMembers else {
       counters.drop(.stamp)
       if let member {
-        clockDiffers(from: context.members[member].address, by: stamp.generation - context.ceiling.effectiveClock)
+        clockDiffers(from: context.members[member].address, at: stamp.generation)
       }
       return false
     }
@@ -183,9 +183,10 @@ extension Node {
     stampChanged(because: .stamp)
   }
 
-  /// A member's claim shows that its clock is far ahead, or ours far behind.
-  mutating func clockDiffers(from member: Address, by ahead: UInt64) {
-    skew.differs(from: member, by: ahead, context, into: &outbox)
+  /// A member's incarnation or generation shows that its clock is far ahead, or ours far behind.
+  mutating func clockDiffers(from member: Address, at claimed: UInt64) {
+    // What our clock shows, however wrong, and not the day that we take it for.
+    skew.differs(from: member, by: claimed - min(claimed, context.now.wall), context, into: &outbox)
     flush()
   }
 }
