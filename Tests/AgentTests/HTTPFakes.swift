@@ -23,6 +23,7 @@ final class FakeBackend: Backend {
     var shell: [ShellMetric] = []
     var lines: [LoggedLine] = []
     var losses: [LostWrite] = []
+    var contestedWrites = 0
     var unknownWrites: UInt64 = 0
     var addressProblem: RefusedAddress?
     var listeners: [@Sendable () -> Void] = []
@@ -106,6 +107,7 @@ final class FakeBackend: Backend {
     return StatusSnapshot(
       stamp: now.stamp, readiness: .first, addressProblem: now.addressProblem, isLeaving: false, members: now.members,
       convergence: convergence, sets: 7,
+      contestedWrites: now.contestedWrites,
       lostWrites: UInt64(now.losses.count), restoredWrites: 0, unknownWrites: now.unknownWrites,
       recentLosses: now.losses, clocksAhead: 0, retractions: 0, localHealth: 2,
       counters: Counters())

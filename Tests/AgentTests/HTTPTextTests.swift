@@ -72,6 +72,7 @@ import Testing
         LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
       ]
       state.unknownWrites = 2
+      state.contestedWrites = 3
     }
     let lines = MembersText.text(backend.status()).split(separator: "\n", omittingEmptySubsequences: false)
     #expect(
@@ -83,7 +84,7 @@ import Testing
     #expect(lines[4].hasPrefix("Value 42, generation 0: 1 of 1 other is current."))
     #expect(
       lines[5...] == [
-        "Of 7 writes to this node, 1 is lost, and 2 more may be; the last:",
+        "Of 7 writes to this node, 1 is lost, and 5 more may be; the last:",
         "  2 (generation 1) to 3 (generation 1)",
         "",
       ])

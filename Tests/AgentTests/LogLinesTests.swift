@@ -34,10 +34,10 @@ import Testing
         .init(.notice, "Concurrent writes in generation 2: 9 stays, 3 is dropped")
       ),
       (
-        .writeLost(Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
+        .writeContested(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         .init(
-          .warning,
-          "Lost write: 3 of generation 2, accepted here, gave way to 9 of generation 2, which was not written on top of it"
+          .notice,
+          "Contested write: 3 of generation 2, accepted here, gave way to 9 of generation 2, which was not written on top of it"
         )
       ),
       (
@@ -45,6 +45,10 @@ import Testing
         .init(
           .notice,
           "Restored write: 3 of generation 2 is not lost after all: 8 of generation 4 was written on top of it")
+      ),
+      (
+        .writesLost(1, last: Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
+        .init(.warning, "Lost write: 3 of generation 2, accepted here, lost to 9 of generation 2 on all members")
       ),
       (
         .writesUnknown(12, since: Stamp(generation: 50, value: 9)),

@@ -48,7 +48,8 @@ import Testing
   /// What stands on a line of the page before its value, for each line.
   private static let series =
     [
-      "unum_value", "unum_generation", "unum_sets_total", "unum_lost_writes_total", "unum_restored_writes_total",
+      "unum_value", "unum_generation", "unum_sets_total", "unum_contested_writes", "unum_lost_writes_total",
+      "unum_restored_writes_total",
       "unum_unknown_writes_total", "unum_given_up_total",
     ]
     + ["unum_clocks_ahead"]
@@ -106,7 +107,8 @@ import Testing
       keys == [
         "members", "name", "address", "http_port", "status", "incarnation", "generation", "value", "text",
         "last_heard_ms",
-        "rtt_ms", "convergence", "self", "stamp", "current", "behind", "unheard", "sets", "lost_writes",
+        "rtt_ms", "convergence", "self", "stamp", "current", "behind", "unheard", "sets", "contested_writes",
+        "lost_writes",
         "restored_writes", "unknown_writes",
         "recent_losses", "write", "winner", "noticed", "local_health",
       ])

@@ -124,7 +124,7 @@ import Testing
     #expect(stage.node.stamp == right.stamp)
     right.stamp = Stamp(generation: 7, value: 71)
     stage.receive(from: right)
-    #expect(stage.node.stamp == right.stamp && stage.status.lostWrites == 0)
+    #expect(stage.node.stamp == right.stamp && stage.status.contestedWrites == 0)
   }
 
   /// It takes its clock for that of the release, and once called this a month.

@@ -48,12 +48,12 @@ import Testing
     #expect(stored(stage.handle(.stored)) == [stamp(4, 9)])
   }
 
-  @Test func `a write that loses while it waits is answered, and counted as lost`() {
+  @Test func `a write that loses while it waits is answered, and counted as contested`() {
     var stage = stage()
     _ = stage.handle(.setRequested(5, RequestID(1)))
     let winner = stage.handle(.notified(stamp(1, 8), Lineage.unknown.child(of: .initial), by: "it", RequestID(2)))
     #expect(winner.published == [stamp(1, 8)])
-    #expect(stage.status.lostWrites == 1)
+    #expect(stage.status.contestedWrites == 1)
     let done = stage.handle(.stored)
     #expect(done.answers == [.accepted(stamp(1, 5))] && done.published.isEmpty && stored(done) == [stamp(1, 8)])
     #expect(stage.node.stamp == stamp(1, 8))
@@ -74,7 +74,7 @@ import Testing
     _ = stage.handle(.setRequested(5, RequestID(1)))
     #expect(stage.handle(.notified(stamp(1, 3), by: "it", RequestID(2))).published == [stamp(1, 3)])
     #expect(stage.handle(.stored).published == [stamp(1, 5)])
-    #expect(stage.status.lostWrites == 0 && stage.status.unknownWrites == 0)
+    #expect(stage.status.contestedWrites == 0 && stage.status.unknownWrites == 0)
   }
 
   /// Prometheus takes a counter that falls for one that began anew.
@@ -96,7 +96,7 @@ import Testing
     #expect(failed.answers == Array(repeating: .notStored("Input/output error"), count: 3))
     #expect(failed.published.isEmpty && stage.node.stamp == .initial)
     #expect(stage.node.readinessState == .notStoring("Input/output error"))
-    #expect(stage.status.sets == 0 && stage.status.lostWrites == 0)
+    #expect(stage.status.sets == 0 && stage.status.contestedWrites == 0)
     #expect(stage.handle(.setRequested(6, RequestID(4))).answers == [.notStored("Input/output error")])
     let brought = stage.handle(.notified(stamp(3, 9), by: "it", RequestID(5)))
     #expect(brought.published == [stamp(3, 9)] && stored(brought).isEmpty)

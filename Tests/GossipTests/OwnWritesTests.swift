@@ -34,7 +34,7 @@ import Testing
       var loser = register(Array(repeating: 1, count: count), onTopOf: base)
       let winner = register(Array(repeating: 2, count: others), onTopOf: base)
       let verdict = hear(winner, &loser)
-      let lost = others < count ? nil : OwnWrites.Verdict(lost: stamps(21...20 + UInt64(count), 1))
+      let lost = others < count ? nil : OwnWrites.Verdict(contested: stamps(21...20 + UInt64(count), 1))
       #expect(verdict == lost, "\(count) against \(others)")
     }
   }
@@ -42,7 +42,7 @@ import Testing
   @Test func `what is written on top of ours loses nothing, also eight generations later`() {
     var own = register([1, 2, 3])
     for _ in 0..<5 { #expect(hear(register(Array(repeating: 9, count: 8), onTopOf: own), &own) == nil) }
-    #expect(own.ownWrites.lost == 0 && own.ownWrites.unknown == 0 && own.stamp.generation == 43)
+    #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.unknown == 0 && own.stamp.generation == 43)
   }
 
   @Test func `nine generations later nobody knows, unless all members held ours`() {
@@ -60,40 +60,40 @@ import Testing
   @Test
   func `another write in the same generation is a loss without any lineage, and the writes before it are unknown`() {
     var own = register([1, 2, 3])
-    let verdict = OwnWrites.Verdict(lost: [Stamp(generation: 3, value: 3)], unknown: 2)
+    let verdict = OwnWrites.Verdict(contested: [Stamp(generation: 3, value: 3)], unknown: 2)
     #expect(
       own.merge(Stamp(generation: 3, value: 4), at: now, wall: 1)
         == .adopted(after: Stamp(generation: 3, value: 3), verdict))
   }
 
-  @Test func `a lost write comes back with all that led to it if somebody had written on top of it`() {
+  @Test func `a contested write comes back with all that led to it if somebody had written on top of it`() {
     let base = register([7])
     var own = register([1, 1, 1], onTopOf: base)
     let lost = own
-    #expect(hear(register([9, 9, 9], onTopOf: base), &own)?.lost == stamps(2...4, 1))
+    #expect(hear(register([9, 9, 9], onTopOf: base), &own)?.contested == stamps(2...4, 1))
     // Too far for the lineage to name more than the last of the three.
     #expect(hear(register(Array(repeating: 5, count: 8), onTopOf: lost), &own)?.restored == stamps(2...4, 1))
-    #expect(own.ownWrites.lost == 3 && own.ownWrites.restored == 3 && own.ownWrites.recentLosses.isEmpty)
+    #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.losses.lost == 0)
   }
 
-  @Test func `a lost write that nobody can judge any more is unknown`() {
+  @Test func `a contested write that nobody can judge any more is unknown`() {
     var own = register([1])
     _ = hear(register([9]), &own)
     #expect(hear(register(Array(repeating: 5, count: 20)), &own) == OwnWrites.Verdict(unknown: 1))
-    #expect(own.ownWrites.lost == 1 && own.ownWrites.restored == 1 && own.ownWrites.unknown == 1)
+    #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.unknown == 1)
   }
 
   @Test func `if a stamp shows that not all members were asked, nothing is settled`() {
     var own = register(Array(repeating: 1, count: 20))
     own.settle()
     let verdict = hear(register(Array(repeating: 2, count: 22)), &own)
-    #expect(verdict == OwnWrites.Verdict(lost: stamps(14...20, 1), unknown: 13))
+    #expect(verdict == OwnWrites.Verdict(contested: stamps(14...20, 1), unknown: 13))
   }
 
   @Test func `a stamp without lineage takes the place of a settled write, and leaves those before it settled`() {
     var own = register(Array(repeating: 1, count: 20))
     own.settle()
-    let verdict = OwnWrites.Verdict(lost: stamps(20...20, 1))
+    let verdict = OwnWrites.Verdict(contested: stamps(20...20, 1))
     #expect(hear(register(Array(repeating: 1, count: 19) + [2]), &own) == verdict)
     var other = register(Array(repeating: 1, count: 20))
     other.settle()
@@ -116,8 +116,8 @@ import Testing
     let base = register([7])
     let (one, other) = (register([1], onTopOf: base), register([2], onTopOf: base))
     var own = register([5, 6], onTopOf: one)
-    #expect(own.ownWrites.lost == 0)
-    #expect(hear(register([5, 8], onTopOf: other), &own)?.lost == [Stamp(generation: 4, value: 6)])
+    #expect(own.ownWrites.losses.contested == 0)
+    #expect(hear(register([5, 8], onTopOf: other), &own)?.contested == [Stamp(generation: 4, value: 6)])
   }
 
   @Test func `a liar's lineage ends no process`() {
@@ -133,13 +133,13 @@ import Testing
           _ = own.merge(Stamp(generation: generation, value: value), lie, at: now, wall: 1)
           _ = own.set(1, ceiling: .max, at: now)
         }
-        #expect(own.ownWrites.lost - own.ownWrites.restored + own.ownWrites.unknown <= own.sets)
+        #expect(UInt64(own.ownWrites.losses.contested) + own.ownWrites.unknown <= own.sets)
       }
     }
   }
 
   /// Lineages that name some of what was really held, in any order, are what a liar would try.
-  @Test func `no history with lies ends a process, or restores more than was lost`() {
+  @Test func `no history with lies ends a process, or counts a write twice`() {
     var generator = Generator(seed: 4)
     for _ in 0..<20_000 {
       var own = register([])
@@ -157,7 +157,7 @@ import Testing
         }
         seen.append(own.stamp)
       }
-      #expect(own.ownWrites.restored <= own.ownWrites.lost)
+      #expect(UInt64(own.ownWrites.losses.contested) + own.ownWrites.unknown <= own.sets)
     }
   }
 
@@ -177,12 +177,12 @@ import Testing
     let hidden = hide(2, &own)
     #expect(hear(register([9]), &own) == nil && own.stamp == Stamp(generation: 1, value: 9))
     if fails {
-      let verdict = own.withdraw([hidden.stamp], wall: 1)
-      #expect(verdict?.lost == stamps(1...1, 1))
+      let verdict = own.withdraw([hidden.stamp], at: Now(monotonic: now, wall: 1))
+      #expect(verdict?.contested == stamps(1...1, 1))
     } else {
       _ = own.show(hidden, at: now)
     }
-    #expect(own.ownWrites.lost == (fails ? 1 : 0) && own.stamp.value == (fails ? 9 : 2))
+    #expect(own.ownWrites.losses.contested == (fails ? 1 : 0) && own.stamp.value == (fails ? 9 : 2))
   }
 
   /// A disk that is slow, and then fails.
@@ -190,15 +190,15 @@ import Testing
     var own = register([1, 1, 1])
     let lost = hide(4, &own)
     var other = register([9], onTopOf: register([1, 1, 1]))
-    #expect(hear(other, &own)?.lost == [lost.stamp])
+    #expect(hear(other, &own)?.contested == [lost.stamp])
     for _ in 0..<11 {
       other = register([9], onTopOf: other)
       #expect(hear(other, &own) == nil)
     }
     let withdrawn = hide(500, &own)
     _ = own.show(lost, at: now)
-    let verdict = own.withdraw([withdrawn.stamp], wall: 1)
-    #expect(verdict == nil && own.ownWrites.lost == 1 && own.ownWrites.unknown == 0 && own.ownWrites.restored == 0)
+    let verdict = own.withdraw([withdrawn.stamp], at: Now(monotonic: now, wall: 1))
+    #expect(verdict == nil && own.ownWrites.losses.contested == 1 && own.ownWrites.unknown == 0)
   }
 
   @Test func `while a write waits for the disk, what all members hold settles nothing`() {
@@ -229,7 +229,7 @@ import Testing
   private func mistake(_ relative: Relative) -> String? {
     let writes = relative.register.ownWrites
     let lost = relative.writes.count { !relative.way.contains($0) }
-    let told = Int(writes.lost) - Int(writes.restored)
+    let told = writes.losses.contested
     let isRight =
       told <= lost && lost <= told + Int(writes.unknown) && told + Int(writes.unknown) <= relative.writes.count
     return isRight ? nil : "\(told) told, \(lost) lost, \(writes.unknown) unknown of \(relative.writes.count)"
@@ -264,7 +264,7 @@ import Testing
           write(Int64(generator.below(1_000)) * 1_000 + Int64(step), &family[one])
         }
       }
-      lost += family.reduce(0) { $0 + Int($1.register.ownWrites.lost - $1.register.ownWrites.restored) }
+      lost += family.reduce(0) { $0 + $1.register.ownWrites.losses.contested }
       unknown += family.reduce(0) { $0 + Int($1.register.ownWrites.unknown) }
     }
     print("twenty thousand families: \(lost) writes told as lost, \(unknown) unknown, \(mistakes.count) mistakes")

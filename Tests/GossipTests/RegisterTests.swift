@@ -28,16 +28,13 @@ import Testing
     #expect(register.sets == 1)
   }
 
-  @Test func `a write is lost when a greater value takes its generation, and counted once`() {
+  @Test func `a write is contested when a greater value takes its generation, and counted once`() {
     var register = register(after: 7)
     let own = register.stamp
     let winner = Stamp(generation: 1, value: 8)
-    #expect(register.merge(winner, at: now, wall: 11) == .adopted(after: own, OwnWrites.Verdict(lost: [own])))
+    #expect(register.merge(winner, at: now, wall: 11) == .adopted(after: own, OwnWrites.Verdict(contested: [own])))
     #expect(register.merge(Stamp(generation: 1, value: 9), at: now, wall: 12) == .adopted(after: winner, nil))
-    #expect(register.ownWrites.lost == 1 && register.ownWrites.unknown == 0)
-    let lineage = Lineage.unknown.child(of: .initial)
-    #expect(
-      register.ownWrites.recentLosses == [LostWrite(write: Write(own, lineage), winner: winner, noticed: 11)])
+    #expect(register.ownWrites.losses.contested == 1 && register.ownWrites.unknown == 0)
   }
 
   @Test func `without a lineage nobody knows whether a later generation was written on top of ours`() {
@@ -45,7 +42,7 @@ import Testing
     let own = register.stamp
     let verdict = OwnWrites.Verdict(unknown: 1)
     #expect(register.merge(Stamp(generation: 2, value: 0), at: now, wall: 1) == .adopted(after: own, verdict))
-    #expect(register.ownWrites.lost == 0 && register.ownWrites.unknown == 1)
+    #expect(register.ownWrites.losses.contested == 0 && register.ownWrites.unknown == 1)
   }
 
   @Test func `a lineage that comes later than its stamp is taken over`() {
@@ -64,15 +61,15 @@ import Testing
     for stamp in [Stamp(generation: 1, value: 7), Stamp(generation: 1, value: 6), .initial] {
       #expect(register.merge(stamp, at: now, wall: 1) == .known)
     }
-    #expect(register.ownWrites.lost == 0)
+    #expect(register.ownWrites.losses.contested == 0)
   }
 
   @Test func `a write that our own clients replaced is not lost to what would have won against it`() {
     var register = register(after: 7, 8)
     #expect(register.merge(Stamp(generation: 1, value: 99), at: now, wall: 1) == .known)
-    #expect(register.ownWrites.lost == 0)
+    #expect(register.ownWrites.losses.contested == 0)
     #expect(register.merge(Stamp(generation: 2, value: 99), at: now, wall: 1) != .known)
-    #expect(register.ownWrites.recentLosses.map(\.write.stamp) == [Stamp(generation: 2, value: 8)])
+    #expect(register.ownWrites.losses.contested == 1 && register.isSuperseded(Stamp(generation: 2, value: 8)) == true)
   }
 
   @Test func `what another wrote is not ours to tell of, nor what came back to us`() {
@@ -80,19 +77,7 @@ import Testing
     _ = register.merge(Stamp(generation: 5, value: 1), at: now, wall: 1)
     _ = register.merge(Stamp(generation: 5, value: 2), at: now, wall: 1)
     _ = register.merge(Stamp(generation: 5, value: 3), at: now, wall: 1)
-    #expect(register.ownWrites.lost == 0 && register.ownWrites.unknown == 1)
-  }
-
-  @Test func `the last seventeen losses are kept, oldest first`() {
-    var register = register()
-    for number in 0..<20 {
-      _ = register.set(0, ceiling: 1 << 53, at: now)
-      let winner = Stamp(generation: register.stamp.generation, value: 1)
-      let lineage = register.lineage
-      _ = register.merge(winner, lineage, at: now, wall: UInt64(number))
-    }
-    #expect(register.ownWrites.lost == 20)
-    #expect(register.ownWrites.recentLosses.map(\.noticed) == Array(3..<20))
+    #expect(register.ownWrites.losses.contested == 0 && register.ownWrites.unknown == 1)
   }
 
   @Test func `two values in one generation are told of once, and never of generation 0`() {
@@ -133,7 +118,7 @@ import Testing
       answered[millisecond] = node.handle(.timePassed, at: now(millisecond)).answers
     }
     #expect(answered.filter { !$0.value.isEmpty } == [1_500: [.accepted(Stamp(generation: 8, value: 5))]])
-    #expect(node.register.ownWrites.lost == 0 && node.register.ownWrites.unknown == 0)
+    #expect(node.register.ownWrites.losses.contested == 0 && node.register.ownWrites.unknown == 0)
   }
 
   @Test func `a register knows why it holds a value`() {

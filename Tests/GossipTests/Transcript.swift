@@ -120,7 +120,8 @@ struct Transcript {
     switch report {
     case .valueChanged(let from, let to, let notifier): "\(text(from)) becomes \(text(to)), says \(notifier)"
     case .concurrentWrites(let kept, let dropped): "keeps \(text(kept)) and drops \(text(dropped))"
-    case .writeLost(let lost, let winner): "lost its write \(text(lost)) to \(text(winner))"
+    case .writeContested(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
+    case .writesLost(let count, let last, _): "lost \(count) of its writes, the last \(text(last))"
     case .writeRestored(let write, let winner): "has its write \(text(write)) back by \(text(winner))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"

@@ -13,7 +13,7 @@ struct TwinValue {
   var generation = 0
   var value = 42
   var sets = 0
-  /// Writes reported as lost, and those of them that are no longer.
+  /// Writes reported as contested, and those of them that are no longer.
   var losses = 0
   var restored = 0
   /// Writes of which nobody can say whether they were lost.

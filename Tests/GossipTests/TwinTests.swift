@@ -58,7 +58,7 @@ private struct Difference: Error {}
     }
     let held = Stamp(generation: UInt64(twin.generation), value: Int64(twin.value))
     let isChanged = (before.generation, before.value) != (twin.generation, twin.value)
-    let lost = effects.reports.count { if case .writeLost = $0 { true } else { false } }
+    let lost = effects.reports.count { if case .writeContested = $0 { true } else { false } }
     return isAccepted && stage.node.stamp == held && effects.answers == expected
       && effects.published == (isChanged ? [held] : []) && lost == twin.losses - before.losses
       && isSame(stage.node.register, twin)
@@ -66,7 +66,7 @@ private struct Difference: Error {}
 
   private func isSame(_ register: Register, _ twin: TwinValue) -> Bool {
     let writes = register.ownWrites
-    return register.sets == twin.sets && writes.lost == twin.losses && writes.restored == twin.restored
+    return register.sets == twin.sets && writes.losses.contested == twin.losses - twin.restored
       && writes.unknown == twin.unknown
   }
 

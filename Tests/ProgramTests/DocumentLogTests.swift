@@ -16,8 +16,9 @@ import Testing
   private static let reports: [Report] = [
     .valueChanged(from: .initial, to: Stamp(generation: 1, value: 5), notifier: "n2"),
     .concurrentWrites(kept: Stamp(generation: 2, value: 9), dropped: Stamp(generation: 2, value: 3)),
-    .writeLost(Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
+    .writeContested(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
     .writeRestored(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
+    .writesLost(5, last: Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
     .writesUnknown(12, since: Stamp(generation: 50, value: 9)),
     .stampGivenUp(Stamp(generation: 1_890_000_000_000_000, value: 3), for: Stamp(generation: 2, value: 9)),
     .clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400)),
@@ -55,7 +56,7 @@ import Testing
     case .concurrentWrites: 1
     case .stampGivenUp: 2
     case .clocksDiffer: 3
-    case .writeLost: 4
+    case .writeContested: 4
     case .memberChanged: 5
     case .memberForgotten: 6
     case .ready: 7
@@ -72,11 +73,12 @@ import Testing
     case .memberElsewhere: 18
     case .storeFailed: 19
     case .goesOn: 20
+    case .writesLost: 21
     }
   }
 
   @Test func `every line that a node can log stands in the table with its level`() throws {
-    #expect(Set(DocumentLogTests.reports.map(DocumentLogTests.kind)) == Set(0...20))
+    #expect(Set(DocumentLogTests.reports.map(DocumentLogTests.kind)) == Set(0...21))
     let rows = Document.rows(try Document("Sources/Agent/README.md").section("## The log"))
     let logLines = LogLines(seeds: ["seed-1", "10.0.0.9:7946"])
     let flood = LogEntry.report(.valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))

@@ -36,7 +36,7 @@ import Testing
     cluster.run(for: .seconds(generator.below(5)))
     cluster.perform(.end(FaultID(1)))
     cluster.settle(within: .seconds(120))
-    cluster.run(for: .seconds(2))
+    cluster.run(for: .seconds(15))
     return cluster
   }
 
@@ -59,6 +59,17 @@ import Testing
     print("\(cases.count) partitions with up to eight writes a side: \(found.reduce(0) { $0 + $1.0 }) lost, all known")
     #expect(found.compactMap(\.1).isEmpty)
     #expect(found.count { $0.0 > 0 } > cases.count * 9 / 10)
+  }
+
+  /// Nodes once counted each write as lost that gave way, and took many of them back.
+  @Test(arguments: [(5, 3000.0, 0.0), (5, 500, 0.2), (20, 1000, 0.05)])
+  func `no loss is taken back in a stream whose branches overtake each other`(hosts: Int, rate: Double, loss: Double)
+    throws
+  {
+    var conditions = Conditions.lan
+    conditions.loss = loss
+    let found = try Experiment(hosts: hosts, conditions: conditions).stream(3000, perSecond: rate)
+    #expect(found.told > 0 && found.told <= found.lost && found.lost <= found.told + found.unknown, "\(found)")
   }
 
   @Test func `after ten minutes together, a partition makes only its own writes unknown`() async {

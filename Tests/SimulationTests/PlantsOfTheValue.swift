@@ -74,14 +74,14 @@ extension Plant {
     },
     Plant("a lost write is forgotten without a word", .lossIsTold, under: [.writes], onlyIt: true) { bug in
       bug.effects = { _, _, effects in
-        effects.filter { if case .report(.writeLost) = $0 { false } else { true } }
+        effects.filter { if case .report(.writeContested) = $0 { false } else { true } }
       }
     },
     Plant("a lost write is told the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
       bug.effects = { _, _, effects in
         effects.map { effect in
-          guard case .report(.writeLost(let write, let winner)) = effect else { return effect }
-          return .report(.writeLost(winner, to: write))
+          guard case .report(.writeContested(let write, let winner)) = effect else { return effect }
+          return .report(.writeContested(winner, by: write))
         }
       }
     },
@@ -194,14 +194,14 @@ extension Mutation {
       if let write = own[host], told[host] != write, let heard = event.message, Host.slot(of: heard.from) != nil,
         isLost(write, heard.message.stamp)
       {
-        lies = [.report(.writeLost(write, to: heard.message.stamp))]
+        lies = [.report(.writeContested(write, by: heard.message.stamp))]
         told[host] = write
       }
       let isAccepted = effects.contains { if case .answer(_, .accepted) = $0 { true } else { false } }
       for case .publish(let stamp) in effects { own[host] = isAccepted ? stamp : nil }
       return lies
         + effects.filter { effect in
-          if case .report(.writeLost(let write, _)) = effect { told[host] != write } else { true }
+          if case .report(.writeContested(let write, _)) = effect { told[host] != write } else { true }
         }
     }
   }

@@ -26,7 +26,7 @@ package enum LogEntry: Equatable, Sendable {
 
 /// The lines that share a budget. Writes on this node show up in the log even if others write much more.
 package enum LineKind: Int, CaseIterable, Sendable {
-  case valueWritten, valueChanged, concurrentWrites, writeLost, writeRestored, writesUnknown
+  case valueWritten, valueChanged, concurrentWrites, writeContested, writesLost, writeRestored, writesUnknown
   case alive, suspect, dead, left, replaced, forgotten, elsewhere
   case clocksDiffer, refuted, stalled, addressRefused, addressReached
 
@@ -35,7 +35,8 @@ package enum LineKind: Int, CaseIterable, Sendable {
     switch report {
     case .valueChanged: self = .valueChanged
     case .concurrentWrites: self = .concurrentWrites
-    case .writeLost: self = .writeLost
+    case .writeContested: self = .writeContested
+    case .writesLost: self = .writesLost
     case .writeRestored: self = .writeRestored
     case .writesUnknown: self = .writesUnknown
     case .memberChanged(_, _, _, let status, _): self = LineKind(status)

@@ -58,7 +58,8 @@ package struct LogLines: Sendable {
       LogLine(
         .notice,
         "Concurrent writes in generation \(kept.generation): \(kept.value) stays, \(dropped.value) is dropped")
-    case .writeLost(let write, let winner): LogLines.lostLine(write, winner)
+    case .writeContested(let write, let winner): LogLines.contestedLine(write, winner)
+    case .writesLost(let count, let write, let winner): LogLines.lostLine(count, write, winner)
     case .writeRestored(let write, let winner): LogLines.restoredLine(write, winner)
     case .writesUnknown(let count, let stamp): LogLines.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
@@ -162,10 +163,17 @@ package struct LogLines: Sendable {
     return LogLine(.error, "Member \(member) \(reason); set --advertise (ADVERTISE_ADDR) to one that leads here")
   }
 
-  private static func lostLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
+  private static func lostLine(_ count: Int, _ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .warning,
-      "Lost write: \(write.value) of generation \(write.generation), accepted here, gave way to \(winner.value) of "
+      "Lost write: \(write.value) of generation \(write.generation), accepted here, lost to \(winner.value) of "
+        + "generation \(winner.generation) on all members\(count > 1 ? "; \(count - 1) more lost before it" : "")")
+  }
+
+  private static func contestedLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
+    LogLine(
+      .notice,
+      "Contested write: \(write.value) of generation \(write.generation), accepted here, gave way to \(winner.value) of "
         + "generation \(winner.generation), which was not written on top of it")
   }
 

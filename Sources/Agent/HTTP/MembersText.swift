@@ -29,6 +29,7 @@ package enum MembersText {
         ])
       ),
       ("sets", JSON.integer(status.sets)),
+      ("contested_writes", JSON.integer(status.contestedWrites)),
       ("lost_writes", JSON.integer(status.lostWrites)),
       ("restored_writes", JSON.integer(status.restoredWrites)),
       ("unknown_writes", JSON.integer(status.unknownWrites)),
@@ -79,12 +80,13 @@ package enum MembersText {
 
   private static func losses(_ status: StatusSnapshot) -> String {
     let lost = status.lostWrites - min(status.restoredWrites, status.lostWrites)
-    guard lost > 0 || status.unknownWrites > 0 else { return "" }
+    let doubtful = status.unknownWrites + UInt64(status.contestedWrites)
+    guard lost > 0 || doubtful > 0 else { return "" }
     let last = status.recentLosses.map { loss in
       "  \(loss.write.stamp.value) (generation \(loss.write.stamp.generation)) to \(loss.winner.value) "
         + "(generation \(loss.winner.generation))\n"
     }
-    let unknown = status.unknownWrites > 0 ? ", and \(status.unknownWrites) more may be" : ""
+    let unknown = doubtful > 0 ? ", and \(doubtful) more may be" : ""
     return "Of \(status.sets) writes to this node, \(lost) \(lost == 1 ? "is" : "are") lost\(unknown)"
       + (last.isEmpty ? ".\n" : "; the last:\n" + last.joined())
   }

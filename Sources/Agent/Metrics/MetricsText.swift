@@ -35,9 +35,12 @@ package enum MetricsText {
     page.gauge("unum_value", "The value.", status.stamp.value)
     page.gauge("unum_generation", "The generation of the value.", status.stamp.generation)
     page.counter("unum_sets_total", "Writes that this node accepted from clients.", status.sets)
-    page.counter("unum_lost_writes_total", "Writes accepted here that were reported as lost.", status.lostWrites)
+    page.gauge(
+      "unum_contested_writes", "Writes accepted here that gave way to concurrent ones, and may still come back.",
+      status.contestedWrites)
+    page.counter("unum_lost_writes_total", "Writes accepted here that lost to concurrent ones.", status.lostWrites)
     page.counter(
-      "unum_restored_writes_total", "Writes reported as lost that were kept, or whose fate can no longer be known.",
+      "unum_restored_writes_total", "Lost writes that somebody unknown to this node brought back.",
       status.restoredWrites)
     page.counter(
       "unum_unknown_writes_total", "Writes accepted here that may be lost; nobody can know.", status.unknownWrites)

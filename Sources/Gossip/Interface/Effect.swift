@@ -72,9 +72,11 @@ package enum Report: Equatable, Sendable {
   case clocksDiffer(name: String, Address, by: Duration)
   /// A member's datagrams come from another address than the one that it advertises, for the first time.
   case memberElsewhere(name: String, Address, source: Address)
-  /// A write that this node accepted is lost: this stamp, which was not written on top of it, replaced it.
-  case writeLost(Stamp, to: Stamp)
-  /// A write that was reported as lost is not: somebody had written on top of it, and that led to this stamp.
+  /// This stamp replaced a write that this node accepted, and was not written on top of it. The write may still come back.
+  case writeContested(Stamp, by: Stamp)
+  /// This many contested writes are lost, because no member can bring them back. The last of them gave way to this stamp.
+  case writesLost(Int, last: Stamp, to: Stamp)
+  /// A contested write was kept: somebody had written on top of it, and that led to this stamp.
   case writeRestored(Stamp, by: Stamp)
   /// This many writes that this node accepted may be lost: nobody can tell whether they led to this stamp.
   case writesUnknown(UInt64, since: Stamp)

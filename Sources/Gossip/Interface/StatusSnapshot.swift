@@ -66,13 +66,15 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var convergence: ConvergenceCount
   /// Writes accepted by this node.
   package var sets: UInt64
-  /// How many of them were reported as lost …
+  /// How many of them were replaced by concurrent writes, and may still come back.
+  package var contestedWrites: Int
+  /// How many were declared lost …
   package var lostWrites: UInt64
-  /// … and how many of those are not, because somebody had written on top of them, or nobody can know any more.
+  /// … and how many of those came back all the same, by way of somebody that this node did not know of.
   package var restoredWrites: UInt64
   /// How many writes may have been lost; nobody can know.
   package var unknownWrites: UInt64
-  /// The most recent losses, oldest first; at most `OwnWrites.keptLosses`.
+  /// The most recent losses, oldest first; at most `Losses.named`.
   package var recentLosses: [LostWrite]
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
   package var clocksAhead: Int

@@ -41,6 +41,7 @@ package struct Node: Equatable, Sendable {
   var antiEntropy: AntiEntropy
   var copies = CopyWaits()
   var spreadTime = SpreadTime()
+  var rollCall = RollCall()
   var ticker: NotifyTicker
 
   // Detection
@@ -171,21 +172,6 @@ package struct Node: Equatable, Sendable {
     emit(.report(.stalled(stall)))
     if stall > context.settings.tombstoneLifetime { rejoin() }
   }
-
-  /// Starts to leave.
-  private mutating func leave() {
-    guard !leaving.isUnderWay else { return }
-    leaving.begin(at: context.time, context.settings)
-    announceReadiness()
-    probe.stop()
-    book.stop()
-    ticker.stop()
-    sentinels.stop(into: &outbox)
-    var own = context.ownRecord
-    own.state = .left
-    context.members.update(at: context.ownIndex, to: own, since: context.time)
-    spread(Rumours.Claim(address: own.address, incarnation: own.incarnation, state: .left))
-  }
 }
 
 extension Node {
@@ -200,7 +186,7 @@ extension Node {
   /// that changes its mind would have to search it).
   private enum Timer: UInt8 {
     case readiness, earlyWrites, disk, leaving, refutation, relays, verifications, sentinels, suspicions, probe, book
-    case reachability, antiEntropy, ticker, tombstones, push, copies, summaries
+    case reachability, antiEntropy, ticker, tombstones, rollCall, push, copies, summaries
   }
 
   @inline(__always)
@@ -222,6 +208,7 @@ extension Node {
     case .antiEntropy: antiEntropy.deadline(context.settings)
     case .ticker: ticker.deadline
     case .tombstones: forgetAt
+    case .rollCall: rollCall.deadline
     case .copies: copies.deadline
     case .push: push.deadline
     case .summaries: summaries.deadline
@@ -254,6 +241,7 @@ extension Node {
     case .tombstones:
       forget()
       settleWrites()
+    case .rollCall: judgeContestedWrites()
     case .copies: judgeCopies()
     case .push:
       send(push.advance(register.stamp, loss: probe.loss, context, using: &generator))

@@ -15,6 +15,21 @@ extension Node {
     releaseWrites()
   }
 
+  /// Starts to leave.
+  mutating func leave() {
+    guard !leaving.isUnderWay else { return }
+    leaving.begin(at: context.time, context.settings)
+    announceReadiness()
+    probe.stop()
+    book.stop()
+    ticker.stop()
+    sentinels.stop(into: &outbox)
+    var own = context.ownRecord
+    own.state = .left
+    context.members.update(at: context.ownIndex, to: own, since: context.time)
+    spread(Rumours.Claim(address: own.address, incarnation: own.incarnation, state: .left))
+  }
+
   /// A datagram came from a node that we cannot understand. It gets our header, so that it knows as much as we do, even
   /// at a member's address: that member may just have been upgraded, and a node that understands us ignores the header.
   /// Such an answer gets none, or two nodes would exchange them for ever.
@@ -157,8 +172,9 @@ extension Node {
     return StatusSnapshot(
       stamp: register.stamp, readiness: readiness.state, addressProblem: reachability.complaint?.why,
       isLeaving: leaving.isUnderWay, members: views, convergence: count, sets: register.sets,
-      lostWrites: register.ownWrites.lost, restoredWrites: register.ownWrites.restored,
-      unknownWrites: register.ownWrites.unknown, recentLosses: register.ownWrites.recentLosses,
+      contestedWrites: register.ownWrites.losses.contested,
+      lostWrites: register.ownWrites.losses.lost, restoredWrites: register.ownWrites.losses.restored,
+      unknownWrites: register.ownWrites.unknown, recentLosses: register.ownWrites.losses.recent,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: probe.localHealth, counters: counters)
   }
 

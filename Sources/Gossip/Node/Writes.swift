@@ -57,7 +57,7 @@ extension Node {
   mutating func stopStoring(_ reason: String) {
     guard writes.failure == nil else { return }
     let (requests, stamps) = writes.failedStoring(reason)
-    if let verdict = register.withdraw(stamps, wall: context.now.wall) { report(verdict, because: register.stamp) }
+    if let verdict = register.withdraw(stamps, at: context.now) { apply(verdict, because: register.stamp) }
     for request in requests { emit(.answer(request, .notStored(reason))) }
     emit(.report(.storeFailed(reason)))
     announceReadiness()
@@ -117,6 +117,7 @@ extension Node {
     // Only from a member: otherwise a stranger could keep us from passing the stamp on.
     let isDirectMail = message.body == .directMail && member != nil
     merge(stamp, message.lineage, notifier: name, because: isDirectMail ? .directMail : .stamp)
+    if member != nil { rollCall.heard(message, holding: register.stamp) }
     return true
   }
 
@@ -130,17 +131,28 @@ extension Node {
       case .adopted(let previous, let verdict) = register.merge(
         stamp, lineage, at: context.time, wall: context.now.wall)
     else { return }
-    if let verdict { report(verdict, because: stamp) }
+    if let verdict { apply(verdict, because: stamp) }
     emit(.publish(stamp))
     emit(.report(.valueChanged(from: previous, to: stamp, notifier: notifier)))
     stampChanged(because: cause)
   }
 
-  /// Reports what happened to our own writes.
-  private mutating func report(_ verdict: OwnWrites.Verdict, because stamp: Stamp) {
+  /// Reports what happened to our own writes, and calls the roll for contested ones.
+  private mutating func apply(_ verdict: OwnWrites.Verdict, because stamp: Stamp) {
     for write in verdict.restored { emit(.report(.writeRestored(write, by: stamp))) }
-    for write in verdict.lost { emit(.report(.writeLost(write, to: stamp))) }
+    for write in verdict.contested { emit(.report(.writeContested(write, by: stamp))) }
+    if !verdict.contested.isEmpty { rollCall.start(at: context.time) }
+    if let last = verdict.lost.last {
+      emit(.report(.writesLost(verdict.lost.count, last: last.write.stamp, to: last.winner)))
+    }
     if verdict.unknown > 0 { emit(.report(.writesUnknown(verdict.unknown, since: stamp))) }
+  }
+
+  /// Declares contested writes lost once no member can bring them back.
+  mutating func judgeContestedWrites() {
+    let evidence = rollCall.advance(lastLoss: book.gone.map(\.since).max(), context)
+    apply(register.judge(by: evidence, stored: writes.hasDisk ? writes.stored : nil), because: register.stamp)
+    if register.ownWrites.losses.contested == 0 { rollCall.stop() }
   }
 
   /// If all members hold our stamp, the fates of our writes up to here are settled.
@@ -177,7 +189,7 @@ extension Node {
     let stamp = best ?? Stamp(generation: 1, value: givenUp.value)
     let verdict = register.giveUp(for: stamp, at: context.time)
     for request in writes.abandon() { emit(.answer(request, .aboveCeiling(ceiling))) }
-    report(verdict, because: stamp)
+    apply(verdict, because: stamp)
     emit(.retract(stamp))
     emit(.report(.stampGivenUp(givenUp, for: stamp)))
     stampChanged(because: .stamp)

@@ -72,7 +72,7 @@ package struct Register: Equatable, Sendable {
     let latest = latest
     guard latest.generation < ceiling else { return nil }
     let new = latest.next(value)
-    ownWrites.wrote(new)
+    ownWrites.wrote(new, at: now)
     if isHidden {
       if hidden == nil { base = latest }
       hidden = new
@@ -99,11 +99,11 @@ package struct Register: Equatable, Sendable {
 
   /// The disk failed before it confirmed these writes of ours. They may appear after a restart.
   /// - Returns: what that means for our earlier writes, if another stamp has replaced them meanwhile.
-  mutating func withdraw(_ writes: [Stamp], wall: UInt64) -> OwnWrites.Verdict? {
+  mutating func withdraw(_ writes: [Stamp], at now: Now) -> OwnWrites.Verdict? {
     ownWrites.withdraw(writes)
     defer { (hidden, base) = (nil, nil) }
     guard let base, stamp > base.stamp else { return nil }
-    return ownWrites.replace(base, by: held, wall: wall)
+    return ownWrites.replace(base, by: held, at: now)
   }
 
   private mutating func hold(_ write: Write, at now: Instant) {
@@ -120,7 +120,7 @@ package struct Register: Equatable, Sendable {
     let latest = latest
     var verdict: OwnWrites.Verdict?
     if other > latest.stamp {
-      verdict = ownWrites.replace(latest, by: Write(other, ancestors), wall: wall)
+      verdict = ownWrites.replace(latest, by: Write(other, ancestors), at: Now(monotonic: now, wall: wall))
       (hidden, base) = (nil, nil)
     }
     guard other > stamp else {
@@ -135,8 +135,14 @@ package struct Register: Equatable, Sendable {
 
   /// Whether another stamp took the place of this write of ours without being made on top of it; nil when nobody knows any more.
   func isSuperseded(_ write: Stamp) -> Bool? {
-    if ownWrites.recentLosses.contains(where: { $0.write.stamp == write }) { return true }
+    if ownWrites.losses.contains(write) { return true }
     return write == stamp || ownWrites.remembers(write) ? false : nil
+  }
+
+  /// Decides the fate of contested writes, where the evidence allows it or the time is up.
+  /// - Parameter stored: what the disk has; nil without a disk.
+  mutating func judge(by evidence: Losses.Evidence, stored: Stamp?) -> OwnWrites.Verdict {
+    ownWrites.judge(by: evidence, upTo: stored ?? stamp)
   }
 
   /// Holds this stamp in place of a greater one.

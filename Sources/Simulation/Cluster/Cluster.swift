@@ -272,11 +272,11 @@ package struct Cluster {
   /// two stamps, as one in 65,535 does: then the process may be wrong.
   package func losses(of host: Int) -> ClosedRange<Int>? { invariants.losses(of: host) }
 
-  /// What running nodes say about their writes: how many were lost, and how many may have been, which nobody can know.
+  /// What running nodes say about their writes: how many were lost, and how many may have been (unknown or contested).
   package var toldLosses: (lost: Int, unknown: Int) {
-    running.map { nodes[$0].register.ownWrites }.reduce((0, 0)) {
-      ($0.0 + Int($1.lost - $1.restored), $0.1 + Int($1.unknown))
-    }
+    let accounts = running.map { nodes[$0].register.ownWrites }
+    let open = accounts.reduce(0) { $0 + Int($1.unknown) + $1.losses.contested }
+    return (accounts.reduce(0) { $0 + Int($1.losses.lost) }, open)
   }
 
   // MARK: Rules

@@ -27,9 +27,11 @@ package enum QuiescenceCheck {
       let status = cluster.status(of: host)
       // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next.
       guard status.retractions == 0, let real = cluster.losses(of: host) else { continue }
-      let (told, unknown) = (Int(status.lostWrites) - Int(status.restoredWrites), Int(status.unknownWrites))
-      if told > real.upperBound {
-        cluster.breaks(.lossesAreReal, host, "says that it lost \(told) writes, and lost \(real.upperBound)")
+      let (told, unknown) = (Int(status.lostWrites), Int(status.unknownWrites) + status.contestedWrites)
+      if told > real.upperBound || status.restoredWrites > 0 {
+        cluster.breaks(
+          .lossesAreReal, host,
+          "says that it lost \(told) writes, takes back \(status.restoredWrites), and lost \(real.upperBound)")
       }
       if told + unknown < real.lowerBound {
         let known = "\(told) lost writes and \(unknown) unknown ones"

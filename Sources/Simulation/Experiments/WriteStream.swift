@@ -57,6 +57,9 @@ package struct WriteStream: Sendable {
     cluster.run(until: cluster.time + timeLimit) { cluster in
       running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: running[0]) }
     }
+    cluster.run(until: cluster.time + .seconds(60)) { cluster in
+      running.allSatisfy { cluster.nodes[$0].register.ownWrites.losses.contested == 0 }
+    }
     // If a run broke a rule, its generation says nothing, and nobody will use the run.
     guard cluster.violation == nil else { return stream }
     stream.accepted = writes

@@ -6,7 +6,7 @@ internal import Gossip
 /// The rules of the stamps of one process.
 struct StampRules {
   private(set) var published: Stamp
-  /// The accepted writes, and which of them were reported as lost and not restored.
+  /// The accepted writes, and which of them were reported as contested and not restored.
   private var accepted: Set<Stamp> = []
   private var lost: Set<Stamp> = []
   /// What the writes that wait for the disk were made on top of, by generation.
@@ -36,14 +36,14 @@ struct StampRules {
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
         ownWrite = nil
-      case .report(.writeLost(let write, let winner)):
+      case .report(.writeContested(let write, let winner)):
         ownWrite = nil
         // A write that waits for the disk may be lost before it is answered.
         let isOurs =
           accepted.contains(write) || grounds[write.generation] != nil || chained.contains(write.generation)
         let isNews = isOurs && lost.insert(write).inserted
         if !isNews || winner < write || history.isWritten(winner, onTopOf: write) {
-          findings.broken(.lossIsTrue, "\(write) is reported as lost to \(winner)")
+          findings.broken(.lossIsTrue, "\(write) is reported as contested by \(winner)")
         }
       case .report(.writeRestored(let write, let winner)):
         if lost.remove(write) == nil {

@@ -22,9 +22,9 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case answeredOnce
     /// A node accepts the value that the client asked for, on top of the stamp that it held.
     case answersAreTrue
-    /// When another value takes the generation of a write, the node that accepted the write reports it as lost.
+    /// When another value takes the generation of a write, the node that accepted the write reports it as contested.
     case lossIsTold
-    /// No write is reported as lost to one that was made on top of it, and none twice without being restored.
+    /// No write is reported as contested by one that was made on top of it, and none twice without being restored.
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
@@ -77,9 +77,9 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case neverIsolated
     /// All nodes hold the same stamp.
     case oneValue
-    /// No process counts more of its writes as lost than were lost.
+    /// No process counts more of its writes as lost than were lost, and none takes a loss back.
     case lossesAreReal
-    /// Each write that was lost is counted by the process that accepted it, if not as lost, then as unknown.
+    /// Each write that was lost is counted by the process that accepted it, if not as lost, then as contested or unknown.
     case lossesAreCounted
     /// No node lists an active member as suspect, dead or left.
     case aliveIsAlive

@@ -44,10 +44,11 @@ struct NodeRules {
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
     // Whatever lineages liars make up, each write is lost, unknown or neither, and counted once.
-    let writes = node.register.ownWrites
+    let (losses, unknown) = (node.register.ownWrites.losses, node.register.ownWrites.unknown)
     try expect(
-      writes.restored <= writes.lost && writes.lost - writes.restored + writes.unknown <= node.register.sets,
-      "\(writes.lost) lost, \(writes.restored) restored, \(writes.unknown) unknown of \(node.register.sets)")
+      losses.restored <= losses.lost
+        && losses.lost - losses.restored + UInt64(losses.contested) + unknown <= node.register.sets,
+      "\(losses), and \(unknown) unknown of \(node.register.sets)")
     if case .notified(_, _, _, let request) = event {
       try expect(!unanswered.contains(request), "a notify waits for its answer")
     }

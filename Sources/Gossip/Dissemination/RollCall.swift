@@ -1,0 +1,59 @@
+// Finds out whether all members have come over to our side after concurrent writes.
+//
+// A member answers the roll call with any datagram that carries the stamp that we hold at that moment. Members need not show the
+// same stamp, so a roll call also ends in a stream of writes. It sends nothing, because probes reach every member in the end:
+// within a few seconds in a cluster of five, and within half a minute in one of fifty.
+//
+// Rejected: pinging all members (a burst from each writer, just when the cluster is busiest), and a time in each member (eight
+// bytes that most nodes never need).
+
+/// The members that have shown our stamp since a certain time. It runs only while writes are contested.
+struct RollCall: Equatable, Sendable {
+  /// When to count those present next.
+  private(set) var deadline = Instant.distantFuture
+  private var began: Instant?
+  /// In address order.
+  private var present: [Address] = []
+
+  /// A write is contested. The first roll call begins when its answers would count.
+  mutating func start(at now: Instant) { deadline = min(deadline, now + Losses.grace) }
+
+  /// No write is contested any more.
+  mutating func stop() { self = RollCall() }
+
+  /// A member's own datagram came, and we have merged its stamp.
+  mutating func heard(_ message: Message, holding stamp: Stamp) {
+    // While a member's disk is behind, a greater write of its own may still wait there.
+    guard began != nil, message.stamp == stamp, message.sender.durability != .storing else { return }
+    let (index, isPresent) = place(of: message.sender.address)
+    if !isPresent { present.insert(message.sender.address, at: index) }
+  }
+
+  /// Counts those present, and begins the next roll call if all are.
+  /// - Parameter lastLoss: when we last lost a member that has not come back, by the address book.
+  mutating func advance(lastLoss: Instant?, _ context: Context) -> Losses.Evidence {
+    deadline = context.time + Losses.grace
+    let timeout = RollCall.longestHeal + context.settings.period * (RollCall.periodsPerMember * context.others)
+    var evidence = Losses.Evidence(agreedSince: began, missingSince: lastLoss, expiry: context.time - timeout)
+    for index in 0..<context.members.count where index != context.ownIndex {
+      let member = context.members[index]
+      if member.state == .dead { evidence.missingSince = max(evidence.missingSince ?? member.since, member.since) }
+      if member.isActive, !place(of: member.address).isPresent { evidence.agreedSince = nil }
+    }
+    if began.map({ $0 < evidence.expiry }) ?? true || evidence.agreedSince != nil {
+      (began, present) = (context.time, [])
+    }
+    return evidence
+  }
+
+  private func place(of address: Address) -> (Int, isPresent: Bool) {
+    let index = Search.first(below: present.count) { present[$0] >= address }
+    return (index, index < present.count && present[index] == address)
+  }
+
+  /// When a partition ends, the other side's stamp arrives first, and its last member is back within this time. With less, such
+  /// losses would be unknown; with more, a member that never returns would keep writes contested for longer.
+  private static let longestHeal: Duration = .seconds(60)
+  /// Every other probe walks through the members in order, and a write may have to wait for two roll calls.
+  private static let periodsPerMember = 4
+}

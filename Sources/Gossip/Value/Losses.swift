@@ -1,0 +1,118 @@
+// The writes of this node that another stamp replaced without being written on top of them.
+//
+// At first such a write is only contested: another node may have written on top of it, and that branch may still win. In a fast
+// stream this happens many times a second. The write is lost once every member that may have seen it has come over to the
+// winner's side (`RollCall`). If we cannot find that out, its fate is unknown.
+//
+// Rejected: counting a loss at once and taking it back later (nobody can trust such a count, or alert on it), and waiting until
+// all members hold one stamp (a stream never pauses for that long).
+
+/// A write of this node, and the stamp that replaced it.
+package struct LostWrite: Equatable, Sendable {
+  package var write: Write
+  package var winner: Stamp
+  /// The wall clock when it was replaced, in microseconds since 1970.
+  package var noticed: UInt64
+}
+
+/// Contested and lost writes.
+package struct Losses: Equatable, Sendable {
+  /// A replaced write, with the times that say who may know of it.
+  struct Entry: Equatable, Sendable {
+    var loss: LostWrite
+    var written: Instant
+    var replaced: Instant
+  }
+
+  /// What the node knows about those who could still bring a contested write back.
+  struct Evidence: Equatable, Sendable {
+    /// Since this time, each active member has shown the stamp that we held at that moment; nil if we do not know such a time.
+    var agreedSince: Instant?
+    /// When we last lost a member that has not come back. It may know the writes from before that time.
+    var missingSince: Instant?
+    /// Writes that were replaced before this time have waited long enough.
+    var expiry: Instant
+  }
+
+  /// How many writes were declared lost. It only grows.
+  package private(set) var lost: UInt64 = 0
+  /// How many of these came back all the same, by way of somebody that we did not know of. It only grows.
+  package private(set) var restored: UInt64 = 0
+  /// Both lists are in the order in which their writes were replaced.
+  private var open: [Entry] = []
+  private var declared: [Entry] = []
+  /// No entry has a higher generation.
+  private var highest: UInt64 = 0
+
+  /// How many lost writes we keep by name. A stamp can name writes up to eight generations back, and with them restore others up
+  /// to eight before. In each generation, at most one was ours.
+  static let named = 2 * Int(Lineage.reach) + 1
+  /// How many writes may be contested; the fate of further ones is unknown. These take 150 kB, and are enough for a node that
+  /// loses a hundred writes a second while a roll call takes 20 s.
+  static let mostContested = 2048
+  /// How long rival branches get to show themselves before agreement counts. They overtake each other within milliseconds, or
+  /// within a probe or two if pushes get lost. More would only delay the count.
+  static let grace: Duration = .seconds(1)
+
+  /// How many writes are contested now.
+  package var contested: Int { open.count }
+
+  /// The latest lost writes, oldest first.
+  var recent: [LostWrite] { declared.map(\.loss) }
+
+  /// Whether this write is contested, or among the latest lost ones.
+  func contains(_ stamp: Stamp) -> Bool {
+    stamp.generation <= highest
+      && (open.reversed().contains { $0.loss.write.stamp == stamp }
+        || declared.contains { $0.loss.write.stamp == stamp })
+  }
+
+  /// The entries that this write's lineage may lead back to; nearly always none.
+  func withinReach(of write: Write) -> [Entry] {
+    guard highest > 0, highest + Lineage.reach >= write.generation else { return [] }
+    return declared + open.suffix(Losses.named)
+  }
+
+  /// Adds a contested write. Returns false if there is no room for it.
+  mutating func contest(_ entry: Entry) -> Bool {
+    guard open.count < Losses.mostContested else { return false }
+    open.append(entry)
+    highest = max(highest, entry.loss.write.generation)
+    return true
+  }
+
+  /// This write was kept after all, or never accepted. Returns false if it is not here.
+  @discardableResult
+  mutating func remove(_ stamp: Stamp) -> Bool {
+    if let index = open.lastIndex(where: { $0.loss.write.stamp == stamp }) {
+      open.remove(at: index)
+      return true
+    }
+    guard let index = declared.lastIndex(where: { $0.loss.write.stamp == stamp }) else { return false }
+    declared.remove(at: index)
+    restored += 1
+    return true
+  }
+
+  /// Gives up on the contested writes that satisfy the condition, and returns how many they are.
+  mutating func abandon(where isUnknown: (Entry) -> Bool) -> UInt64 {
+    let before = open.count
+    open.removeAll(where: isUnknown)
+    return UInt64(before - open.count)
+  }
+
+  /// Declares lost the contested writes that no member can bring back, and returns them.
+  /// - Parameter accepted: greater writes still wait for the disk, and may be refused.
+  mutating func declare(by evidence: Evidence, upTo accepted: Stamp) -> [LostWrite] {
+    guard let agreed = evidence.agreedSince else { return [] }
+    let isLost = { (entry: Entry) in
+      entry.replaced + Losses.grace <= agreed && entry.loss.write.stamp <= accepted
+        && evidence.missingSince.map { $0 < entry.written } ?? true
+    }
+    let entries = open.filter(isLost)
+    open.removeAll(where: isLost)
+    lost += UInt64(entries.count)
+    declared = Array((declared + entries).suffix(Losses.named))
+    return entries.map(\.loss)
+  }
+}

@@ -1,0 +1,136 @@
+// When a contested write is declared lost: the rule by itself, the roll call, and both in a node.
+
+import Testing
+
+@testable import Gossip
+
+@Suite struct LossesTests {
+  private func time(_ milliseconds: Int64) -> Instant { Instant(microseconds: milliseconds * 1000) }
+
+  /// Writes of the value 1 that were made at 10 s, and gave way to 2 at 11 s.
+  private func contested(_ count: Int = 1) -> Register {
+    var register = Register(at: time(0))
+    for number in 0..<count {
+      _ = register.set(1, ceiling: .max, at: time(10_000))
+      let winner = Stamp(generation: register.stamp.generation, value: 2)
+      _ = register.merge(winner, register.lineage, at: time(11_000), wall: UInt64(number))
+    }
+    return register
+  }
+
+  private func evidence(agreed: Int64? = 12_000, missing: Int64? = nil, expiry: Int64 = 0) -> Losses.Evidence {
+    Losses.Evidence(agreedSince: agreed.map(time), missingSince: missing.map(time), expiry: time(expiry))
+  }
+
+  @Test(
+    arguments: [(nil, nil, 0), (11_999, nil, 0), (12_000, nil, 1), (12_000, 9_999, 1), (12_000, 10_000, 0)]
+      as [(Int64?, Int64?, Int)])
+  func `a write is lost when all that may know it have agreed, a second after it gave way`(
+    agreed: Int64?, missing: Int64?, lost: Int
+  ) {
+    var register = contested()
+    #expect(register.judge(by: evidence(agreed: agreed, missing: missing), stored: nil).lost.count == lost)
+    #expect(register.ownWrites.losses.lost == lost && register.ownWrites.losses.contested == 1 - lost)
+    #expect(register.isSuperseded(Stamp(generation: 1, value: 1)) == true)
+  }
+
+  @Test func `a write that waits for the disk is not lost, because it may still be refused`() {
+    var register = contested(2)
+    #expect(register.judge(by: evidence(), stored: Stamp(generation: 1, value: 1)).lost.count == 1)
+    _ = register.withdraw([Stamp(generation: 2, value: 1)], at: Now(monotonic: time(13_000), wall: 1))
+    #expect(register.ownWrites.losses.contested == 0 && register.ownWrites.losses.restored == 0)
+  }
+
+  @Test func `a write that stays contested for too long is unknown`() {
+    var register = contested()
+    #expect(register.judge(by: evidence(agreed: nil, expiry: 11_000), stored: nil).unknown == 0)
+    #expect(register.judge(by: evidence(agreed: nil, expiry: 11_001), stored: nil).unknown == 1)
+    #expect(register.ownWrites.unknown == 1 && register.ownWrites.losses.contested == 0)
+  }
+
+  @Test func `a lost write stays lost when later stamps come from beyond the lineage's reach`() {
+    var register = contested()
+    _ = register.judge(by: evidence(), stored: nil)
+    _ = register.merge(Stamp(generation: 50, value: 0), at: time(13_000), wall: 1)
+    #expect(
+      register.ownWrites.losses.lost == 1 && register.ownWrites.losses.restored == 0 && register.ownWrites.unknown == 0)
+  }
+
+  @Test func `a lost write that an outsider brings back is counted as restored`() {
+    var register = contested()
+    _ = register.judge(by: evidence(), stored: nil)
+    let brought = Write.initial.next(1).next(5)
+    _ = register.merge(brought.stamp, brought.lineage, at: time(13_000), wall: 1)
+    #expect(register.ownWrites.losses.restored == 1 && register.ownWrites.losses.recent.isEmpty)
+  }
+
+  @Test func `memory is bounded: surplus writes are unknown, and the last seventeen losses keep their names`() {
+    var register = contested(2050)
+    #expect(register.ownWrites.losses.contested == 2048 && register.ownWrites.unknown == 2)
+    _ = register.judge(by: evidence(), stored: nil)
+    #expect(register.ownWrites.losses.lost == 2048)
+    #expect(register.ownWrites.losses.recent.map(\.noticed) == Array(2031..<2048))
+  }
+
+  // MARK: The roll call
+
+  @Test func `a roll call ends when each active member has shown our stamp, with its disk up to date`() {
+    let context = Stage.settled(2).node.context
+    var call = RollCall()
+    for peer in [Peer(1), Peer(2)] { call.heard(peer.message(.gossip), holding: .initial) }
+    #expect(call.advance(lastLoss: nil, context).agreedSince == nil, "it had not begun")
+    var storing = Peer(1).message(.gossip)
+    storing.sender.durability = .storing
+    call.heard(storing, holding: .initial)
+    call.heard(Peer(1).message(.gossip), holding: Stamp(generation: 1, value: 1))
+    call.heard(Peer(2).message(.gossip), holding: .initial)
+    #expect(call.advance(lastLoss: nil, context).agreedSince == nil)
+    call.heard(Peer(1).message(.gossip), holding: .initial)
+    let evidence = call.advance(lastLoss: time(7), context)
+    #expect(evidence.agreedSince == context.time && evidence.missingSince == time(7))
+    #expect(context.time - evidence.expiry == .milliseconds(63_200))
+    #expect(call.advance(lastLoss: nil, context).agreedSince == nil, "the next one starts from nothing")
+  }
+
+  // MARK: In a cluster
+
+  private func cluster() -> Harness {
+    var harness = Harness()
+    harness.start("a")
+    for name in ["b", "c"] { harness.start(name, seeds: ["a"]) }
+    harness.run(.seconds(3))
+    return harness
+  }
+
+  @Test func `a write that a member carries into a partition is never counted as lost`() {
+    var harness = cluster()
+    harness.link(["b"], ["a", "c"], isCut: true)
+    harness.set("a", 5)
+    harness.set("b", 9)
+    harness.run(.milliseconds(5))
+    harness.link(["c"], ["a"], isCut: true)
+    harness.link(["b"], ["a"], isCut: false)
+    harness.set("c", 6)
+    harness.run(.seconds(30))
+    #expect(harness.status(on: "a").contestedWrites == 1)
+    harness.link(["c"], ["a", "b"], isCut: false)
+    harness.run(.seconds(30))
+    let status = harness.status(on: "a")
+    #expect(
+      status.stamp.value == 6 && status.contestedWrites == 0 && status.lostWrites == 0 && status.unknownWrites == 0)
+  }
+
+  @Test(arguments: [true, false]) func `a dead member makes only those writes unknown that it may have seen`(
+    diesFirst: Bool
+  ) {
+    var harness = cluster()
+    harness.crash("c")
+    if diesFirst { harness.run(.seconds(5)) }
+    harness.set("a", 5)
+    harness.set("b", 9)
+    harness.run(.seconds(diesFirst ? 5 : 65))
+    let status = harness.status(on: "a")
+    #expect((status.lostWrites, status.unknownWrites) == (diesFirst ? (1, 0) : (0, 1)))
+    #expect(harness["a"].rollCall == RollCall())
+  }
+}
