@@ -125,6 +125,19 @@ import Testing
     }
   }
 
+  /// `Stamp.swift` declares `Stamp`, and `Stamp+Text.swift` extends it.
+  @Test func `a file is named after the type in it`() {
+    for (file, code) in Self.sources {
+      let parts = file.path.split(separator: "/").last!.dropLast(".swift".count).split(separator: "+")
+      let keywords: [Substring] = parts.count > 1 ? ["extension"] : ["struct", "class", "enum", "protocol"]
+      let isThere = code.contains { line in
+        let words = line.split { !$0.isLetter && !$0.isNumber }
+        return zip(words, words.dropFirst()).contains { keywords.contains($0) && $1 == parts[0] }
+      }
+      #expect(isThere, "\(file.path)")
+    }
+  }
+
   @Test func `every file of the core says at its top what it is`() {
     for file in Self.files(in: "Sources/Gossip") {
       #expect(file.lines.first?.hasPrefix("// ") == true, "\(file.path) opens with \(file.lines.first ?? "")")

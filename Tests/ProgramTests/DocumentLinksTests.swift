@@ -58,7 +58,7 @@ import Testing
   @Test func `every Swift file that a document names is there`() throws {
     let known = Set(Document.tree().map { String($0.split(separator: "/").last ?? "") })
     for document in try Document.all() where document.path != "Tests/SimulationTests/LEDGER.md" {
-      for name in document.text.matches(of: /`(?:[\w]+\/)*(\w+\.swift)`/).map({ String($0.output.1) }) {
+      for name in document.text.matches(of: /`(?:[\w]+\/)*([\w+]+\.swift)`/).map({ String($0.output.1) }) {
         #expect(known.contains(name), "\(document.path): \(name)")
       }
     }

@@ -151,7 +151,7 @@ import Testing
   /// The map is complete: it has each file of the core once, and no other.
   @Test func `the protocol's page names every file of the core`() throws {
     let named = Document.rows(try gossip.section("## Files")).flatMap { row in
-      row[1].matches(of: /(\w+\.swift)/).map { String($0.output.1) }
+      row[1].matches(of: /([\w+]+\.swift)/).map { String($0.output.1) }
     }
     let folder = Document.root.appendingPathComponent("Sources/Gossip").path
     let names = try FileManager.default.subpathsOfDirectory(atPath: folder).filter { $0.hasSuffix(".swift") }

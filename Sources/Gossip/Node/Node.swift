@@ -6,8 +6,8 @@
 //
 // The parts own their state and know nothing about each other. `Node` only joins them: it hands a part what it may read
 // (`Context`), carries its decisions to the parts that they concern, and empties the outbox. Events and timers are
-// handled here, received datagrams in `Receiving`, claims about members in `Merging`, the value in `Writes`, outgoing
-// datagrams in `Sending`, and readiness and queries in `Status`. Rejected: parts that call each other through protocols, which hides
+// handled here, received datagrams in `Node+Receiving`, claims about members in `Node+Merging`, the value in `Node+Writes`, outgoing
+// datagrams in `Node+Sending`, and readiness and queries in `Node+Status`. Rejected: parts that call each other through protocols, which hides
 // that they all change one member list.
 
 /// One node of a cluster.

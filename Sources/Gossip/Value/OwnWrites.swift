@@ -93,7 +93,7 @@ package struct OwnWrites: Equatable, Sendable {
     let replaced = losses.withinReach(of: new)
     if isOnTop, replaced.isEmpty { return nil }
     var verdict = Verdict()
-    restore(replaced, by: new, &verdict)
+    restoreNamed(replaced, by: new, &verdict)
     if !isOnTop {
       var fork = Fork(new, from: old)
       // The node that wrote it may have known fewer of our stamp's ancestors than we do.
@@ -129,7 +129,7 @@ package struct OwnWrites: Equatable, Sendable {
   // MARK: Fates
 
   /// Takes back the replaced writes that the new stamp was written on top of.
-  private mutating func restore(_ entries: [Losses.Entry], by new: Write, _ verdict: inout Verdict) {
+  private mutating func restoreNamed(_ entries: [Losses.Entry], by new: Write, _ verdict: inout Verdict) {
     let named = entries.map(\.loss.write).filter { new.isOnTop(of: $0.stamp) }.max { $0.stamp < $1.stamp }
     guard let named else { return }
     for entry in entries {

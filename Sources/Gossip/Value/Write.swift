@@ -10,7 +10,7 @@
 //   meanwhile its client may wait until others hold it                     CopyWaits
 //
 // The states have different owners because different things end them: the first stamp of a peer, the disk, a greater stamp, what
-// members say that they hold. `Node/Writes.swift` carries a write from one to the next. Rejected: one object for each write that
+// members say that they hold. `Node/Node+Writes.swift` carries a write from one to the next. Rejected: one object for each write that
 // goes through all states (an allocation for each, though the newest write stands for all before it, on the disk and at
 // members), and one part that owns them all (it would have to know the disk, the member list and the clients).
 

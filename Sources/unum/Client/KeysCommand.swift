@@ -1,17 +1,8 @@
-// `unum keygen` and `unum keys`: a new key for a cluster, and who uses which.
+// `unum keys`: who uses which key, so that an operator knows when a rotation may go on.
 
 import Agent
 import ArgumentParser
 import Gossip
-
-/// Prints a new key.
-struct KeygenCommand: ParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "keygen", abstract: "Print a new key for --key-file.",
-    discussion: "Write it into a file that only the node's user may read: (umask 077; unum keygen > keys)")
-
-  func run() throws { try Terminal.answer(Base64.text(ClusterKey.random())) }
-}
 
 /// Prints the key with which each member seals.
 struct KeysCommand: AsyncParsableCommand {
