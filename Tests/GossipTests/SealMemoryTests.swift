@@ -8,18 +8,23 @@ import Testing
   private struct ToyKey: SealKey {
     let id: KeyID
 
-    func processKey(cluster: UInt64, boot: BootID) -> [UInt8] {
+    func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
       let number = Hash.mix(id.number ^ Hash.mix(boot.high))
-      return (0..<SealedDatagram.tagSize).map { UInt8(truncatingIfNeeded: number >> (4 * $0)) }
+      return ToyCipher(tag: (0..<SealedDatagram.tagSize).map { UInt8(truncatingIfNeeded: number >> (4 * $0)) })
+    }
+  }
+
+  private struct ToyCipher: ProcessKey {
+    let tag: [UInt8]
+
+    func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
+      datagram += body + tag
+      return true
     }
 
-    static func seal(
-      _ body: ArraySlice<UInt8>, with key: [UInt8], nonce: ArraySlice<UInt8>, header: ArraySlice<UInt8>
-    ) -> [UInt8]? { Array(body) + key }
-
-    static func open(_ box: ArraySlice<UInt8>, with key: [UInt8], header: ArraySlice<UInt8>) -> [UInt8]? {
-      guard box.suffix(key.count).elementsEqual(key) else { return nil }
-      return Array(box.dropFirst(SealedDatagram.nonceSize).dropLast(key.count))
+    func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+      plain += datagram[SealedDatagram.bodyOffset...].dropLast(tag.count)
+      return datagram.suffix(tag.count).elementsEqual(tag)
     }
   }
 

@@ -36,34 +36,37 @@ package struct ClusterKey: SealKey {
 }
 
 extension ClusterKey {
-  /// The key of one process.
-  package struct ProcessKey: Sendable {
-    fileprivate let key: SymmetricKey
-  }
-
   /// What the derivation is for does not name the version of the wire format, because nodes of two versions share a cluster.
-  package func processKey(cluster: UInt64, boot: BootID) -> ProcessKey {
-    ProcessKey(
-      key: derived(
-        for: "unum datagram 1", cluster: cluster, salt: boot.high.bigEndianBytes + boot.low.bigEndianBytes))
+  package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
+    let salt = boot.high.bigEndianBytes + boot.low.bigEndianBytes
+    return GCMKey(key: derived(for: "unum datagram 1", cluster: cluster, salt: salt))
+  }
+}
+
+/// The key of one process.
+///
+/// Rejected: calling the BoringSSL inside swift-crypto, which would save another microsecond or more for each datagram. It is not
+/// part of the package's interface, and is missing on macOS.
+private struct GCMKey: ProcessKey {
+  let key: SymmetricKey
+
+  func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
+    guard let nonce = try? AES.GCM.Nonce(data: datagram.suffix(SealedDatagram.nonceSize)),
+      let combined = try? AES.GCM.seal(body, using: key, nonce: nonce, authenticating: datagram).combined
+    else { return false }
+    // This begins with the nonce.
+    datagram.removeLast(SealedDatagram.nonceSize)
+    datagram += combined
+    return true
   }
 
-  package static func seal(
-    _ body: ArraySlice<UInt8>, with key: ProcessKey, nonce: ArraySlice<UInt8>, header: ArraySlice<UInt8>
-  ) -> [UInt8]? {
-    guard let nonce = try? AES.GCM.Nonce(data: nonce),
-      let box = try? AES.GCM.seal(body, using: key.key, nonce: nonce, authenticating: header)
-    else { return nil }
-    return box.combined.map { Array($0.dropFirst(SealedDatagram.nonceSize)) }
-  }
-
-  package static func open(
-    _ box: ArraySlice<UInt8>, with key: ProcessKey, header: ArraySlice<UInt8>
-  ) -> [UInt8]? {
-    guard let box = try? AES.GCM.SealedBox(combined: box),
-      let body = try? AES.GCM.open(box, using: key.key, authenticating: header)
-    else { return nil }
-    return Array(body)
+  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+    let start = SealedDatagram.bodyOffset
+    guard let box = try? AES.GCM.SealedBox(combined: datagram[(start - SealedDatagram.nonceSize)...]),
+      let body = try? AES.GCM.open(box, using: key, authenticating: datagram[..<start])
+    else { return false }
+    plain += body
+    return true
   }
 }
 

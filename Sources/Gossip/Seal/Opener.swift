@@ -5,11 +5,11 @@
 // takes some microseconds and leaves nothing behind.
 
 /// The processes whose datagrams a node has opened.
-struct Opener<Key: SealKey>: Sendable {
+struct Opener: Sendable {
   private struct Sender: Sendable {
     let boot: BootID
     var id: KeyID
-    var key: Key.ProcessKey
+    var key: any ProcessKey
     var window: ReplayWindow
     /// The address that it advertises.
     let address: Address?
@@ -20,7 +20,7 @@ struct Opener<Key: SealKey>: Sendable {
 
     /// Notes another datagram. Returns false if it came before.
     mutating func take(
-      _ counter: UInt64, _ id: KeyID, _ key: Key.ProcessKey, heard: UInt64, at now: () -> Instant
+      _ counter: UInt64, _ id: KeyID, _ key: any ProcessKey, heard: UInt64, at now: () -> Instant
     ) -> Bool {
       guard window.take(counter, at: now()) else { return false }
       (self.heard, isPlain) = (heard, false)
@@ -41,25 +41,22 @@ struct Opener<Key: SealKey>: Sendable {
 
   /// The datagram as it was before it was sealed.
   mutating func open(
-    _ sealed: [UInt8], with ring: KeyRing<Key>, at now: () -> Instant
+    _ sealed: [UInt8], with ring: KeyRing<some SealKey>, at now: () -> Instant
   ) throws(DecodeError) -> [UInt8] {
     guard sealed.count <= Wire.maximumSize else { throw DecodeError(.oversized) }
     guard sealed.count >= SealedDatagram.leastSize, let header = Header(sealed) else { throw DecodeError(.malformed) }
     let id = SealedDatagram.id(in: sealed)
     // An unknown name costs no cryptography.
-    guard let clusterKey = ring[id] else { throw DecodeError(.sealed) }
+    guard ring.contains(id) else { throw DecodeError(.sealed) }
     let boot = SealedDatagram.boot(in: sealed)
     let (place, isKnown) = self.place(of: boot)
     let key =
       isKnown && senders[place].id == id
-      ? senders[place].key : clusterKey.processKey(cluster: header.cluster, boot: boot)
-    let body = Key.open(
-      sealed[SealedDatagram.counterOffset...], with: key, header: sealed[..<SealedDatagram.bodyOffset])
-    guard let body else { throw DecodeError(.forged) }
+      ? senders[place].key : ring[id]?.processKey(cluster: header.cluster, boot: boot)
+    guard let key, let plain = SealedDatagram.plain(sealed, key) else { throw DecodeError(.forged) }
     // Only now is the counter the sender's own word.
     opened += 1
     let counter = SealedDatagram.counter(in: sealed)
-    let plain = SealedDatagram.plain(sealed[..<Wire.headerSize], body)
     if isKnown {
       guard senders[place].take(counter, id, key, heard: opened, at: now) else { throw DecodeError(.replayed) }
     } else {

@@ -8,9 +8,9 @@ package struct Seal<Key: SealKey>: Sendable {
   package private(set) var ring: KeyRing<Key>
   private let cluster: UInt64
   private let boot: BootID
-  private var processKey: Key.ProcessKey
+  private var processKey: any ProcessKey
   private var counter: UInt64 = 0
-  private var opener: Opener<Key>
+  private var opener: Opener
 
   /// Twice as many senders as there may be members: if there are more, half of them are forgotten at once, and those must not
   /// be members. They take 7 MB.
@@ -33,18 +33,13 @@ package struct Seal<Key: SealKey>: Sendable {
   }
 
   /// The datagram as it goes out.
-  /// - Parameter salt: a random number, from the system, each time.
+  /// - Parameter salt: a random number, drawn from the system after the plain datagram was made.
   /// - Returns: nil if the cipher fails.
   package mutating func seal(_ plain: [UInt8], salt: UInt32) -> [UInt8]? {
     guard ring.mode != .accept else { return plain }
     counter += 1
-    var sealed = SealedDatagram.header(of: plain, ring.first.id, boot, counter: counter, salt: salt)
-    let hidden = Key.seal(
-      SealedDatagram.hiddenPart(of: plain), with: processKey, nonce: sealed[SealedDatagram.counterOffset...],
-      header: sealed[...])
-    guard let hidden else { return nil }
-    sealed += hidden
-    return sealed
+    var sealed = SealedDatagram.header(of: plain, ring.firstID, boot, counter: counter, salt: salt)
+    return processKey.seal(SealedDatagram.hiddenPart(of: plain), into: &sealed) ? sealed : nil
   }
 
   /// What came, as the protocol reads it.
@@ -73,7 +68,7 @@ package struct Seal<Key: SealKey>: Sendable {
 
   /// Who sealed with which key.
   package var keysInUse: KeysInUse {
-    KeysInUse(own: ring.mode == .accept ? nil : ring.first.id, others: opener.uses)
+    KeysInUse(own: ring.mode == .accept ? nil : ring.firstID, others: opener.uses)
   }
 }
 

@@ -6,26 +6,25 @@
 
 /// A key of the cluster, with the cipher that it is for.
 package protocol SealKey: Equatable, Sendable {
-  /// The key of one process, with which that process alone seals.
-  associatedtype ProcessKey: Sendable
-
   /// Tells it from others, and gives nothing of it away.
   var id: KeyID { get }
 
   /// Derives the key of a process. Without this key nobody can.
   /// - Parameter cluster: the hash of the cluster's name.
-  func processKey(cluster: UInt64, boot: BootID) -> ProcessKey
+  func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
+}
 
+/// The key of one process, with which that process alone seals. It is no associated type of `SealKey`, because the compiler does
+/// not specialise across targets, and each datagram would pay for looking up the layout of its sender's entry.
+package protocol ProcessKey: Sendable {
   /// Encrypts a body and authenticates it together with the header.
-  /// - Parameter nonce: twelve bytes that this key has never had before.
-  /// - Returns: as many bytes as the body has, and a tag. Nil if the cipher fails.
-  static func seal(
-    _ body: ArraySlice<UInt8>, with key: ProcessKey, nonce: ArraySlice<UInt8>, header: ArraySlice<UInt8>
-  ) -> [UInt8]?
+  /// - Parameter datagram: the header, which ends in a nonce that this key has never had. The encrypted body and a tag are appended.
+  /// - Returns: false if the cipher fails.
+  func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool
 
-  /// The body, unless the tag says that somebody else sealed it, or changed something.
-  /// - Parameter box: the nonce, and what `seal` returned for it.
-  static func open(_ box: ArraySlice<UInt8>, with key: ProcessKey, header: ArraySlice<UInt8>) -> [UInt8]?
+  /// Appends the decrypted body of a sealed datagram, which has at least `SealedDatagram.leastSize` bytes.
+  /// - Returns: false if the tag says that somebody else sealed it, or changed something.
+  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool
 }
 
 /// A random number that a process draws when it starts.
@@ -64,6 +63,9 @@ package struct KeyRing<Key: SealKey>: Equatable, Sendable {
 
   /// The key that seals.
   package var first: Key { keys[0] }
+  var firstID: KeyID { ids[0] }
+
+  func contains(_ id: KeyID) -> Bool { ids.contains(id) }
 
   subscript(id: KeyID) -> Key? { ids.firstIndex(of: id).map { keys[$0] } }
 }

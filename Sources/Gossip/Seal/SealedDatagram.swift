@@ -39,7 +39,7 @@ package enum SealedDatagram {
   /// What is in the clear of a datagram with this plain one in it.
   static func header(of plain: [UInt8], _ id: KeyID, _ boot: BootID, counter: UInt64, salt: UInt32) -> [UInt8] {
     var header: [UInt8] = []
-    header.reserveCapacity(Wire.maximumSize)
+    header.reserveCapacity(plain.count - Wire.headerSize + leastSize)
     header += plain[..<Wire.headerSize]
     header[1] |= Wire.sealedFlag
     for number in [id.number, boot.high, boot.low, counter] { put(number, into: &header) }
@@ -52,12 +52,13 @@ package enum SealedDatagram {
     plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]
   }
 
-  /// The plain datagram with this header and this body, the same to the last bit.
-  static func plain(_ header: ArraySlice<UInt8>, _ body: [UInt8]) -> [UInt8] {
-    var plain = Array(header)
-    plain.reserveCapacity(header.count + body.count + Wire.checksumSize)
+  /// The plain datagram in a sealed one, the same to the last bit; nil if this key did not seal it.
+  static func plain(_ sealed: [UInt8], _ key: any ProcessKey) -> [UInt8]? {
+    var plain: [UInt8] = []
+    plain.reserveCapacity(sealed.count - leastSize + Wire.headerSize + Wire.checksumSize)
+    plain += sealed[..<Wire.headerSize]
     plain[1] &= ~Wire.sealedFlag
-    plain += body
+    guard key.open(sealed, into: &plain) else { return nil }
     if plain.count > Wire.foreignAnswerSize { put(Checksum.crc32c(plain[...]), into: &plain) }
     return plain
   }

@@ -14,26 +14,31 @@ package struct SimulatedKey: SealKey {
 
   package var id: KeyID { KeyID(number) }
 
-  package func processKey(cluster: UInt64, boot: BootID) -> SecretKey {
-    SecretKey(low: cluster ^ boot.high, high: number ^ boot.low << 32)
+  package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
+    ToyCipher(key: SecretKey(low: cluster ^ boot.high, high: number ^ boot.low << 32))
   }
+}
 
-  package static func seal(
-    _ body: ArraySlice<UInt8>, with key: SecretKey, nonce: ArraySlice<UInt8>, header: ArraySlice<UInt8>
-  ) -> [UInt8]? {
+/// The key of one simulated process.
+private struct ToyCipher: ProcessKey {
+  let key: SecretKey
+
+  func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
     let hidden = masked(body)
-    return hidden + tag(hidden[...], key, header)
+    datagram += hidden + tag(hidden[...], datagram[...])
+    return true
   }
 
-  package static func open(_ box: ArraySlice<UInt8>, with key: SecretKey, header: ArraySlice<UInt8>) -> [UInt8]? {
-    let hidden = box.dropFirst(SealedDatagram.nonceSize).dropLast(SealedDatagram.tagSize)
-    return box.suffix(SealedDatagram.tagSize).elementsEqual(tag(hidden, key, header)) ? masked(hidden) : nil
+  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+    let hidden = datagram[SealedDatagram.bodyOffset...].dropLast(SealedDatagram.tagSize)
+    plain += masked(hidden)
+    return datagram.suffix(SealedDatagram.tagSize).elementsEqual(tag(hidden, datagram[..<SealedDatagram.bodyOffset]))
   }
 
   /// Whoever takes a sealed body for a plain one shall not understand it.
-  private static func masked(_ body: ArraySlice<UInt8>) -> [UInt8] { body.map { $0 ^ 0xA5 } }
+  private func masked(_ body: ArraySlice<UInt8>) -> [UInt8] { body.map { $0 ^ 0xA5 } }
 
-  private static func tag(_ hidden: ArraySlice<UInt8>, _ key: SecretKey, _ header: ArraySlice<UInt8>) -> [UInt8] {
+  private func tag(_ hidden: ArraySlice<UInt8>, _ header: ArraySlice<UInt8>) -> [UInt8] {
     [SipHash.hash(of: header, key: key), SipHash.hash(of: hidden, key: key)].flatMap { hash in
       (0..<8).map { UInt8(truncatingIfNeeded: hash >> (8 * $0)) }
     }
