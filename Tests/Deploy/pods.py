@@ -1,11 +1,13 @@
 """Starts the program as the StatefulSet would, without Kubernetes: two pods with its variables, each in its own network and
-with a directory in place of its disk, and the service's name leads to both. Once with IPv4 addresses and once with IPv6.
+with a directory in place of its disk, and the service's name leads to both. Once with IPv4 addresses, and once with IPv6
+and the overlay that seals datagrams.
 
     .build-tools/bin/python -B Tests/Deploy/pods.py PROGRAM    with kubectl in the PATH
 
 It restarts itself in namespaces of its own. So when it ends, for whatever reason, all that it started ends too.
 """
 
+import base64
 import contextlib
 import os
 import re
@@ -65,6 +67,29 @@ def environment(variables, host, address, disk):
     return {name: re.sub(r"\$\((\w+)\)", lambda match: own[match[1]], value) for name, value in own.items()}
 
 
+def mount_secrets(objects, root):
+    """Writes the pod's secrets below this directory as the kubelet does: behind links, with the volume's mode."""
+    pod = objects["StatefulSet", "unum"]["spec"]["template"]["spec"]
+    places = {mount["name"]: root + mount["mountPath"] for mount in pod["containers"][0]["volumeMounts"]}
+    for volume in pod["volumes"]:
+        place, secret = places[volume["name"]], volume["secret"]
+        os.makedirs(f"{place}/..data")
+        for name, content in objects["Secret", secret["secretName"]]["data"].items():
+            with open(f"{place}/..data/{name}", "wb") as file:
+                file.write(base64.b64decode(content))
+            os.chmod(file.name, secret.get("defaultMode", 0o644))
+            os.symlink(f"..data/{name}", f"{place}/{name}")
+
+
+def sealed_variables(program, root):
+    """The variables of the overlay with a new key, which is below this directory."""
+    key = subprocess.check_output([program, "keygen"], text=True)
+    objects = manifests.build_overlay(manifests.SEALED.read_text(), keys=key)
+    mount_secrets(objects, root)
+    variables = manifests.variables(objects)
+    return variables | {"KEY_FILE": root + variables["KEY_FILE"]}
+
+
 def end(pods):
     """Ends all of them at once."""
     for pod in pods:
@@ -89,6 +114,8 @@ def check(family, program, inside, variables, grace):
         try:
             meet(addresses)
             share(addresses)
+            if ask(addresses[0], "/members?format=json")[1].count('"key":') != (2 if "KEY_FILE" in variables else 0):
+                sys.exit(f"{family}: the pods do not seal as their manifests say")
             for prefix, own in zip(([], inside), environments):
                 command(*prefix, program, "health", env=own, stdout=subprocess.DEVNULL)
             end(pods)
@@ -145,11 +172,11 @@ def main():
                               sys.executable, "-B", __file__, program])
     objects = manifests.build(manifests.BASE)
     grace = objects["StatefulSet", "unum"]["spec"]["template"]["spec"]["terminationGracePeriodSeconds"]
-    with tempfile.NamedTemporaryFile() as hosts:
+    with tempfile.NamedTemporaryFile() as hosts, tempfile.TemporaryDirectory() as root:
         command("mount", "--bind", hosts.name, "/etc/hosts")
         inside = network()
-        for family in FAMILIES:
-            check(family, program, inside, manifests.variables(objects), grace)
+        for family, variables in zip(FAMILIES, (manifests.variables(objects), sealed_variables(program, root))):
+            check(family, program, inside, variables, grace)
             print(f"{family}: two pods found each other and shared a value")
 
 
