@@ -20,6 +20,18 @@ package struct StoredFile: Sendable {
     guard number >= 0 else { throw .last }
   }
 
+  /// Opens or creates a file that processes take turns with, and waits for our turn, which lasts until the file is closed.
+  package init(sharing path: String) throws(SystemError) {
+    number = unsafe open(path, O_RDWR | O_CLOEXEC | O_CREAT, 0o600)
+    guard number >= 0 else { throw .last }
+    while flock(number, LOCK_EX) != 0 {
+      let error = SystemError.last
+      guard error != .interrupted else { continue }
+      shut()
+      throw error
+    }
+  }
+
   /// Opens a file for reading alone. It never waits, not even for somebody to write into a pipe.
   package init(reading path: String) throws(SystemError) {
     number = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
@@ -60,6 +72,11 @@ package struct StoredFile: Sendable {
     let written = unsafe bytes.withUnsafeBytes { unsafe pwrite(number, $0.baseAddress, $0.count, off_t(offset)) }
     guard written >= 0 else { throw .last }
     guard written == bytes.count else { throw .noSpace }
+  }
+
+  /// Cuts off what follows this many bytes.
+  package func truncate(to count: Int) throws(SystemError) {
+    guard ftruncate(number, off_t(count)) == 0 else { throw .last }
   }
 
   /// Returns when everything written is on the disk.
@@ -103,9 +120,6 @@ package enum Directory {
     #endif
     guard result == 0 else { throw .last }
   }
-
-  /// Removes a file, if it is there.
-  package static func remove(_ path: String) { _ = unsafe unlink(path) }
 
   /// Returns when the names in a directory are on the disk.
   package static func sync(_ path: String) throws(SystemError) {

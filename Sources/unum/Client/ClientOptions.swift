@@ -26,44 +26,13 @@ struct ClientOptions: ParsableArguments {
     The exit status is 0 on success, 1 if a node refuses, and 2 if no node answers.
     """
 
-  /// Commands may run at the same time.
-  private static func temporary(_ session: String) -> String { "\(session).\(CurrentProcess.identifier)" }
-
-  private var sessionFile: String? {
-    let file = session ?? CurrentProcess.variable("UNUM_SESSION")
-    return file == "" ? nil : file
+  private var sessionFile: SessionFile? {
+    guard let path = session ?? CurrentProcess.variable("UNUM_SESSION"), !path.isEmpty else { return nil }
+    return SessionFile(path: path)
   }
 
-  /// The stamp in the session file; nil without one.
-  func seen() throws -> Stamp? {
-    guard let session = sessionFile else { return nil }
-    let file: StoredFile
-    do {
-      file = try StoredFile(session, isNew: false)
-    } catch {
-      guard error != .noFile else { return nil }
-      throw OutputFailure(option: "session file", path: session, error: error)
-    }
-    defer { file.shut() }
-    let text = String(decoding: (try? file.content(limit: 64)) ?? [], as: UTF8.self)
-    guard let stamp = Stamp(text: String(text.prefix { !$0.isNewline })) else {
-      throw ConfigurationError(
-        given: "session file \(session)", problem: "has no stamp such as 7.5", remedy: "name another file, or remove it"
-      )
-    }
-    return stamp
-  }
-
-  /// If the session cannot be kept, this fails before anything is written to a node.
-  private func checkSession() throws {
-    guard let session = sessionFile else { return }
-    do {
-      try StoredFile(ClientOptions.temporary(session), isNew: true).shut()
-      Directory.remove(ClientOptions.temporary(session))
-    } catch {
-      throw OutputFailure(option: "session file", path: session, error: error)
-    }
-  }
+  /// The stamp in the session file; nil without one. If the session cannot be kept, this fails before a node is asked.
+  func seen() throws -> Stamp? { try sessionFile?.merge(nil) }
 
   /// The path with these parameters and what the session knows.
   func target(_ path: String, _ parameters: [String] = []) throws -> String {
@@ -72,22 +41,10 @@ struct ClientOptions: ParsableArguments {
   }
 
   /// Keeps a stamp, unless the session has a greater one.
-  func keep(_ stamp: Stamp?) throws {
-    guard let session = sessionFile, let stamp, try seen().map({ $0 < stamp }) ?? true else { return }
-    do {
-      let file = try StoredFile(ClientOptions.temporary(session), isNew: true)
-      defer { file.shut() }
-      try file.write(Array("\(stamp.text)\n".utf8), at: 0)
-      try Directory.rename(ClientOptions.temporary(session), to: session)
-    } catch {
-      Directory.remove(ClientOptions.temporary(session))
-      throw OutputFailure(option: "session file", path: session, error: error)
-    }
-  }
+  func keep(_ stamp: Stamp?) throws { if let stamp { try sessionFile?.merge(stamp) } }
 
   /// Asks, prints the answer, and ends with the right status.
   func run(_ client: NodeClient, _ method: String, _ target: String, within time: Duration = .seconds(5)) async throws {
-    try checkSession()
     let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
       try await client.ask(method, target, within: time)
     }
