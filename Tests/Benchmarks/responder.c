@@ -2,10 +2,14 @@
  * This costs only what the kernel costs; what a server costs beyond that is its own. The fixed answer is as long as
  * Unum's answer to GET /get, so that both move the same bytes.
  *
- *   cc -O2 -o responder responder.c && ./responder PORT
+ *   cc -O2 -o responder responder.c && ./responder PORT [FILE]
+ *
+ * With a file it is a yardstick for durable writes: it reads all requests that wait, writes one page in place, syncs it, and then
+ * answers them. A second thread for the disk was no faster on two cores.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <netinet/tcp.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,7 +19,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { EVENTS = 128, REQUEST = 2048 };
+enum { EVENTS = 128, REQUEST = 2048, PAGE = 4096 };
 
 static const char ANSWER[] =
     "HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 2\r\n"
@@ -53,26 +57,43 @@ static void welcome(int set, int listener) {
   }
 }
 
-static void answer(int client) {
+static int asks(int client) {
   char request[REQUEST];
-  /* A client that is gone, or does not take its answer, is not worth another line here. */
-  if (recv(client, request, sizeof request, 0) <= 0 ||
-      send(client, ANSWER, sizeof ANSWER - 1, MSG_NOSIGNAL) != (ssize_t)(sizeof ANSWER - 1))
-    close(client);
+  if (recv(client, request, sizeof request, 0) > 0) return 1;
+  close(client);
+  return 0;
+}
+
+static void answer(int client) {
+  if (send(client, ANSWER, sizeof ANSWER - 1, MSG_NOSIGNAL) != (ssize_t)(sizeof ANSWER - 1)) close(client);
+}
+
+static void store(int file) {
+  static unsigned char page[PAGE];
+  page[0]++;
+  if (pwrite(file, page, PAGE, 0) != PAGE || fdatasync(file) < 0) fail("store");
 }
 
 int main(int count, char **arguments) {
   struct epoll_event ready[EVENTS];
-  int set = epoll_create1(EPOLL_CLOEXEC), listener = listening(count > 1 ? atoi(arguments[1]) : 8090);
+  int set = epoll_create1(EPOLL_CLOEXEC), listener = listening(count > 1 ? atoi(arguments[1]) : 8090), file = -1;
   if (set < 0) fail("epoll_create1");
+  if (count > 2 && (file = open(arguments[2], O_WRONLY | O_CREAT | O_EXCL, 0600)) < 0) fail(arguments[2]);
   watch(set, listener);
   for (;;) {
-    int events = epoll_wait(set, ready, EVENTS, -1);
+    int events = epoll_wait(set, ready, EVENTS, -1), waiting[EVENTS], writers = 0;
     for (int i = 0; i < events; i++) {
-      if (ready[i].data.fd == listener)
+      int fd = ready[i].data.fd;
+      if (fd == listener)
         welcome(set, listener);
+      else if (!asks(fd))
+        continue;
+      else if (file < 0)
+        answer(fd);
       else
-        answer(ready[i].data.fd);
+        waiting[writers++] = fd;
     }
+    if (writers > 0) store(file);
+    for (int i = 0; i < writers; i++) answer(waiting[i]);
   }
 }
