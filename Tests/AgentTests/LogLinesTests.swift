@@ -41,14 +41,14 @@ import Testing
         )
       ),
       (
-        .writeRestored(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
+        .writeKept(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
         .init(
           .notice,
-          "Restored write: 3 of generation 2 is not lost after all: 8 of generation 4 was written on top of it")
+          "Kept write: 3 of generation 2 is not lost after all: 8 of generation 4 was written on top of it")
       ),
       (
         .writesLost(1, last: Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
-        .init(.warning, "Lost write: 3 of generation 2, accepted here, lost to 9 of generation 2 on all members")
+        .init(.warning, "Lost write: 3 of generation 2, accepted here, lost to 9 of generation 2")
       ),
       (
         .writesUnknown(12, since: Stamp(generation: 50, value: 9)),

@@ -166,9 +166,10 @@ def unheard_at_times(cluster, node):
 def one_after_the_other(cluster, watch):
     cluster.kill(4)
     cluster.split([0, 1])
+    watch.expect("n5 is killed, and the others are split into two halves", "UnumDown", "UnumMembersDiffer")
+    # Only now, or n5 might know of them, and nobody could confirm the loss.
     cluster.write(0, 1)
     cluster.write(2, 2)
-    watch.expect("n5 is killed, and the others are split into two halves", "UnumDown", "UnumMembersDiffer")
     cluster.mend([0, 1])
     watch.expect("the halves meet again, and each had a write", "UnumWritesLost")
     cluster.restart(4, ADVERTISE_ADDR="10.77.0.99")

@@ -64,12 +64,12 @@ import Testing
     #expect(register.ownWrites.losses.restored == 1 && register.ownWrites.losses.recent.isEmpty)
   }
 
-  @Test func `memory is bounded: surplus writes are unknown, and the last seventeen losses keep their names`() {
+  @Test func `memory is bounded: the oldest writes are unknown, and the last seventeen losses keep their names`() {
     var register = contested(2050)
-    #expect(register.ownWrites.losses.contested == 2048 && register.ownWrites.unknown == 2)
+    #expect(register.ownWrites.losses.contested == 1794 && register.ownWrites.unknown == 256)
     _ = register.judge(by: evidence(), stored: nil)
-    #expect(register.ownWrites.losses.lost == 2048)
-    #expect(register.ownWrites.losses.recent.map(\.noticed) == Array(2031..<2048))
+    #expect(register.ownWrites.losses.lost == 1794)
+    #expect(register.ownWrites.losses.recent.map(\.noticed) == Array(2033..<2050))
   }
 
   // MARK: The roll call
@@ -78,18 +78,44 @@ import Testing
     let context = Stage.settled(2).node.context
     var call = RollCall()
     for peer in [Peer(1), Peer(2)] { call.heard(peer.message(.gossip), holding: .initial) }
-    #expect(call.advance(lastLoss: nil, context).agreedSince == nil, "it had not begun")
+    #expect(call.advance(holding: .initial, lastLoss: nil, context).agreedSince == nil, "it had not begun")
     var storing = Peer(1).message(.gossip)
     storing.sender.durability = .storing
     call.heard(storing, holding: .initial)
-    call.heard(Peer(1).message(.gossip), holding: Stamp(generation: 1, value: 1))
+    call.heard(Peer(1).message(.gossip), holding: Write(Stamp(generation: 1, value: 1)))
     call.heard(Peer(2).message(.gossip), holding: .initial)
-    #expect(call.advance(lastLoss: nil, context).agreedSince == nil)
+    #expect(call.advance(holding: .initial, lastLoss: nil, context).agreedSince == nil)
     call.heard(Peer(1).message(.gossip), holding: .initial)
-    let evidence = call.advance(lastLoss: time(7), context)
+    let evidence = call.advance(holding: .initial, lastLoss: time(7), context)
     #expect(evidence.agreedSince == context.time && evidence.missingSince == time(7))
     #expect(context.time - evidence.expiry == .milliseconds(63_200))
-    #expect(call.advance(lastLoss: nil, context).agreedSince == nil, "the next one starts from nothing")
+    #expect(
+      call.advance(holding: .initial, lastLoss: nil, context).agreedSince == nil, "the next one starts from nothing")
+  }
+
+  @Test(arguments: [(1, nil, false), (2, nil, true), (4, 2, false), (4, 3, true)] as [(Int, UInt64?, Bool)])
+  func `in a stream a member and its disk may lag, but not behind the start of the roll call`(
+    shown: Int, stored: UInt64?, isPresent: Bool
+  ) {
+    let (context, writes) = (
+      Stage.settled(1).node.context, Array(sequence(first: Write.initial) { $0.next(1) }.prefix(6))
+    )
+    var (call, message) = (RollCall(), Peer(1).message(.gossip))
+    _ = call.advance(holding: writes[2].stamp, lastLoss: nil, context)
+    message.stamp = writes[shown].stamp
+    if stored != nil { (message.sender.durability, message.sender.storedGeneration) = (.storing, stored) }
+    call.heard(message, holding: writes[5])
+    #expect((call.advance(holding: writes[5].stamp, lastLoss: nil, context).agreedSince != nil) == isPresent)
+  }
+
+  @Test(arguments: [Durability.stored, .storing])
+  func `a member that left is missing only if its disk was behind`(durability: Durability) {
+    var (stage, call) = (Stage.settled(1), RollCall())
+    var message = Peer(1).message(.gossip, rumours: [Peer(1).record(.left)])
+    message.sender.durability = durability
+    _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
+    let evidence = call.advance(holding: .initial, lastLoss: nil, stage.node.context)
+    #expect((evidence.missingSince != nil) == (durability == .storing))
   }
 
   // MARK: In a cluster
@@ -100,6 +126,21 @@ import Testing
     for name in ["b", "c"] { harness.start(name, seeds: ["a"]) }
     harness.run(.seconds(3))
     return harness
+  }
+
+  @Test func `a loss is counted while a stream goes on, and a node that leaves earlier calls it unknown`() {
+    var harness = cluster()
+    harness.set("a", 5)
+    harness.set("b", 9)
+    harness.run(.milliseconds(10))
+    var leaving = harness
+    leaving.handle("a", .leaveRequested)
+    #expect(leaving.status(on: "a").unknownWrites == 1)
+    for value in 0..<5000 as Range<Int64> {
+      harness.set("a", value)
+      harness.run(.milliseconds(1))
+    }
+    #expect(harness.status(on: "a").lostWrites == 1)
   }
 
   @Test func `a write that a member carries into a partition is never counted as lost`() {

@@ -72,7 +72,7 @@ import Testing
     let lost = own
     #expect(hear(register([9, 9, 9], onTopOf: base), &own)?.contested == stamps(2...4, 1))
     // Too far for the lineage to name more than the last of the three.
-    #expect(hear(register(Array(repeating: 5, count: 8), onTopOf: lost), &own)?.restored == stamps(2...4, 1))
+    #expect(hear(register(Array(repeating: 5, count: 8), onTopOf: lost), &own)?.kept == stamps(2...4, 1))
     #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.losses.lost == 0)
   }
 

@@ -122,7 +122,7 @@ struct Transcript {
     case .concurrentWrites(let kept, let dropped): "keeps \(text(kept)) and drops \(text(dropped))"
     case .writeContested(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
     case .writesLost(let count, let last, _): "lost \(count) of its writes, the last \(text(last))"
-    case .writeRestored(let write, let winner): "has its write \(text(write)) back by \(text(winner))"
+    case .writeKept(let write, let winner): "has its write \(text(write)) back by \(text(winner))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
     case .clocksDiffer(_, let address, _): "finds the clock of \(name(address)) far ahead"

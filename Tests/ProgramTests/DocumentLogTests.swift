@@ -17,7 +17,7 @@ import Testing
     .valueChanged(from: .initial, to: Stamp(generation: 1, value: 5), notifier: "n2"),
     .concurrentWrites(kept: Stamp(generation: 2, value: 9), dropped: Stamp(generation: 2, value: 3)),
     .writeContested(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
-    .writeRestored(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
+    .writeKept(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
     .writesLost(5, last: Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
     .writesUnknown(12, since: Stamp(generation: 50, value: 9)),
     .stampGivenUp(Stamp(generation: 1_890_000_000_000_000, value: 3), for: Stamp(generation: 2, value: 9)),
@@ -68,7 +68,7 @@ import Testing
     case .noSeedAnswered: 13
     case .refuted: 14
     case .heldBack: 15
-    case .writeRestored: 16
+    case .writeKept: 16
     case .writesUnknown: 17
     case .memberElsewhere: 18
     case .storeFailed: 19

@@ -77,7 +77,8 @@ import Testing
 
   private func picture(_ members: [String]) -> ClusterPicture {
     var picture = ClusterPicture(of: "node", at: .now)
-    let rest = #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"lost_writes":1,"local_health":2"#
+    let rest =
+      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"contested_writes":1,"lost_writes":1,"unknown_writes":1,"local_health":2"#
     picture.take(members: "{\"members\":[\(members.joined(separator: ","))],\(rest)}", at: .now)
     for second in 10...30 {
       let reason =
@@ -95,6 +96,7 @@ import Testing
     #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })
     #expect(lines[1] == "Value 5, generation 7")
     #expect(lines[2] == "49 of 50 active members hold it")
+    #expect(lines.contains { $0.hasSuffix("3, 1 to 3 lost") })
     #expect(
       lines.contains { $0.hasPrefix("n41 ") && $0.contains(" suspect ") && $0.contains(" 41 ms ") })
     #expect(lines.contains { $0.hasPrefix("n44 ") && $0.hasSuffix("behind") }, "\(lines)")

@@ -46,9 +46,12 @@ groups:
           description: "Writes usually arrive within milliseconds. Look for lost datagrams between them."
       - alert: UnumWritesLost
         # Rounded, because `increase` makes two equal rises differ by a fraction. A write that was restored is not lost.
-        expr: round(increase(unum_lost_writes_total[10m])) > round(increase(unum_restored_writes_total[10m]))
+        # A write that stays contested is probably lost, but some member cannot confirm it.
+        expr: >-
+          round(increase(unum_lost_writes_total[10m])) > round(increase(unum_restored_writes_total[10m]))
+          or min_over_time(unum_contested_writes[40s]) > 0
         annotations:
-          summary: "Writes on {{ $labels.instance }} were lost to concurrent ones"
+          summary: "Writes on {{ $labels.instance }} gave way to concurrent ones"
           description: >-
             Its log names them. Clients that write at the same time need ?seen=, or a database with
             transactions.

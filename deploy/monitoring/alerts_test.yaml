@@ -92,11 +92,26 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a}
             exp_annotations:
-              summary: "Writes on a were lost to concurrent ones"
+              summary: "Writes on a gave way to concurrent ones"
               description: >-
                 Its log names them. Clients that write at the same time need ?seen=, or a database with
                 transactions.
       - {eval_time: 20m, alertname: UnumWritesLost, exp_alerts: []}
+  # One is contested for some seconds, and one until the node gives up.
+  - interval: 5s
+    input_series:
+      - {series: 'unum_contested_writes{instance="a"}', values: '0x22 1 1 0x10 1x13 0x30'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: UnumWritesLost, exp_alerts: []}
+      - eval_time: 4m
+        alertname: UnumWritesLost
+        exp_alerts:
+          - exp_labels: {instance: a}
+            exp_annotations:
+              summary: "Writes on a gave way to concurrent ones"
+              description: >-
+                Its log names them. Clients that write at the same time need ?seen=, or a database with
+                transactions.
   # One more was reported as lost, and then restored.
   - interval: 5s
     input_series:

@@ -26,7 +26,7 @@ package enum LogEntry: Equatable, Sendable {
 
 /// The lines that share a budget. Writes on this node show up in the log even if others write much more.
 package enum LineKind: Int, CaseIterable, Sendable {
-  case valueWritten, valueChanged, concurrentWrites, writeContested, writesLost, writeRestored, writesUnknown
+  case valueWritten, valueChanged, concurrentWrites, writeContested, writesLost, writeKept, writesUnknown
   case alive, suspect, dead, left, replaced, forgotten, elsewhere
   case clocksDiffer, refuted, stalled, addressRefused, addressReached
 
@@ -37,7 +37,7 @@ package enum LineKind: Int, CaseIterable, Sendable {
     case .concurrentWrites: self = .concurrentWrites
     case .writeContested: self = .writeContested
     case .writesLost: self = .writesLost
-    case .writeRestored: self = .writeRestored
+    case .writeKept: self = .writeKept
     case .writesUnknown: self = .writesUnknown
     case .memberChanged(_, _, _, let status, _): self = LineKind(status)
     case .memberForgotten: self = .forgotten

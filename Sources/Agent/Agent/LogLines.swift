@@ -60,7 +60,7 @@ package struct LogLines: Sendable {
         "Concurrent writes in generation \(kept.generation): \(kept.value) stays, \(dropped.value) is dropped")
     case .writeContested(let write, let winner): LogLines.contestedLine(write, winner)
     case .writesLost(let count, let write, let winner): LogLines.lostLine(count, write, winner)
-    case .writeRestored(let write, let winner): LogLines.restoredLine(write, winner)
+    case .writeKept(let write, let winner): LogLines.keptLine(write, winner)
     case .writesUnknown(let count, let stamp): LogLines.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
       LogLines.givenUpLine(stamp, other)
@@ -167,7 +167,7 @@ package struct LogLines: Sendable {
     LogLine(
       .warning,
       "Lost write: \(write.value) of generation \(write.generation), accepted here, lost to \(winner.value) of "
-        + "generation \(winner.generation) on all members\(count > 1 ? "; \(count - 1) more lost before it" : "")")
+        + "generation \(winner.generation)\(count > 1 ? "; \(count - 1) more lost before it" : "")")
   }
 
   private static func contestedLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
@@ -177,10 +177,10 @@ package struct LogLines: Sendable {
         + "generation \(winner.generation), which was not written on top of it")
   }
 
-  private static func restoredLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
+  private static func keptLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .notice,
-      "Restored write: \(write.value) of generation \(write.generation) is not lost after all: \(winner.value) of "
+      "Kept write: \(write.value) of generation \(write.generation) is not lost after all: \(winner.value) of "
         + "generation \(winner.generation) was written on top of it")
   }
 

@@ -182,7 +182,9 @@ function show(answer) {
     ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
   the("health").textContent = answer.local_health;
   const lost = Math.max(answer.lost_writes - answer.restored_writes, 0);
-  the("writes").textContent = `${numbers.format(answer.sets)}; ${numbers.format(lost)}`;
+  const most = lost + answer.contested_writes + answer.unknown_writes;
+  const range = numbers.format(lost) + (most > lost ? ` to ${numbers.format(most)}` : "");
+  the("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
 }
 
 async function look() {

@@ -25,7 +25,7 @@ package final class DatagramSeal: Sendable {
     seal.withLockedValue { seal in
       guard seal != nil else { return datagrams }
       var system = SystemRandomNumberGenerator()
-      // One system call for all: a copy of this process that goes on from here seals the same bytes under the same nonces.
+      // One salt for all is safe: counters differ, and a clone of this process would repeat these nonces only for the same bytes.
       let salt: UInt32 = system.next()
       return datagrams.compactMap { bytes, target in
         seal?.seal(bytes, salt: salt).map { ($0, target) }

@@ -1,8 +1,8 @@
 // Finds out whether all members have come over to our side after concurrent writes.
 //
-// A member answers the roll call with any datagram that carries the stamp that we hold at that moment. Members need not show the
-// same stamp, so a roll call also ends in a stream of writes. It sends nothing, because probes reach every member in the end:
-// within a few seconds in a cluster of five, and within half a minute in one of fifty.
+// A member answers the roll call with any datagram that carries our present stamp, or one that led to it since the roll call began.
+// So a roll call also ends in a stream of writes, unless a member always lags by more than a lineage reaches. It sends nothing,
+// because probes reach every member in the end: within a few seconds in a cluster of five, and half a minute in one of fifty.
 //
 // Rejected: pinging all members (a burst from each writer, just when the cluster is busiest), and a time in each member (eight
 // bytes that most nodes never need).
@@ -12,6 +12,8 @@ struct RollCall: Equatable, Sendable {
   /// When to count those present next.
   private(set) var deadline = Instant.distantFuture
   private var began: Instant?
+  /// What we held then.
+  private var floor = Stamp.initial
   /// In address order.
   private var present: [Address] = []
 
@@ -22,26 +24,34 @@ struct RollCall: Equatable, Sendable {
   mutating func stop() { self = RollCall() }
 
   /// A member's own datagram came, and we have merged its stamp.
-  mutating func heard(_ message: Message, holding stamp: Stamp) {
-    // While a member's disk is behind, a greater write of its own may still wait there.
-    guard began != nil, message.stamp == stamp, message.sender.durability != .storing else { return }
+  mutating func heard(_ message: Message, holding held: Write) {
+    guard began != nil, message.stamp >= floor, message.stamp == held.stamp || held.isOnTop(of: message.stamp) else {
+      return
+    }
+    // Until a member's disk has caught up with the roll call, a rival write of its own may still wait there.
+    guard message.sender.durability != .storing || (message.sender.storedGeneration ?? 0) > floor.generation else {
+      return
+    }
     let (index, isPresent) = place(of: message.sender.address)
     if !isPresent { present.insert(message.sender.address, at: index) }
   }
 
   /// Counts those present, and begins the next roll call if all are.
   /// - Parameter lastLoss: when we last lost a member that has not come back, by the address book.
-  mutating func advance(lastLoss: Instant?, _ context: Context) -> Losses.Evidence {
+  mutating func advance(holding stamp: Stamp, lastLoss: Instant?, _ context: Context) -> Losses.Evidence {
     deadline = context.time + Losses.grace
     let timeout = RollCall.longestHeal + context.settings.period * (RollCall.periodsPerMember * context.others)
     var evidence = Losses.Evidence(agreedSince: began, missingSince: lastLoss, expiry: context.time - timeout)
     for index in 0..<context.members.count where index != context.ownIndex {
       let member = context.members[index]
-      if member.state == .dead { evidence.missingSince = max(evidence.missingSince ?? member.since, member.since) }
+      // A member that leaves still stores its last write, which nobody may have seen.
+      if member.state == .dead || member.state == .left && member.durability == .storing {
+        evidence.missingSince = max(evidence.missingSince ?? member.since, member.since)
+      }
       if member.isActive, !place(of: member.address).isPresent { evidence.agreedSince = nil }
     }
     if began.map({ $0 < evidence.expiry }) ?? true || evidence.agreedSince != nil {
-      (began, present) = (context.time, [])
+      (began, floor, present) = (context.time, stamp, [])
     }
     return evidence
   }

@@ -77,7 +77,7 @@ package enum Report: Equatable, Sendable {
   /// This many contested writes are lost, because no member can bring them back. The last of them gave way to this stamp.
   case writesLost(Int, last: Stamp, to: Stamp)
   /// A contested write was kept: somebody had written on top of it, and that led to this stamp.
-  case writeRestored(Stamp, by: Stamp)
+  case writeKept(Stamp, by: Stamp)
   /// This many writes that this node accepted may be lost: nobody can tell whether they led to this stamp.
   case writesUnknown(UInt64, since: Stamp)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).

@@ -70,7 +70,7 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var contestedWrites: Int
   /// How many were declared lost …
   package var lostWrites: UInt64
-  /// … and how many of those came back all the same, by way of somebody that this node did not know of.
+  /// … and how many of those came back anyway, through a node that got them after we had lost it.
   package var restoredWrites: UInt64
   /// How many writes may have been lost; nobody can know.
   package var unknownWrites: UInt64

@@ -117,7 +117,7 @@ extension Node {
     // Only from a member: otherwise a stranger could keep us from passing the stamp on.
     let isDirectMail = message.body == .directMail && member != nil
     merge(stamp, message.lineage, notifier: name, because: isDirectMail ? .directMail : .stamp)
-    if member != nil { rollCall.heard(message, holding: register.stamp) }
+    if member != nil { rollCall.heard(message, holding: Write(register.stamp, register.lineage)) }
     return true
   }
 
@@ -139,7 +139,7 @@ extension Node {
 
   /// Reports what happened to our own writes, and calls the roll for contested ones.
   private mutating func apply(_ verdict: OwnWrites.Verdict, because stamp: Stamp) {
-    for write in verdict.restored { emit(.report(.writeRestored(write, by: stamp))) }
+    for write in verdict.kept { emit(.report(.writeKept(write, by: stamp))) }
     for write in verdict.contested { emit(.report(.writeContested(write, by: stamp))) }
     if !verdict.contested.isEmpty { rollCall.start(at: context.time) }
     if let last = verdict.lost.last {
@@ -150,9 +150,14 @@ extension Node {
 
   /// Declares contested writes lost once no member can bring them back.
   mutating func judgeContestedWrites() {
-    let evidence = rollCall.advance(lastLoss: book.gone.map(\.since).max(), context)
+    let evidence = rollCall.advance(holding: register.stamp, lastLoss: book.gone.map(\.since).max(), context)
     apply(register.judge(by: evidence, stored: writes.hasDisk ? writes.stored : nil), because: register.stamp)
     if register.ownWrites.losses.contested == 0 { rollCall.stop() }
+  }
+
+  /// This node leaves before it can finish a roll call, so its contested writes are unknown.
+  mutating func abandonContestedWrites() {
+    apply(register.judge(by: Losses.Evidence(expiry: .distantFuture), stored: nil), because: register.stamp)
   }
 
   /// If all members hold our stamp, the fates of our writes up to here are settled.
@@ -197,7 +202,7 @@ extension Node {
 
   /// A member's incarnation or generation shows that its clock is far ahead, or ours far behind.
   mutating func clockDiffers(from member: Address, at claimed: UInt64) {
-    // What our clock shows, however wrong, and not the day that we take it for.
+    // Compare with the wall clock, not the effective clock, or a clock that is far behind would seem less wrong.
     skew.differs(from: member, by: claimed - min(claimed, context.now.wall), context, into: &outbox)
     flush()
   }

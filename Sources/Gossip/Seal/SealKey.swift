@@ -14,7 +14,7 @@ package protocol SealKey: Equatable, Sendable {
   func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
 }
 
-/// The key of one process, with which that process alone seals. It is no associated type of `SealKey`, because the compiler does
+/// The key of one process, with which that process alone seals. It is not an associated type of `SealKey`, because the compiler does
 /// not specialise across targets, and each datagram would pay for looking up the layout of its sender's entry.
 package protocol ProcessKey: Sendable {
   /// Encrypts a body and authenticates it together with the header.

@@ -26,7 +26,7 @@ package struct Losses: Equatable, Sendable {
 
   /// What the node knows about those who could still bring a contested write back.
   struct Evidence: Equatable, Sendable {
-    /// Since this time, each active member has shown the stamp that we held at that moment; nil if we do not know such a time.
+    /// Since this time, each active member has shown our stamp, or one that led to it; nil if we do not know such a time.
     var agreedSince: Instant?
     /// When we last lost a member that has not come back. It may know the writes from before that time.
     var missingSince: Instant?
@@ -36,7 +36,7 @@ package struct Losses: Equatable, Sendable {
 
   /// How many writes were declared lost. It only grows.
   package private(set) var lost: UInt64 = 0
-  /// How many of these came back all the same, by way of somebody that we did not know of. It only grows.
+  /// How many of these came back anyway, through a node that got them after we had lost it. It only grows.
   package private(set) var restored: UInt64 = 0
   /// Both lists are in the order in which their writes were replaced.
   private var open: [Entry] = []
@@ -47,7 +47,7 @@ package struct Losses: Equatable, Sendable {
   /// How many lost writes we keep by name. A stamp can name writes up to eight generations back, and with them restore others up
   /// to eight before. In each generation, at most one was ours.
   static let named = 2 * Int(Lineage.reach) + 1
-  /// How many writes may be contested; the fate of further ones is unknown. These take 150 kB, and are enough for a node that
+  /// How many writes may be contested; the fate of older ones is unknown. These take 150 kB, and are enough for a node that
   /// loses a hundred writes a second while a roll call takes 20 s.
   static let mostContested = 2048
   /// How long rival branches get to show themselves before agreement counts. They overtake each other within milliseconds, or
@@ -73,12 +73,14 @@ package struct Losses: Equatable, Sendable {
     return declared + open.suffix(Losses.named)
   }
 
-  /// Adds a contested write. Returns false if there is no room for it.
-  mutating func contest(_ entry: Entry) -> Bool {
-    guard open.count < Losses.mostContested else { return false }
+  /// Adds a contested write. If there is no room, it gives up on the oldest ones, and returns how many there were.
+  mutating func contest(_ entry: Entry) -> UInt64 {
+    // An eighth at once, because that moves all the others.
+    let evicted = open.count < Losses.mostContested ? 0 : Losses.mostContested / 8
+    open.removeFirst(evicted)
     open.append(entry)
     highest = max(highest, entry.loss.write.generation)
-    return true
+    return UInt64(evicted)
   }
 
   /// This write was kept after all, or never accepted. Returns false if it is not here.
@@ -94,7 +96,7 @@ package struct Losses: Equatable, Sendable {
     return true
   }
 
-  /// Gives up on the contested writes that satisfy the condition, and returns how many they are.
+  /// Gives up on the contested writes that satisfy the condition, and returns how many there were.
   mutating func abandon(where isUnknown: (Entry) -> Bool) -> UInt64 {
     let before = open.count
     open.removeAll(where: isUnknown)

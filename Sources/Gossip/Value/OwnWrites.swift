@@ -5,7 +5,7 @@
 // where their histories part (`Fork`): our writes from there on are contested. If they do not reach that far, nobody can
 // know, and that is counted too.
 //
-// If somebody wrote on top of a contested write elsewhere, and that branch wins later, the write is restored. Otherwise it is
+// If somebody wrote on top of a contested write elsewhere, and that branch wins later, the write is kept. Otherwise it is
 // lost (`Losses`). Once all members hold our stamp, every later write is on top of it, and the writes that led to it are settled.
 //
 // Only the last few generations are remembered write by write. No lineage names anything older, so all writes before them
@@ -18,7 +18,7 @@ package struct OwnWrites: Equatable, Sendable {
   struct Verdict: Equatable, Sendable {
     var contested: [Stamp] = []
     /// They had been contested.
-    var restored: [Stamp] = []
+    var kept: [Stamp] = []
     var lost: [LostWrite] = []
     /// How many writes nobody can judge any longer.
     var unknown: UInt64 = 0
@@ -141,9 +141,9 @@ package struct OwnWrites: Equatable, Sendable {
       losses.remove(write.stamp)
       let index = recent.firstIndex { $0.write.stamp > write.stamp } ?? recent.count
       recent.insert(Made(write: write, time: entry.written), at: index)
-      verdict.restored.append(write.stamp)
+      verdict.kept.append(write.stamp)
     }
-    verdict.restored.sort()
+    verdict.kept.sort()
   }
 
   /// These did not lead to the new stamp.
@@ -153,7 +153,7 @@ package struct OwnWrites: Equatable, Sendable {
     for made in recent where isReplaced(made.write) {
       verdict.contested.append(made.write.stamp)
       let loss = LostWrite(write: made.write, winner: winner, noticed: now.wall)
-      if !losses.contest(Losses.Entry(loss: loss, written: made.time, replaced: now.monotonic)) { verdict.unknown += 1 }
+      verdict.unknown += losses.contest(Losses.Entry(loss: loss, written: made.time, replaced: now.monotonic))
     }
     recent.removeAll { isReplaced($0.write) }
   }

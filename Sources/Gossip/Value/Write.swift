@@ -6,7 +6,7 @@
 //   waits for the disk, if there is one; nobody sees it yet                PendingWrites
 //   is shown, answered and pushed; may still lose to a concurrent write    Register
 //   is watched: kept, contested or unknown, and settled in the end         OwnWrites
-//   if contested, waits for a roll call: restored, lost or unknown         Losses
+//   if contested, waits for a roll call: kept, lost or unknown             Losses
 //   meanwhile its client may wait until others hold it                     CopyWaits
 //
 // The states have different owners because different things end them: the first stamp of a peer, the disk, a greater stamp, what

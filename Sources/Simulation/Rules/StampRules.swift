@@ -45,7 +45,7 @@ struct StampRules {
         if !isNews || winner < write || history.isWritten(winner, onTopOf: write) {
           findings.broken(.lossIsTrue, "\(write) is reported as contested by \(winner)")
         }
-      case .report(.writeRestored(let write, let winner)):
+      case .report(.writeKept(let write, let winner)):
         if lost.remove(write) == nil {
           findings.broken(.lossIsTrue, "\(write) is restored by \(winner), and was not lost")
         }

@@ -19,14 +19,17 @@ struct Figures: Sendable {
   private var roundTrips: [Double] = []
   private var health = 0.0
   private var writes = 0.0
-  private var lost = 0.0
+  /// How many are lost; a range if some may be.
+  private var lost = "0"
 
   /// - Parameter rest: what follows the members in the answer.
   mutating func take(members rest: String, roundTrips: [Double]) {
     func number(_ name: String) -> Double { JSONText.number(name, in: rest) ?? 0 }
     self.roundTrips = roundTrips.sorted()
     (health, writes) = (number("local_health"), number("sets"))
-    lost = max(number("lost_writes") - number("restored_writes"), 0)
+    let least = max(number("lost_writes") - number("restored_writes"), 0)
+    let most = least + number("contested_writes") + number("unknown_writes")
+    lost = Figures.whole(least) + (most > least ? " to \(Figures.whole(most))" : "")
   }
 
   mutating func take(metrics text: String, at now: ContinuousClock.Instant) {
@@ -52,7 +55,7 @@ struct Figures: Sendable {
     return [
       Figures.line("Round trips", trips, "Local health", "\(Figures.whole(health)) (0 is well)"),
       Figures.line(
-        "Pings unanswered", unanswered, "Writes here", "\(Figures.whole(writes)), \(Figures.whole(lost)) lost"
+        "Pings unanswered", unanswered, "Writes here", "\(Figures.whole(writes)), \(lost) lost"
       ),
       Figures.line("Datagrams a second", rates, "", ""),
     ]
