@@ -167,7 +167,7 @@ def one_after_the_other(cluster, watch):
     cluster.kill(4)
     cluster.split([0, 1])
     watch.expect("n5 is killed, and the others are split into two halves", "UnumDown", "UnumMembersDiffer")
-    # Only now, or n5 might know of them, and nobody could confirm the loss.
+    # The losing write stays contested, because n5 is dead.
     cluster.write(0, 1)
     cluster.write(2, 2)
     cluster.mend([0, 1])

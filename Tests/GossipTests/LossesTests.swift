@@ -18,18 +18,14 @@ import Testing
     return register
   }
 
-  private func evidence(agreed: Int64? = 12_000, missing: Int64? = nil, expiry: Int64 = 0) -> Losses.Evidence {
-    Losses.Evidence(agreedSince: agreed.map(time), missingSince: missing.map(time), expiry: time(expiry))
+  private func evidence(agreed: Int64? = 12_000, expiry: Int64 = 0) -> Losses.Evidence {
+    Losses.Evidence(agreedSince: agreed.map(time), expiry: time(expiry))
   }
 
-  @Test(
-    arguments: [(nil, nil, 0), (11_999, nil, 0), (12_000, nil, 1), (12_000, 9_999, 1), (12_000, 10_000, 0)]
-      as [(Int64?, Int64?, Int)])
-  func `a write is lost when all that may know it have agreed, a second after it gave way`(
-    agreed: Int64?, missing: Int64?, lost: Int
-  ) {
+  @Test(arguments: [(nil, 0), (11_999, 0), (12_000, 1)] as [(Int64?, Int)])
+  func `a write is lost when all members have agreed, a second after it gave way`(agreed: Int64?, lost: Int) {
     var register = contested()
-    #expect(register.judge(by: evidence(agreed: agreed, missing: missing), stored: nil).lost.count == lost)
+    #expect(register.judge(by: evidence(agreed: agreed), stored: nil).lost.count == lost)
     #expect(register.ownWrites.losses.lost == lost && register.ownWrites.losses.contested == 1 - lost)
     #expect(register.isSuperseded(Stamp(generation: 1, value: 1)) == true)
   }
@@ -72,25 +68,65 @@ import Testing
     #expect(register.ownWrites.losses.recent.map(\.noticed) == Array(2033..<2050))
   }
 
+  @Test func `a later fork that reaches further back hides no contested write`() {
+    var losses = Losses()
+    let stamps = [5, 3].map { Stamp(generation: $0, value: 1) }
+    for stamp in stamps {
+      _ = losses.contest(
+        Losses.Entry(loss: LostWrite(write: Write(stamp), winner: stamp, noticed: 1), replaced: time(1)))
+    }
+    #expect(stamps.allSatisfy(losses.contains))
+  }
+
+  @Test func `withdrawing a contested write leaves the count of older ones alone`() {
+    var register = Register(at: time(0))
+    for _ in 0..<30 { _ = register.set(1, ceiling: .max, at: time(0)) }
+    let last = register.stamp
+    _ = register.merge(Stamp(generation: 30, value: 2), register.lineage, at: time(0), wall: 1)
+    _ = register.withdraw([last], at: Now(monotonic: time(0), wall: 1))
+    _ = register.merge(Stamp(generation: 99, value: 2), at: time(0), wall: 1)
+    #expect(register.ownWrites.unknown == 29)
+  }
+
+  @Test func `a node counts a loss only after its disk has confirmed the write`() {
+    var stage = Stage { $0.hasDisk = true }
+    stage.pass(.seconds(3))
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    _ = stage.handle(.notified(Stamp(generation: 1, value: 9), by: "it", RequestID(2)))
+    stage.pass(.seconds(5))
+    #expect(stage.status.lostWrites == 0)
+    _ = stage.handle(.stored)
+    stage.pass(.seconds(2))
+    #expect(stage.status.lostWrites == 1)
+  }
+
   // MARK: The roll call
+
+  @Test func `further contested writes do not postpone the roll call`() {
+    var call = RollCall()
+    for milliseconds in [0, 500, 900] as [Int64] { call.start(at: time(milliseconds)) }
+    #expect(call.deadline == time(1000))
+  }
 
   @Test func `a roll call ends when each active member has shown our stamp, with its disk up to date`() {
     let context = Stage.settled(2).node.context
     var call = RollCall()
     for peer in [Peer(1), Peer(2)] { call.heard(peer.message(.gossip), holding: .initial) }
-    #expect(call.advance(holding: .initial, lastLoss: nil, context).agreedSince == nil, "it had not begun")
+    #expect(call.advance(holding: .initial, missesMembers: false, context).agreedSince == nil, "it had not begun")
     var storing = Peer(1).message(.gossip)
     storing.sender.durability = .storing
     call.heard(storing, holding: .initial)
     call.heard(Peer(1).message(.gossip), holding: Write(Stamp(generation: 1, value: 1)))
     call.heard(Peer(2).message(.gossip), holding: .initial)
-    #expect(call.advance(holding: .initial, lastLoss: nil, context).agreedSince == nil)
+    #expect(call.advance(holding: .initial, missesMembers: false, context).agreedSince == nil)
     call.heard(Peer(1).message(.gossip), holding: .initial)
-    let evidence = call.advance(holding: .initial, lastLoss: time(7), context)
-    #expect(evidence.agreedSince == context.time && evidence.missingSince == time(7))
+    #expect(call.advance(holding: .initial, missesMembers: true, context).agreedSince == nil)
+    let evidence = call.advance(holding: .initial, missesMembers: false, context)
+    #expect(evidence.agreedSince == context.time)
     #expect(context.time - evidence.expiry == .milliseconds(63_200))
     #expect(
-      call.advance(holding: .initial, lastLoss: nil, context).agreedSince == nil, "the next one starts from nothing")
+      call.advance(holding: .initial, missesMembers: false, context).agreedSince == nil,
+      "the next one starts from nothing")
   }
 
   @Test(arguments: [(1, nil, false), (2, nil, true), (4, 2, false), (4, 3, true)] as [(Int, UInt64?, Bool)])
@@ -101,11 +137,11 @@ import Testing
       Stage.settled(1).node.context, Array(sequence(first: Write.initial) { $0.next(1) }.prefix(6))
     )
     var (call, message) = (RollCall(), Peer(1).message(.gossip))
-    _ = call.advance(holding: writes[2].stamp, lastLoss: nil, context)
+    _ = call.advance(holding: writes[2].stamp, missesMembers: false, context)
     message.stamp = writes[shown].stamp
     if stored != nil { (message.sender.durability, message.sender.storedGeneration) = (.storing, stored) }
     call.heard(message, holding: writes[5])
-    #expect((call.advance(holding: writes[5].stamp, lastLoss: nil, context).agreedSince != nil) == isPresent)
+    #expect((call.advance(holding: writes[5].stamp, missesMembers: false, context).agreedSince != nil) == isPresent)
   }
 
   @Test(arguments: [Durability.stored, .storing])
@@ -114,8 +150,9 @@ import Testing
     var message = Peer(1).message(.gossip, rumours: [Peer(1).record(.left)])
     message.sender.durability = durability
     _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
-    let evidence = call.advance(holding: .initial, lastLoss: nil, stage.node.context)
-    #expect((evidence.missingSince != nil) == (durability == .storing))
+    _ = call.advance(holding: .initial, missesMembers: false, stage.node.context)
+    let evidence = call.advance(holding: .initial, missesMembers: false, stage.node.context)
+    #expect((evidence.agreedSince == nil) == (durability == .storing))
   }
 
   // MARK: In a cluster
@@ -161,17 +198,17 @@ import Testing
       status.stamp.value == 6 && status.contestedWrites == 0 && status.lostWrites == 0 && status.unknownWrites == 0)
   }
 
-  @Test(arguments: [true, false]) func `a dead member makes only those writes unknown that it may have seen`(
-    diesFirst: Bool
-  ) {
+  /// It may still hear us, though we do not hear it. That once made a node count a loss, and take it back.
+  @Test(arguments: [.seconds(5), Settings().tombstoneLifetime + .seconds(20)] as [Duration])
+  func `while a member is dead or forgotten, a contested write ends as unknown`(absence: Duration) {
     var harness = cluster()
     harness.crash("c")
-    if diesFirst { harness.run(.seconds(5)) }
+    harness.run(absence)
     harness.set("a", 5)
     harness.set("b", 9)
-    harness.run(.seconds(diesFirst ? 5 : 65))
+    harness.run(.seconds(65))
     let status = harness.status(on: "a")
-    #expect((status.lostWrites, status.unknownWrites) == (diesFirst ? (1, 0) : (0, 1)))
+    #expect(status.lostWrites == 0 && status.unknownWrites == 1)
     #expect(harness["a"].rollCall == RollCall())
   }
 }

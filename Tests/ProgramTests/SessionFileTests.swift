@@ -2,6 +2,7 @@
 
 import Foundation
 import Gossip
+import Platform
 import Testing
 
 @testable import unum
@@ -19,28 +20,19 @@ import Testing
     #expect(try String(contentsOfFile: file.path, encoding: .utf8) == "2.5\n")
   }
 
-  @Test func `a file with something else in it stays as it is`() throws {
-    try "notes\n".write(toFile: file.path, atomically: false, encoding: .utf8)
+  @Test(arguments: ["notes\n", "1.0\nnotes\n"]) func `a file with something else in it stays as it is`(text: String)
+    throws
+  {
+    try text.write(toFile: file.path, atomically: false, encoding: .utf8)
     #expect(throws: ConfigurationError.self) { try file.merge(.initial) }
-    #expect(try String(contentsOfFile: file.path, encoding: .utf8) == "notes\n")
+    #expect(try String(contentsOfFile: file.path, encoding: .utf8) == text)
+    #expect(throws: ConfigurationError.self) { try SessionFile(path: "/dev/null").merge(nil) }
     #expect(throws: OutputFailure.self) { try SessionFile(path: file.path + "/below").merge(nil) }
   }
 
-  @Test func `commands that run at the same time never bring back an older stamp`() async throws {
-    let setbacks = try await withThrowingTaskGroup { [file] group in
-      for value in 1...4 as ClosedRange<Int64> {
-        group.addTask {
-          var last = Stamp.initial
-          return try (0..<2000).count { _ in
-            let written = Stamp(generation: last.generation + 1, value: value)
-            try file.merge(written)
-            last = try file.merge(nil) ?? .initial
-            return last < written
-          }
-        }
-      }
-      return try await group.reduce(0, +)
-    }
-    #expect(setbacks == 0)
+  @Test func `while one command has the file, no other gets it`() throws {
+    let (one, other) = (try StoredFile(sharing: file.path), try #require(FileHandle(forReadingAtPath: file.path)))
+    defer { one.shut() }
+    #expect(flock(other.fileDescriptor, LOCK_SH | LOCK_NB) == -1)
   }
 }

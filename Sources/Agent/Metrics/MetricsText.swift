@@ -40,7 +40,7 @@ package enum MetricsText {
       status.contestedWrites)
     page.counter("unum_lost_writes_total", "Writes accepted here that lost to concurrent ones.", status.lostWrites)
     page.counter(
-      "unum_restored_writes_total", "Lost writes that came back from a node that was cut off.",
+      "unum_restored_writes_total", "Lost writes that came back through a node that this one did not know of.",
       status.restoredWrites)
     page.counter(
       "unum_unknown_writes_total", "Writes accepted here that may be lost; nobody can know.", status.unknownWrites)

@@ -37,23 +37,26 @@ struct RollCall: Equatable, Sendable {
   }
 
   /// Counts those present, and begins the next roll call if all are.
-  /// - Parameter lastLoss: when we last lost a member that has not come back, by the address book.
-  mutating func advance(holding stamp: Stamp, lastLoss: Instant?, _ context: Context) -> Losses.Evidence {
+  /// - Parameter missesMembers: whether a lost member may still come back, even if it is no longer listed.
+  mutating func advance(holding stamp: Stamp, missesMembers: Bool, _ context: Context) -> Losses.Evidence {
     deadline = context.time + Losses.grace
     let timeout = RollCall.longestHeal + context.settings.period * (RollCall.periodsPerMember * context.others)
-    var evidence = Losses.Evidence(agreedSince: began, missingSince: lastLoss, expiry: context.time - timeout)
-    for index in 0..<context.members.count where index != context.ownIndex {
-      let member = context.members[index]
-      // A member that leaves still stores its last write, which nobody may have seen.
-      if member.state == .dead || member.state == .left && member.durability == .storing {
-        evidence.missingSince = max(evidence.missingSince ?? member.since, member.since)
-      }
-      if member.isActive, !place(of: member.address).isPresent { evidence.agreedSince = nil }
-    }
-    if began.map({ $0 < evidence.expiry }) ?? true || evidence.agreedSince != nil {
-      (began, floor, present) = (context.time, stamp, [])
-    }
+    let isComplete =
+      !missesMembers
+      && (0..<context.members.count).allSatisfy { $0 == context.ownIndex || isAccountedFor(context.members[$0]) }
+    let evidence = Losses.Evidence(agreedSince: isComplete ? began : nil, expiry: context.time - timeout)
+    if isComplete || began.map({ $0 < evidence.expiry }) ?? true { (began, floor, present) = (context.time, stamp, []) }
     return evidence
+  }
+
+  private func isAccountedFor(_ member: Member) -> Bool {
+    switch member.state {
+    case .alive, .suspect: place(of: member.address).isPresent
+    // Even one that died before the write may know it: it may still hear us, or a client may have carried the write there.
+    case .dead: false
+    // A member that leaves still stores its last write, which nobody may have seen.
+    case .left: member.durability != .storing
+    }
   }
 
   private func place(of address: Address) -> (Int, isPresent: Bool) {

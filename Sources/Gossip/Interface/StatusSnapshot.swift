@@ -70,7 +70,7 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var contestedWrites: Int
   /// How many were declared lost …
   package var lostWrites: UInt64
-  /// … and how many of those came back anyway, through a node that got them after we had lost it.
+  /// … and how many of those came back anyway, through a node that we did not know of.
   package var restoredWrites: UInt64
   /// How many writes may have been lost; nobody can know.
   package var unknownWrites: UInt64

@@ -90,10 +90,13 @@ struct AddressBook: Equatable, Sendable {
   /// may have no seeds, or only such as started over too. So we also wait until nobody has come for a while.
   func mayMissWriters(_ context: Context) -> Bool {
     if context.time - newcomerAt <= AddressBook.longestHeal { return true }
-    if gone.contains(where: { context.time - $0.since <= AddressBook.longestPartition }) { return true }
+    if missesMembers(at: context.time) { return true }
     return !allLead(context, to: context.isActive)
       && context.time - context.members[context.ownIndex].since <= AddressBook.longestPartition
   }
+
+  /// Whether a lost member may still come back with writes of its own.
+  func missesMembers(at now: Instant) -> Bool { gone.contains { now - $0.since <= AddressBook.longestPartition } }
 
   /// How long we wait for a lost member before its writes no longer matter. If a partition lasts longer, writes that were accepted
   /// after its first day may be lost without being counted. With a longer wait, a cluster in which a machine fails now and then

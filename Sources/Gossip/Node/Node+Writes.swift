@@ -150,7 +150,8 @@ extension Node {
 
   /// Declares contested writes lost once no member can bring them back.
   mutating func judgeContestedWrites() {
-    let evidence = rollCall.advance(holding: register.stamp, lastLoss: book.gone.map(\.since).max(), context)
+    let evidence = rollCall.advance(
+      holding: register.stamp, missesMembers: book.missesMembers(at: context.time), context)
     apply(register.judge(by: evidence, stored: writes.hasDisk ? writes.stored : nil), because: register.stamp)
     if register.ownWrites.losses.contested == 0 { rollCall.stop() }
   }

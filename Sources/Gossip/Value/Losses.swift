@@ -1,7 +1,7 @@
 // The writes of this node that another stamp replaced without being written on top of them.
 //
 // At first such a write is only contested: another node may have written on top of it, and that branch may still win. In a fast
-// stream this happens many times a second. The write is lost once every member that may have seen it has come over to the
+// stream this happens many times a second. The write is lost once every member has come over to the
 // winner's side (`RollCall`). If we cannot find that out, its fate is unknown.
 //
 // Rejected: counting a loss at once and taking it back later (nobody can trust such a count, or alert on it), and waiting until
@@ -17,26 +17,23 @@ package struct LostWrite: Equatable, Sendable {
 
 /// Contested and lost writes.
 package struct Losses: Equatable, Sendable {
-  /// A replaced write, with the times that say who may know of it.
+  /// A replaced write, and when that happened.
   struct Entry: Equatable, Sendable {
     var loss: LostWrite
-    var written: Instant
     var replaced: Instant
   }
 
   /// What the node knows about those who could still bring a contested write back.
   struct Evidence: Equatable, Sendable {
-    /// Since this time, each active member has shown our stamp, or one that led to it; nil if we do not know such a time.
+    /// Since this time, each member has shown our stamp, or one that led to it; nil if we do not know such a time.
     var agreedSince: Instant?
-    /// When we last lost a member that has not come back. It may know the writes from before that time.
-    var missingSince: Instant?
     /// Writes that were replaced before this time have waited long enough.
     var expiry: Instant
   }
 
   /// How many writes were declared lost. It only grows.
   package private(set) var lost: UInt64 = 0
-  /// How many of these came back anyway, through a node that got them after we had lost it. It only grows.
+  /// How many of these came back anyway, through a node that we did not know of. It only grows.
   package private(set) var restored: UInt64 = 0
   /// Both lists are in the order in which their writes were replaced.
   private var open: [Entry] = []
@@ -109,7 +106,6 @@ package struct Losses: Equatable, Sendable {
     guard let agreed = evidence.agreedSince else { return [] }
     let isLost = { (entry: Entry) in
       entry.replaced + Losses.grace <= agreed && entry.loss.write.stamp <= accepted
-        && evidence.missingSince.map { $0 < entry.written } ?? true
     }
     let entries = open.filter(isLost)
     open.removeAll(where: isLost)

@@ -24,12 +24,6 @@ package struct OwnWrites: Equatable, Sendable {
     var unknown: UInt64 = 0
   }
 
-  /// A write of ours, and when we made it.
-  private struct Made: Equatable, Sendable {
-    var write: Write
-    var time: Instant
-  }
-
   /// The writes that did not lead to the present stamp.
   package private(set) var losses = Losses()
   /// How many writes nobody can judge. It only grows.
@@ -37,7 +31,7 @@ package struct OwnWrites: Equatable, Sendable {
 
   /// Our latest writes that led to the present stamp, oldest first. If two of them came back after a loss, one need not have led
   /// to the other.
-  private var recent: [Made] = []
+  private var recent: [Write] = []
   /// How many came before them.
   private var older: UInt64 = 0
   private var olderSettled: UInt64 = 0
@@ -50,19 +44,19 @@ package struct OwnWrites: Equatable, Sendable {
   private static let memory = 2 * Lineage.reach
 
   /// This write of ours is the present stamp.
-  mutating func wrote(_ write: Write, at now: Instant) {
+  mutating func wrote(_ write: Write) {
     if recent.isEmpty { recent.reserveCapacity(Int(OwnWrites.memory) + 2) }
-    recent.append(Made(write: write, time: now))
+    recent.append(write)
     forgetNames(before: write.generation)
   }
 
   /// Whether this write of ours led to the present stamp, as far back as we know writes one by one.
-  func remembers(_ stamp: Stamp) -> Bool { recent.contains { $0.write.stamp == stamp } }
+  func remembers(_ stamp: Stamp) -> Bool { recent.contains { $0.stamp == stamp } }
 
   /// Nobody has seen these writes. They may appear after a restart, as those of another process.
   mutating func withdraw(_ writes: [Stamp]) {
     let before = recent.count
-    recent.removeAll { writes.contains($0.write.stamp) }
+    recent.removeAll { writes.contains($0.stamp) }
     let named = before - recent.count + writes.count { losses.remove($0) }
     // The others had become too old to be remembered one by one.
     older -= min(older, UInt64(max(0, writes.count - named)))
@@ -97,7 +91,7 @@ package struct OwnWrites: Equatable, Sendable {
     if !isOnTop {
       var fork = Fork(new, from: old)
       // The node that wrote it may have known fewer of our stamp's ancestors than we do.
-      var named = recent.last { new.isOnTop(of: $0.write.stamp) }?.write
+      var named = recent.last { new.isOnTop(of: $0.stamp) }
       if let last = named, last.generation >= fork.generation {
         fork = Fork(generation: last.generation + 1, isCommonBefore: true)
       } else {
@@ -139,8 +133,8 @@ package struct OwnWrites: Equatable, Sendable {
       let led = write.stamp < named.stamp && winner.generation >= named.generation && named.mayBeOnTop(of: write.stamp)
       guard led || new.isOnTop(of: write.stamp) else { continue }
       losses.remove(write.stamp)
-      let index = recent.firstIndex { $0.write.stamp > write.stamp } ?? recent.count
-      recent.insert(Made(write: write, time: entry.written), at: index)
+      let index = recent.firstIndex { $0.stamp > write.stamp } ?? recent.count
+      recent.insert(write, at: index)
       verdict.kept.append(write.stamp)
     }
     verdict.kept.sort()
@@ -150,18 +144,18 @@ package struct OwnWrites: Equatable, Sendable {
   private mutating func contest(
     by winner: Stamp, at now: Now, _ verdict: inout Verdict, where isReplaced: (Write) -> Bool
   ) {
-    for made in recent where isReplaced(made.write) {
-      verdict.contested.append(made.write.stamp)
-      let loss = LostWrite(write: made.write, winner: winner, noticed: now.wall)
-      verdict.unknown += losses.contest(Losses.Entry(loss: loss, written: made.time, replaced: now.monotonic))
+    for write in recent where isReplaced(write) {
+      verdict.contested.append(write.stamp)
+      let loss = LostWrite(write: write, winner: winner, noticed: now.wall)
+      verdict.unknown += losses.contest(Losses.Entry(loss: loss, replaced: now.monotonic))
     }
-    recent.removeAll { isReplaced($0.write) }
+    recent.removeAll(where: isReplaced)
   }
 
   /// Nobody knows which writes led to the new stamp before this generation. What all members held counts as kept, and what was
   /// declared lost stays lost.
   private mutating func doubt(before generation: UInt64, _ verdict: inout Verdict) {
-    let settled = recent.count { $0.write.generation <= settledGeneration }
+    let settled = recent.count { $0.generation <= settledGeneration }
     verdict.unknown += older + UInt64(recent.count - settled) + losses.abandon { $0.loss.write.generation < generation }
     olderSettled += UInt64(settled)
     older = 0
@@ -180,7 +174,7 @@ package struct OwnWrites: Equatable, Sendable {
 
   /// Counts the writes that are too old to be judged one by one.
   private mutating func forgetNames(before generation: UInt64) {
-    while let first = recent.first?.write, first.generation + OwnWrites.memory < generation {
+    while let first = recent.first, first.generation + OwnWrites.memory < generation {
       recent.removeFirst()
       if first.generation <= settledGeneration { olderSettled += 1 } else { older += 1 }
     }

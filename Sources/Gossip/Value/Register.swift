@@ -72,7 +72,7 @@ package struct Register: Equatable, Sendable {
     let latest = latest
     guard latest.generation < ceiling else { return nil }
     let new = latest.next(value)
-    ownWrites.wrote(new, at: now)
+    ownWrites.wrote(new)
     if isHidden {
       if hidden == nil { base = latest }
       hidden = new

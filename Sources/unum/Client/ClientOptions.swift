@@ -31,7 +31,7 @@ struct ClientOptions: ParsableArguments {
     return SessionFile(path: path)
   }
 
-  /// The stamp in the session file; nil without one. If the session cannot be kept, this fails before a node is asked.
+  /// The stamp in the session file; nil without one. If the session file cannot be used, this fails before a node is asked.
   func seen() throws -> Stamp? { try sessionFile?.merge(nil) }
 
   /// The path with these parameters and what the session knows.
@@ -49,7 +49,12 @@ struct ClientOptions: ParsableArguments {
       try await client.ask(method, target, within: time)
     }
     // Even if too few members hold the write, it is written.
-    try keep(head.stamp)
+    do {
+      try keep(head.stamp)
+    } catch {
+      if method == "POST" { Terminal.complain("the value is written, but the session does not know it") }
+      throw error
+    }
     let text = body.hasSuffix("\n") ? String(body.dropLast()) : body
     guard head.status == 200 else {
       if json { Terminal.say(text) } else { Terminal.complain(text) }

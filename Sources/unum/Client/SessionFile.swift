@@ -7,7 +7,7 @@ import Agent
 import Gossip
 import Platform
 
-/// A file whose first line is a stamp, such as `7.5`. An empty one has seen nothing yet.
+/// A file that holds a stamp, such as `7.5`. An empty one has seen nothing yet.
 struct SessionFile {
   let path: String
 
@@ -18,11 +18,13 @@ struct SessionFile {
     do {
       let file = try StoredFile(sharing: path)
       defer { file.shut() }
+      guard try file.kind().isRegular else { throw notAStamp }
       let bytes = try file.content(limit: SessionFile.longest)
-      let held = bytes.isEmpty ? nil : try parse(bytes)
+      let held = try parse(bytes)
       guard let stamp, held.map({ $0 < stamp }) ?? true else { return held }
       let line = Array("\(stamp.text)\n".utf8)
-      try file.write(line, at: 0)
+      // Empty lines cover the rest of a longer stamp, in case this process ends before it has cut that off.
+      try file.write(line + bytes.dropFirst(line.count).map { _ in UInt8(ascii: "\n") }, at: 0)
       try file.truncate(to: line.count)
       return stamp
     } catch let error as SystemError {
@@ -30,10 +32,19 @@ struct SessionFile {
     }
   }
 
-  private func parse(_ bytes: [UInt8]) throws(ConfigurationError) -> Stamp {
-    if let stamp = Stamp(text: String(String(decoding: bytes, as: UTF8.self).prefix { !$0.isNewline })) { return stamp }
-    throw ConfigurationError(
-      given: "session file \(path)", problem: "has no stamp such as 7.5", remedy: "name another file, or remove it")
+  /// A file with more in it than a stamp belongs to somebody else.
+  private func parse(_ bytes: [UInt8]) throws(ConfigurationError) -> Stamp? {
+    let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
+    guard lines.count <= 1, bytes.count < SessionFile.longest else { throw notAStamp }
+    guard let line = lines.first else { return nil }
+    guard let stamp = Stamp(text: String(line)) else { throw notAStamp }
+    return stamp
+  }
+
+  private var notAStamp: ConfigurationError {
+    ConfigurationError(
+      given: "session file \(path)", problem: "is not a file with just a stamp, such as 7.5",
+      remedy: "name another file")
   }
 
   /// In bytes: two numbers of 20 characters fit.
