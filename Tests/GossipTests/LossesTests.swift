@@ -155,6 +155,16 @@ import Testing
     #expect((evidence.agreedSince == nil) == (durability == .storing))
   }
 
+  @Test func `a roll call starts over when a member arrives`() {
+    var call = RollCall()
+    _ = call.advance(holding: .initial, missesMembers: false, Stage.settled(1).node.context)
+    for isComplete in [false, true] {
+      for peer in [Peer(1), Peer(2)] { call.heard(peer.message(.gossip), holding: .initial) }
+      let evidence = call.advance(holding: .initial, missesMembers: false, Stage.settled(2).node.context)
+      #expect((evidence.agreedSince != nil) == isComplete)
+    }
+  }
+
   // MARK: In a cluster
 
   private func cluster() -> Harness {

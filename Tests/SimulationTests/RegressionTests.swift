@@ -22,6 +22,12 @@ private let fourth = third + [.oddNames, .falseNames]
     expectHolds(Trial(seed: 11))
   }
 
+  /// A restarted node had met all members but the one that had written on top of its write.
+  @Test func `a roll call does not end in the middle of a heal`() { expectHolds(Sweep.trial(6252)) }
+
+  /// Not a bug in the protocol: the rule took the answer to a write that had waited for the answer to the notify.
+  @Test func `a write that is accepted in the step of a notify counts`() { expectHolds(Sweep.trial(6566)) }
+
   /// Not a bug in the protocol: the trial blamed accusations that were still due to the faults on the quiet time.
   @Test(arguments: [6, 94, 101] as [UInt64])
   func `an accusation that began under faults is no accusation in quiet`(seed: UInt64) {

@@ -14,6 +14,8 @@ struct RollCall: Equatable, Sendable {
   private var began: Instant?
   /// What we held then.
   private var floor = Stamp.initial
+  /// How many other members were active then.
+  private var others = 0
   /// In address order.
   private var present: [Address] = []
 
@@ -41,11 +43,15 @@ struct RollCall: Equatable, Sendable {
   mutating func advance(holding stamp: Stamp, missesMembers: Bool, _ context: Context) -> Losses.Evidence {
     deadline = context.time + Losses.grace
     let timeout = RollCall.longestHeal + context.settings.period * (RollCall.periodsPerMember * context.others)
+    // While members arrive, a partition is healing, and the next one may bring a rival write. So we start over.
+    if context.others > others { began = nil }
     let isComplete =
       !missesMembers
       && (0..<context.members.count).allSatisfy { $0 == context.ownIndex || isAccountedFor(context.members[$0]) }
     let evidence = Losses.Evidence(agreedSince: isComplete ? began : nil, expiry: context.time - timeout)
-    if isComplete || began.map({ $0 < evidence.expiry }) ?? true { (began, floor, present) = (context.time, stamp, []) }
+    if isComplete || began.map({ $0 < evidence.expiry }) ?? true {
+      (began, floor, others, present) = (context.time, stamp, context.others, [])
+    }
     return evidence
   }
 

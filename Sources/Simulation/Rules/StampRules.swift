@@ -49,8 +49,8 @@ struct StampRules {
         if lost.remove(write) == nil {
           findings.broken(.lossIsTrue, "\(write) is restored by \(winner), and was not lost")
         }
-      case .answer(_, .accepted(let stamp)):
-        if case .notified = step.event { break }
+      case .answer(let request, .accepted(let stamp)):
+        if case .notified(_, _, _, request) = step.event { break }
         ownWrite = lost.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
         history.wrote(stamp, onTopOf: grounds[stamp.generation] ?? before)
