@@ -25,7 +25,7 @@ private let fourth = third + [.oddNames, .falseNames]
   /// A restarted node had met all members but the one that had written on top of its write.
   @Test func `a roll call does not end in the middle of a heal`() { expectHolds(Sweep.trial(6252)) }
 
-  /// Not a bug in the protocol: the rule took the answer to a write that had waited for the answer to the notify.
+  /// Not a bug in the protocol: one step answered both a notify and a waiting write, and the rule mixed the two answers up.
   @Test func `a write that is accepted in the step of a notify counts`() { expectHolds(Sweep.trial(6566)) }
 
   /// Not a bug in the protocol: the trial blamed accusations that were still due to the faults on the quiet time.
