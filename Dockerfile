@@ -18,15 +18,15 @@ WORKDIR /src
 COPY Package.swift ./
 COPY Sources ./Sources
 COPY Tests ./Tests
+COPY deploy/build ./deploy/
 SHELL ["/bin/bash", "-euo", "pipefail", "-c"]
 # Compiled files stay in the builder's cache, so a second build compiles only what changed. The same step copies the
-# program out, because a cache is not part of any layer.
+# program out, because a cache is not part of any layer; /unum keeps its symbols.
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-packages,target=/var/cache/swiftpm,sharing=locked \
-    swift build -c release --product unum --cache-path /var/cache/swiftpm --static-swift-stdlib -Xswiftc -use-ld=lld \
-      -Xlinker --no-export-dynamic -Xlinker --icf=safe -Xlinker -z -Xlinker pack-relative-relocs \
-      -debug-info-format none && \
-    install -D --strip .build/release/unum /image/usr/bin/unum
+    deploy/build --product unum --cache-path /var/cache/swiftpm && \
+    cp .build/release/unum /unum && \
+    install -D --strip /unum /image/usr/bin/unum
 # What a package of the program would also install. "Containers" in deploy/README.md says how to take it out.
 COPY deploy/unum.1 /image/usr/share/man/man1/
 RUN share=/image/usr/share && \

@@ -1,12 +1,8 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Whether to leave out what only a debugger needs, and the compiler's checks of itself: a build takes a fifth less time.
-/// `.ci/run` does, as it builds many times over.
-let isQuick = Context.environment["UNUM_QUICK"] != nil
-
 /// Every target has the same strict settings: what the compiler can check, no reader has to.
-var strict: [SwiftSetting] = [
+let strict: [SwiftSetting] = [
   .enableUpcomingFeature("ExistentialAny"),
   .enableUpcomingFeature("InternalImportsByDefault"),
   .enableUpcomingFeature("MemberImportVisibility"),
@@ -15,7 +11,6 @@ var strict: [SwiftSetting] = [
   .strictMemorySafety(),
   .treatAllWarnings(as: .error),
 ]
-if isQuick { strict.append(.unsafeFlags(["-gnone", "-Xfrontend", "-disable-llvm-verify"])) }
 
 /// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
 /// four. `UNUM_PLAIN=1` turns this off. A debugger needs that, and so does ThreadSanitizer: once the optimiser has

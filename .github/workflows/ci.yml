@@ -95,4 +95,4 @@ jobs:
       - run: Tests/Deploy/run tools
       - run: .ci/run tools release mapped sealed disks
       # Both steps build changed programs, and share a build.
-      - run: UNUM_BINARY=.build-static/release/unum Tests/Deploy/run planted upgrade
+      - run: UNUM_BINARY=.build-shipped/unum Tests/Deploy/run planted upgrade

@@ -48,18 +48,18 @@ def write_core(copy):
         write(NUMBER / name, text)
 
 
-def compiler(*options):
-    """The command that compiles the core, with the language features that the package turns on."""
+def compiler(folder, *options):
+    """The command that compiles a copy of the core, with the language features that the package turns on."""
     command = ["swiftc", "-wmo", "-module-name", "Gossip", "-parse-as-library", "-suppress-warnings", "-swift-version", "6"]
     command += ["-package-name", "unum", "-I", str(NUMBER)]
     for feature in re.findall(r'enableUpcomingFeature\("(\w+)"\)', (ROOT / "Package.swift").read_text()):
         command += ["-enable-upcoming-feature", feature]
-    return [*command, *options, *(str(path) for path in sorted(CORE.rglob("*.swift")))]
+    return [*command, *options, *(str(path) for path in sorted(folder.rglob("*.swift")))]
 
 
 def compile_errors():
     """The places where the copy of the core does not compile."""
-    command = compiler("-emit-sil", "-Onone", "-o", "/dev/null")
+    command = compiler(CORE, "-emit-sil", "-Onone", "-o", "/dev/null")
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     found = re.findall(r"^(/[^\n:]+):(\d+):(\d+): error: ([^\n]*)", done.stderr, re.M)
     if done.returncode and not found:
@@ -102,32 +102,38 @@ def run(command, folder=ROOT):
     return done.stdout
 
 
+def debug_build(*options):
+    """Brings the debug build up to date, and returns its folder."""
+    run(["swift", "build", *options])
+    return (ROOT / ".build" / "debug").resolve()
+
+
 def build(say):
     """Builds the tests and the program; returns the paths of both."""
-    run(["swift", "build", "--build-tests"])
+    products = debug_build("--build-tests")
     say("built without mutants")
-    products = pathlib.Path(run(["swift", "build", "--show-bin-path"]).strip())
     objects = BUILD / "objects"
     objects.mkdir(parents=True, exist_ok=True)
     for path in objects.iterdir():
         path.unlink()
-    run(compiler("-c", "-O", "-enable-testing", "-num-threads", "2"), objects)
+    run(compiler(CORE, "-c", "-O", "-enable-testing", "-num-threads", "2"), objects)
     run(["clang", "-c", str(NUMBER / "number.c")], objects)
-    tests = link(products, "unumPackageTests", [])
-    # A program's main function has another name in a debug build, so that tests can be linked with it.
-    program = link(products, "unum", ["-Xlinker", "--defsym=main=unum_main"])
+    tests, program = BUILD / "unumPackageTests", BUILD / "unum"
+    for output in tests, program:
+        link(products, output.name, objects, output)
     say("built with mutants")
     return tests, program
 
 
-def link(products, name, options):
-    """Links what the package manager has linked, but with the core that has mutants."""
+def link(products, name, objects, output):
+    """Links a product as the package manager has linked it, but with the core that is compiled in the folder `objects`."""
     listed = (products / f"{name}.product" / "Objects.LinkFileList").read_text().split("\n")
     others = [path for path in listed if path and "/Gossip.build/" not in path]
     if not 0 < len(others) < len(listed) - 1:
         raise SystemExit(f"{name} is not linked from the core's objects and others")
-    files = BUILD / f"{name}.objects"
-    write(files, "\n".join([*others, *(str(path) for path in sorted((BUILD / "objects").glob("*.o")))]))
+    files = objects / f"{name}.objects"
+    write(files, "\n".join([*others, *(str(path) for path in sorted(objects.glob("*.o")))]))
+    # A program's main function has another name in a debug build, so that tests can be linked with it.
+    options = ["-Xlinker", "--defsym=main=unum_main"] if name == "unum" else []
     # The cryptography has files in C++.
-    run(["swiftc", "-emit-executable", "-o", str(BUILD / name), *options, f"@{files}", "-lstdc++"])
-    return BUILD / name
+    run(["swiftc", "-emit-executable", "-o", str(output), *options, f"@{files}", "-lstdc++"])

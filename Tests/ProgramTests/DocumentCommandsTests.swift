@@ -9,7 +9,7 @@ import Testing
 @Suite(.ownThreads) struct DocumentCommandsTests {
   /// How each kind of command is tested. A document with any other command is wrong.
   private enum Run {
-    /// Builds and tests take minutes: `.ci/run` runs them by these words.
+    /// Builds and tests take minutes: `.ci/run` runs them by these words, itself or through `deploy/build`.
     case byTheChecks([String])
     /// Needs an engine or a Kubernetes cluster: `Tests/Deploy/run` runs it, or something in its place, by these words.
     case byTheDeployment([String])
@@ -121,7 +121,8 @@ import Testing
 
   private func expect(_ command: String, _ run: Run) async throws {
     switch run {
-    case .byTheChecks(let words): try expect(words, in: Document.file(".ci/run"), of: command)
+    case .byTheChecks(let words):
+      try expect(words, in: Document.file(".ci/run") + Document.file("deploy/build"), of: command)
     case .byTheDeployment(let words): try expect(words, in: Document.file("Tests/Deploy/run"), of: command)
     case .asScript(let path, let words): try expectScript(path, words)
     case .asTests(let variables, let arguments): try expectTests(command, variables, arguments)
