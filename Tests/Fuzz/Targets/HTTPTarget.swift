@@ -50,7 +50,7 @@ private enum Client {
   ) throws -> [UInt8] {
     let channel = EmbeddedChannel()
     // A client that sends a token meets a node that requires one.
-    let isGuarded = stream.firstRange(of: Array("Bearer ".utf8)) != nil
+    let isGuarded = !Array(stream).occurrences(of: Array("Bearer ".utf8)).isEmpty
     let table = ConnectionTable(access: AccessRules(tokens: isGuarded ? tokens : nil), wall: { 0 })
     var limits = HTTPLimits()
     // Small enough for the fuzzer to reach them.
@@ -88,11 +88,12 @@ private enum Client {
 
   /// Each page has another number, which must not count as a difference.
   private static func withoutNonces(_ answers: [UInt8]) -> [UInt8] {
-    var (answers, end) = (answers, 0)
-    while let mark = answers[end...].firstRange(of: Array("'nonce-".utf8)) {
-      end = mark.upperBound
-      let nonce = Array(answers[end...].prefix(PageText.nonceLength))
-      answers.replace(nonce, with: [UInt8](repeating: 0x30, count: nonce.count))
+    var answers = answers
+    for mark in answers.occurrences(of: Array("'nonce-".utf8)) {
+      let nonce = Array(answers[mark.upperBound...].prefix(PageText.nonceLength))
+      for place in answers.occurrences(of: nonce) {
+        answers.replaceSubrange(place, with: repeatElement(0x30, count: nonce.count))
+      }
     }
     return answers
   }
@@ -100,16 +101,8 @@ private enum Client {
   /// The answers without interim ones: whether the server asks for a body depends on whether it is there already.
   static func finals(_ answers: [UInt8]) -> [UInt8] {
     let interim = Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)
-    var finals: [UInt8] = []
-    var rest = answers[...]
-    while let byte = rest.first {
-      if rest.starts(with: interim) {
-        rest = rest.dropFirst(interim.count)
-      } else {
-        finals.append(byte)
-        rest = rest.dropFirst()
-      }
-    }
+    var finals = answers
+    for place in answers.occurrences(of: interim).reversed() { finals.removeSubrange(place) }
     return finals
   }
 
@@ -119,7 +112,7 @@ private enum Client {
   /// The answers without the times that `/metrics` gives of earlier ones.
   private static func timeless(_ answers: [UInt8]) -> [UInt8] {
     let times = Array("unum_http_request_seconds".utf8)
-    guard answers.firstRange(of: times) != nil else { return answers }
+    guard !answers.occurrences(of: times).isEmpty else { return answers }
     let lines = answers.split(separator: 0x0A, omittingEmptySubsequences: false)
     let length = Array("Content-Length:".utf8)
     return Array(lines.filter { !$0.starts(with: times) && !$0.starts(with: length) }.joined(separator: [0x0A]))
