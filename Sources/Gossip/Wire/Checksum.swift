@@ -7,22 +7,24 @@ package enum Checksum {
   /// Systematic Approach to Building High Performance Software-based CRC Generators").
   package static func crc32c(_ bytes: ArraySlice<UInt8>) -> UInt32 {
     let table = table
+    // With this, the compiler need not check the bounds of each look-up.
+    precondition(table.count == 8 * 256)
     var crc: UInt32 = 0xFFFF_FFFF
-    var index = bytes.startIndex
-    while index <= bytes.endIndex - 8 {
-      let first = crc ^ fourBytes(of: bytes, at: index)
-      let second = fourBytes(of: bytes, at: index + 4)
+    var rest = bytes.span
+    while rest.count >= 8 {
+      let first = crc ^ fourBytes(of: rest, at: 0)
+      let second = fourBytes(of: rest, at: 4)
       crc = remainders(of: first, row: 4, table) ^ remainders(of: second, row: 0, table)
-      index += 8
+      rest = rest.extracting(droppingFirst: 8)
     }
-    for byte in bytes[index...] {
-      crc = table[Int(UInt8(truncatingIfNeeded: crc) ^ byte)] ^ (crc >> 8)
+    for index in rest.indices {
+      crc = table[Int(UInt8(truncatingIfNeeded: crc) ^ rest[index])] ^ (crc >> 8)
     }
     return ~crc
   }
 
   /// Four bytes, the first one lowest.
-  @inline(__always) private static func fourBytes(of bytes: ArraySlice<UInt8>, at index: Int) -> UInt32 {
+  @inline(__always) private static func fourBytes(of bytes: Span<UInt8>, at index: Int) -> UInt32 {
     var word = UInt32(bytes[index])
     word |= UInt32(bytes[index + 1]) << 8
     word |= UInt32(bytes[index + 2]) << 16

@@ -95,11 +95,20 @@ extension Header {
 private struct Encoder {
   private(set) var bytes: [UInt8] = []
 
+  /// Padding is copied from here, because appending a repeated element takes a step for each byte.
+  private static let zeros = [UInt8](repeating: 0, count: Wire.maximumPlainSize)
+
   init() { bytes.reserveCapacity(184) }
 
   mutating func put<Integer: FixedWidthInteger>(_ value: Integer) {
-    for shift in stride(from: Integer.bitWidth - 8, through: 0, by: -8) {
-      bytes.append(UInt8(truncatingIfNeeded: value >> Integer(shift)))
+    // One check for room, instead of one for each byte.
+    let size = Integer.bitWidth / 8
+    bytes.append(addingCapacity: size) { room in
+      var rest = value.byteSwapped
+      for _ in 0..<size {
+        room.append(UInt8(truncatingIfNeeded: rest))
+        rest >>= 8
+      }
     }
   }
 
@@ -158,6 +167,6 @@ private struct Encoder {
   }
 
   mutating func pad(to size: Int) {
-    if bytes.count < size { bytes.append(contentsOf: repeatElement(0, count: size - bytes.count)) }
+    if bytes.count < size { bytes += Encoder.zeros[bytes.count..<size] }
   }
 }
