@@ -18,5 +18,8 @@ struct Targets {
   func cluster(of host: Int) -> UInt64 { Hash.of(hosts[host].settings.cluster) }
 
   /// Whether a host has this address now.
-  func isHost(_ address: Address) -> Bool { hosts.contains { $0.address == address } }
+  func isHost(_ address: Address) -> Bool {
+    // By index, because a loop over the hosts copies each of them.
+    hosts.indices.contains { Host.address(inSlot: hosts[$0].slot) == address }
+  }
 }

@@ -120,9 +120,8 @@ package struct Cluster {
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) {
     guard violation == nil else { return }
     let now = readClock(of: host)
-    let heldBefore = IncarnationRules.claimInQuestion(event, nodes[host])
-    // Passing the node in copies it, so do that only where it matters.
-    let before: SealCheck? = if case .dropped = event { SealCheck(of: nodes[host]) } else { nil }
+    let heldBefore = inPlace(&nodes[host]) { IncarnationRules.claimInQuestion(event, $0) }
+    let before: SealCheck? = if case .dropped = event { inPlace(&nodes[host], SealCheck.init) } else { nil }
     var effects: [Effect] = []
     if let brought = changed(event, for: host) {
       record(brought, on: host, at: now, moreFollow: moreFollow)
@@ -135,7 +134,9 @@ package struct Cluster {
       host: host, event: event, effects: effects, stamp: nodes[host].register.stamp,
       latest: nodes[host].register.latest.stamp, isOverdue: isOverdue, time: time, wall: now.wall,
       heldBefore: heldBefore)
-    violation = invariants.check(step, nodes[host], slots: owners.count, surroundings)
+    violation = inPlace(&nodes[host]) { [surroundings] node in
+      invariants.check(step, node, slots: owners.count, surroundings)
+    }
     if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
     trace.note(step, seeds: hosts[host].settings.seeds)
     if invariants.published(host) != published {
@@ -298,3 +299,7 @@ package struct Cluster {
 }
 
 extension Violation: Error {}
+
+/// Reads a node where it is. Passing `nodes[host]` to a function copies the node and retains each of its arrays, which took a tenth
+/// of a trial's time.
+private func inPlace<Result>(_ node: inout Node, _ read: (Node) -> Result) -> Result { read(node) }
