@@ -59,7 +59,7 @@ ENV XDG_CACHE_HOME=/var/cache
 ARG CHECK=tests
 RUN --mount=type=cache,id=unum-debug,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-asan,target=/src/.build-asan,sharing=locked \
-    --mount=type=cache,id=unum-packages,target=/var/cache/org.swift.swiftpm,sharing=locked \
+    --mount=type=cache,id=unum-test-packages,target=/var/cache/org.swift.swiftpm,sharing=locked \
     .ci/run "$CHECK"
 
 FROM scratch

@@ -3,21 +3,23 @@
 import FuzzTargets
 import Glibc
 
-/// Read only once, because every input needs it.
-private let target: FuzzTarget = {
-  let name = unsafe getenv("UNUM_FUZZ_TARGET").map { unsafe String(cString: $0) } ?? ""
-  guard let target = FuzzTarget(rawValue: name) else { fatalError("UNUM_FUZZ_TARGET=\(name) names no target") }
-  return target
-}()
+extension FuzzTarget {
+  /// Read only once, because every input needs it. A global of this file would be set by Swift's `main`, which never runs.
+  fileprivate static let chosen: FuzzTarget = {
+    let name = unsafe getenv("UNUM_FUZZ_TARGET").map { unsafe String(cString: $0) } ?? ""
+    guard let target = FuzzTarget(rawValue: name) else { fatalError("UNUM_FUZZ_TARGET=\(name) names no target") }
+    return target
+  }()
+}
 
 /// What libFuzzer calls with each input.
 @c(LLVMFuzzerTestOneInput)
 package func fuzzOneInput(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = unsafe Array(UnsafeBufferPointer(start: start, count: count))
   do {
-    try target.run(bytes)
+    try FuzzTarget.chosen.run(bytes)
   } catch {
-    fatalError("\(target.rawValue): \(error)")
+    fatalError("\(FuzzTarget.chosen.rawValue): \(error)")
   }
   return 0
 }
