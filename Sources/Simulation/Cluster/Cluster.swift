@@ -120,8 +120,8 @@ package struct Cluster {
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) {
     guard violation == nil else { return }
     let now = readClock(of: host)
-    let heldBefore = inPlace(&nodes[host]) { IncarnationRules.claimInQuestion(event, $0) }
-    let before: SealCheck? = if case .dropped = event { inPlace(&nodes[host], SealCheck.init) } else { nil }
+    let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
+    let before: SealCheck? = if case .dropped = event { nodes.read(host, SealCheck.init) } else { nil }
     var effects: [Effect] = []
     if let brought = changed(event, for: host) {
       record(brought, on: host, at: now, moreFollow: moreFollow)
@@ -134,9 +134,7 @@ package struct Cluster {
       host: host, event: event, effects: effects, stamp: nodes[host].register.stamp,
       latest: nodes[host].register.latest.stamp, isOverdue: isOverdue, time: time, wall: now.wall,
       heldBefore: heldBefore)
-    violation = inPlace(&nodes[host]) { [surroundings] node in
-      invariants.check(step, node, slots: owners.count, surroundings)
-    }
+    violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
     if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
     trace.note(step, seeds: hosts[host].settings.seeds)
     if invariants.published(host) != published {
@@ -299,7 +297,3 @@ package struct Cluster {
 }
 
 extension Violation: Error {}
-
-/// Reads a node where it is. Passing `nodes[host]` to a function copies the node and retains each of its arrays, which took a tenth
-/// of a trial's time.
-private func inPlace<Result>(_ node: inout Node, _ read: (Node) -> Result) -> Result { read(node) }
