@@ -156,7 +156,7 @@ if isFuzzing {
       name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Program", swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])]),
   ]
-  // These flags do not reach libraries, so `.ci/run` can take those from the release build.
+  // These flags do not reach libraries, so `.ci/run` can reuse the release build's.
   for target in package.targets { target.swiftSettings?.append(.unsafeFlags(["-sanitize=fuzzer", "-enable-testing"])) }
 }
 

@@ -134,6 +134,15 @@ import Testing
     }
   }
 
+  @Test func `padding is exact to the byte`() {
+    var message = Self.small
+    let bare = Wire.encode(message, cluster: Self.cluster).count
+    for size in 0...Wire.maximumPlainSize {
+      message.paddedSize = size
+      #expect(Wire.encode(message, cluster: Self.cluster).count == max(bare, size))
+    }
+  }
+
   @Test func `a pull says how often it is folded, and one folded too often is refused`() {
     var message = Self.small
     message.rumours = []
