@@ -13,7 +13,7 @@ struct Probe: Equatable, Sendable {
     let started: Instant
     /// The factor that stretches the times of this probe.
     let stretch: Double
-    /// How many pings we send to it ourselves.
+    /// The most pings that we send to the target ourselves.
     let mostPings: Int
     fileprivate(set) var pingsSent = 0
     fileprivate(set) var requestsSent = 0
@@ -28,7 +28,7 @@ struct Probe: Equatable, Sendable {
   /// A member that we asked to ping the target for us.
   struct Helper: Equatable, Sendable {
     let address: Address
-    /// We heard from it less than a period before: if it is silent now, the fault may be ours.
+    /// Whether we heard from it in the period before we asked: if it is silent now, the fault may be ours.
     let wasHeard: Bool
     fileprivate(set) var hasSpoken = false
   }
@@ -47,16 +47,16 @@ struct Probe: Equatable, Sendable {
   private var next: Instant
   private var order = ProbeOrder()
   private var isStopped = false
-  /// How many pings it takes until a running member answers, smoothed: 1 if none get lost. Until we have measured it, we assume
-  /// that a few do.
+  /// How many pings it takes until a running member answers, smoothed: 1 if none get lost. Until we have measured it,
+  /// we assume that a few do.
   private var pingsPerAnswer = 1.2
   private var answered = 0
-  /// The share of probes whose first ping got lost, smoothed. An answer may come late: that is no loss, but in `pingsPerAnswer`
-  /// it counts like one, because a busy member needs more time.
+  /// The share of probes whose first ping got lost, smoothed. A late answer is not a loss here, but `pingsPerAnswer`
+  /// counts it as one, because a busy member needs more time.
   private(set) var loss = 0.2
 
-  /// Whether so many datagrams to us or from us get lost that one copy of a push is not enough. In a cluster of ten or more,
-  /// a single other member that is lossy rarely makes us look so, because we seldom probe it.
+  /// Whether our datagrams, in or out, get lost too often for one copy of a push to be enough. In a cluster of ten or
+  /// more, a single lossy member rarely makes us look lossy, because we seldom probe it.
   var isLossy: Bool { loss >= 0.05 }
 
   init(at start: Instant) { next = start }
@@ -74,8 +74,8 @@ struct Probe: Equatable, Sendable {
     return due
   }
 
-  /// The number of pings in a row that a running member misses in less than one of 100,000 cases. It grows with the loss of
-  /// datagrams. If too many get lost, no number of pings in so short a time proves anything, and the result is `Int.max`.
+  /// The number of pings in a row that a running member misses less than once in 100,000 tries. It grows with packet
+  /// loss. If too many get lost, no number of pings in so short a time proves anything, and the result is `Int.max`.
   func pingsNeeded(_ settings: Settings) -> Int {
     let loss = 1 - 1 / pingsPerAnswer
     var (pings, chance) = (1, loss)
@@ -113,8 +113,8 @@ struct Probe: Equatable, Sendable {
     return nil
   }
 
-  /// A member answered, directly or through a helper: its probe ends, and we doubt ourselves one point less.
-  /// - Parameter asked: when we sent the ping that it answered; nil if a helper did.
+  /// A member answered, directly or through a helper: its probe ends, and our local health improves by one point.
+  /// - Parameter asked: when we sent the ping that it answered; nil if the answer came through a helper.
   mutating func answered(by address: Address, asked: Instant?, _ settings: Settings) {
     guard let attempt, attempt.target == address else { return }
     // Averaged over half as many answers, 20 % loss would now and then look like 30 % to one node in a hundred.
@@ -129,7 +129,7 @@ struct Probe: Equatable, Sendable {
     localHealth = max(localHealth - 1, 0)
   }
 
-  /// A helper sent an answer of any kind: so our packets reach it and its packets reach us.
+  /// A helper sent an answer of any kind, so our packets reach it and its packets reach us.
   mutating func helperAnswered(_ address: Address) {
     if let index = attempt?.helpers.firstIndex(where: { $0.address == address }) {
       attempt?.helpers[index].hasSpoken = true
@@ -137,7 +137,7 @@ struct Probe: Equatable, Sendable {
   }
 
   /// Another process answered at the member's address, so the member is not there. That counts like a timeout, and is
-  /// no reason to doubt ourselves; if it came after the probe, the member is probed again.
+  /// no reason to doubt ourselves; if the answer came after the probe, the member is probed again.
   mutating func anotherAnswered(for address: Address, _ context: Context) -> Failure? {
     if attempt?.target == address { return fail(context) }
     prioritize(address, context)
@@ -145,7 +145,7 @@ struct Probe: Equatable, Sendable {
   }
 
   /// There is a sign that this member may be gone: we probe it next, at once if no probe is under way, unless it is
-  /// already suspect, dead or left. A probe of it that is under way continues unchanged, with all its time.
+  /// already suspect, dead or left. A probe of it that is under way continues with its full timeout.
   mutating func prioritize(_ address: Address, _ context: Context) {
     guard address != context.ourselves, let index = context.members.index(of: address),
       context.members[index].state == .alive
@@ -164,7 +164,7 @@ struct Probe: Equatable, Sendable {
     if address == nil || attempt?.target == address { attempt = nil }
   }
 
-  /// Stops probing, because we leave.
+  /// Stops probing, because we are leaving.
   mutating func stop() {
     attempt = nil
     isStopped = true

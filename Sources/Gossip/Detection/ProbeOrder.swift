@@ -1,16 +1,16 @@
 // Which member to probe next.
 //
 // Two orders alternate. One takes the next member of a shuffled list, which is reshuffled when it ends (SWIM, section
-// 4.3). The other, in every second period of the wall clock, takes the k-th member after us in address order,
-// where k counts the pairs of periods so far. All nodes walk in step, each at a different place, so together they probe every
-// member once in that period, whenever each of them started. If clocks differ by more than a period, the places are
-// random, as with the list. A node that doubts itself probes only in every second or third period, or more rarely, and
-// alternates by periods as long as its own: otherwise it would see only even periods, or only odd ones, for as long as
-// it doubts itself.
+// 4.3). The other, in every second period of the wall clock, takes the k-th member after us in address order, where k
+// counts the pairs of periods so far. All nodes walk in step, each at a different place, so together they probe every
+// member once in that period, no matter when each of them started. If clocks differ by more than a period, the places
+// are random, as with the list. A node that doubts itself probes only in every second or third period, or more rarely,
+// and alternates by periods as long as its own: otherwise it would see only even periods, or only odd ones, for as long
+// as it doubts itself.
 //
 // Rejected: the shuffled list alone, which sometimes leaves a member unprobed for 2 s; a walk that begins at each
 // node's start, which does no better once restarts put it out of step; and the ordered walk alone, in which the turns
-// of members that fail are lost, and one neighbour's targets are the other's first.
+// of failed members are lost, and neighbours probe the same targets one after the other.
 
 /// The order in which members are probed.
 struct ProbeOrder: Equatable, Sendable {
@@ -31,7 +31,7 @@ struct ProbeOrder: Equatable, Sendable {
   /// The member to probe now; nil when we are alone.
   mutating func next(_ context: Context, localHealth: Int, using generator: inout Generator) -> Address? {
     defer { urgent = nil }
-    // A suspect is pinged all the time already.
+    // A suspect is already being pinged constantly.
     if let urgent, let index = context.members.index(of: urgent), context.members[index].state == .alive {
       return urgent
     }

@@ -4,8 +4,8 @@
 // record left over from an earlier process at our address, whatever either clock showed.
 //
 // An accusation repeats the incarnation that we gave ourselves, and we answer it within a period. A record with a
-// higher one was made by another process. If that happens once, it is an earlier process; again and again, it is a
-// fight over the address, between two processes that outbid each other or with a liar. Each answer in a fight doubles
+// higher one was made by another process. If that happens once, it was an earlier process. If it keeps happening, it is
+// a fight over the address, between two processes that outbid each other or with a liar. Each answer in a fight doubles
 // the wait for the next.
 
 /// The records that we still have to outbid, and when we may.
@@ -26,9 +26,9 @@ struct Refutation: Equatable, Sendable {
   /// without a claim to answer, counted from the end of the wait, ends the fight.
   private static let longestWait: Duration = .seconds(60)
 
-  /// A claim this high is a lie, because no process starts there, and outbidding it would use up the range that
-  /// refuting needs. Nobody else accepts such a claim unless we make it ourselves. The other half of the range lasts
-  /// for 2^61 refutations.
+  /// A claim this high is a lie, because no process starts at such an incarnation, and outbidding it would use up the
+  /// range that refuting needs. Nobody else accepts such a claim unless we make it ourselves. The other half of the
+  /// range lasts for 2^61 refutations.
   private static let highestClaim = Wire.maximumIncarnation / 2
 
   init(at now: Instant) {

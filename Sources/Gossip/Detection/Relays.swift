@@ -2,7 +2,7 @@
 // reach a third party. Rejected: forwarding the asker's ping as it is (then we could not tell whether it was answered,
 // and could not send a nack where that helps).
 
-/// The members' requests that are not answered yet.
+/// The ping requests from members that we have not answered yet.
 struct Relays: Equatable, Sendable {
   private struct Relay: Equatable, Sendable {
     let number: UInt64
@@ -22,15 +22,15 @@ struct Relays: Equatable, Sendable {
 
   var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
-  /// Pings a member for another one, which waits for this many milliseconds.
+  /// Pings a member on behalf of the asker, which waits for `deadline` milliseconds.
   /// - Returns: why we refuse, if we do.
   mutating func accept(
     _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: Context,
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
-    // Pings are not relayed to members that we consider dead, nor to those that never answered us: the address may be that of
-    // an uninvolved third party. Staying silent would look like our own failure.
+    // Pings are not relayed to members that we consider dead, nor to those that never answered us: the address may be
+    // that of an uninvolved third party. Staying silent would look like our own failure.
     guard context.isActive(target), !context.isUnreached(target) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
@@ -60,8 +60,8 @@ struct Relays: Equatable, Sendable {
   }
 
   /// Sends a nack when the asker's time is nearly over (Lifeguard, section IV.A).
-  /// - Returns: the members that did not answer, which is a sign that they may be gone. A process that ends right after its start is
-  ///   known to one or two members, which would not probe it for seconds.
+  /// - Returns: the members that did not answer, which is a sign that they may be gone. A process that ends right after
+  ///   its start is known to one or two members, which would not probe it for seconds.
   @discardableResult
   mutating func advance(at now: Instant, into outbox: inout Outbox) -> [Address] {
     var silent: [Address] = []
@@ -75,11 +75,12 @@ struct Relays: Equatable, Sendable {
 
   mutating func removeAll() { list = [] }
 
-  /// As long as we remember pending requests.
+  /// How long we remember a relay: as long as a pending request.
   private static let memory: Duration = .seconds(5)
-  /// Each member sends two a period, and only when its own pings stay unanswered: more is a flood.
+  /// The most relays at a time. A member sends two requests a period, and only when its own pings go unanswered: more
+  /// is a flood.
   static let capacity = 256
-  /// The limit for one member, so that a member that asks for more, or lies, leaves the others room. Members ask two in
-  /// a period, so we remember some twenty requests of a member that never gets an answer.
+  /// The limit for one member, so that a member that asks too often, or lies, leaves room for the others. Members ask
+  /// twice a period, so we remember some twenty requests of a member that never gets an answer.
   static let perMember = 32
 }

@@ -1,14 +1,15 @@
 // Connections that tell us when a process ends.
 //
-// When a process ends, its machine closes the process's TCP connections and refuses new ones. So a node that has a connection
-// to a member learns within a round trip what a probe finds out after a second. Each node keeps a connection to a few members:
-// the next ones after it in a ring, in the order of a hash of their addresses. So every member has equally many watchers, these
-// are seldom on one machine, and a change concerns only the neighbours. Rejected: choosing the members with the greatest hash
-// of both addresses, which leaves one in twenty unwatched.
+// When a process ends, its machine closes the process's TCP connections and refuses new ones. So a node that has a
+// connection to a member learns within a round trip what a probe finds out after a second. Each node keeps a connection
+// to a few members: the next ones after it in a ring, in the order of a hash of their addresses. So every member has
+// the same number of watchers, they are seldom on one machine, and a change affects only the neighbours. Rejected:
+// choosing the members with the greatest hash of both addresses, which leaves one in twenty unwatched.
 //
-// The end of a connection is only a hint, because servers, proxies and firewalls end connections too. We ping the member and
-// try its port. If it answers, nothing happened. If it does not, and its port refuses, we accuse it with evidence: then all
-// members look for themselves (see `Suspicions`), and it still takes their own pings to declare a death.
+// The end of a connection is only a hint, because servers, proxies and firewalls end connections too. We ping the
+// member and try its port. If it answers, nothing happened. If it does not, and its port refuses connections, we accuse
+// it with evidence: then all members check for themselves (see `Suspicions`), and it still takes their own pings to
+// declare a death.
 
 /// The members that this node watches, and those whose connection ended.
 struct Sentinels: Equatable, Sendable {
@@ -16,9 +17,9 @@ struct Sentinels: Equatable, Sendable {
   struct Decisions: Equatable, Sendable {
     /// Members that we watch from now on.
     var added: [Address] = []
-    /// Members that do not answer, and whose port refuses.
+    /// Members that do not answer, and whose port refuses connections.
     var accused: [Address] = []
-    /// Members that do not answer, and whose port says nothing so far.
+    /// Members that do not answer, and whose port has not refused a connection so far.
     var silent: [Address] = []
   }
 
@@ -32,7 +33,7 @@ struct Sentinels: Equatable, Sendable {
     var pings = 0
     /// How many more times we may try its port.
     var dialsLeft = 3
-    /// Whether to try it with the next ping.
+    /// Whether to try its port with the next ping.
     var mustDial = true
     var isRefused = false
   }
@@ -42,17 +43,17 @@ struct Sentinels: Equatable, Sendable {
   private var inquiries: [Inquiry] = []
   /// When to choose again.
   private var choiceAt = Instant.distantFuture
-  /// The latest time for that.
+  /// The latest time to which that choice may be put off.
   private var latestChoice = Instant.distantFuture
   private var turn = 0
   private var isStopped = false
 
-  /// How long the list must stay as it is before we choose again, and how long we wait for that at most. When a hundred nodes start
-  /// at once, the list changes all the time, and each choice costs three connections. Until we choose, a member that has lost a
-  /// watcher has one fewer, and a newcomer may have none.
+  /// How long the list must stay as it is before we choose again, and how long we wait for that at most. When a hundred
+  /// nodes start at once, the list changes all the time, and each choice costs three connections. Until we choose, a
+  /// member that has lost a watcher has one fewer, and a newcomer may have none.
   private static let choiceDelay: Duration = .milliseconds(100)
   private static let longestChoiceDelay: Duration = .seconds(1)
-  /// We watch three members, and each of them may have ended.
+  /// The most inquiries at a time. We watch three members, and all of their processes may have ended.
   private static let capacity = 16
 
   var deadline: Instant { inquiries.reduce(choiceAt) { min($0, $1.due) } }
@@ -64,8 +65,8 @@ struct Sentinels: Equatable, Sendable {
     choiceAt = min(latestChoice, context.time + Sentinels.choiceDelay)
   }
 
-  /// The watched member that gets the next notify. We send notifies anyway, and they keep the connections open, so the watched
-  /// members take turns. One whose connection ended comes first, when it is time to connect again.
+  /// The watched member that gets the next notify. We send notifies anyway, and they keep the connections open, so the
+  /// watched members take turns. One whose connection ended comes first, when it is time to connect again.
   mutating func next(at now: Instant) -> Address? {
     if let address = lost.next(at: now) { return address }
     for _ in watched {
@@ -75,7 +76,7 @@ struct Sentinels: Equatable, Sendable {
     return nil
   }
 
-  /// Ends all connections, because we leave.
+  /// Ends all connections, because we are leaving.
   mutating func stop(into outbox: inout Outbox) {
     isStopped = true
     choiceAt = .distantFuture
@@ -99,8 +100,8 @@ struct Sentinels: Equatable, Sendable {
         interval: context.evidenceInterval(for: context.members[index]), due: context.time))
   }
 
-  /// A member's port accepted our connection, or refused it. An open port does not mean that the process runs: a kernel that ends
-  /// one may close the connection a moment before the port.
+  /// A member's port accepted our connection, or refused it. An open port does not mean that the process runs: when the
+  /// kernel ends a process, it may close the connection a moment before the port.
   mutating func portAnswered(_ address: Address, isOpen: Bool) {
     guard let index = inquiries.firstIndex(where: { $0.address == address }) else { return }
     inquiries[index].isRefused = !isOpen
@@ -112,8 +113,8 @@ struct Sentinels: Equatable, Sendable {
     if !inquiries.isEmpty { inquiries.removeAll { $0.address == address } }
   }
 
-  /// Chooses again if the list changed, and goes on asking.
-  /// - Parameter pingsNeeded: how many pings a running member cannot all miss by chance.
+  /// Chooses again if the list changed, and continues the inquiries.
+  /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Decisions {
     var decisions = Decisions()
     if choiceAt <= context.time {
@@ -131,7 +132,8 @@ struct Sentinels: Equatable, Sendable {
       context.members.index(of: inquiry.address).map { context.members[$0].incarnation } != inquiry.incarnation
     }
     for index in inquiries.indices where inquiries[index].due <= context.time {
-      // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody time.
+      // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody
+      // time.
       if inquiries[index].isRefused, inquiries[index].pings >= pingsNeeded - pingsNeeded / 4 {
         decisions.accused.append(inquiries[index].address)
       } else {
@@ -141,7 +143,7 @@ struct Sentinels: Equatable, Sendable {
         ask(&inquiries[index], context, into: &outbox)
       }
     }
-    // If nobody refuses for half a second, the machine may be gone, and the usual probe finds that out.
+    // If the port does not refuse for half a second, the machine may be gone, and the usual probe finds that out.
     inquiries.removeAll { decisions.accused.contains($0.address) || $0.pings > Settings.mostPingsNeeded + 4 }
     return decisions
   }

@@ -6,15 +6,16 @@
 // (each side brings its list of the dead, and dozens of running members must refute at once), and so would one forged
 // datagram.
 //
-// Evidence shortens it (see `Sentinels`). If an accuser says that the suspect's port refuses, we try the port ourselves, and ping
-// quickly. If it refuses us too, and all pings stay unanswered that a running member cannot miss by chance, we wait no longer.
-// Neither is enough alone: a running process may close its port, and one on a busy machine answers late.
+// Evidence shortens the suspicion (see `Sentinels`). If an accuser says that the suspect's port refuses, we try the
+// port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can explain, we
+// wait no longer. Neither is enough alone: a running process may close its port, and one on a busy machine answers
+// late.
 
 /// One member that is suspect here.
 struct Suspicion: Equatable, Sendable {
   /// What we know of evidence that its process has ended.
   enum Evidence: Equatable, Sendable {
-    /// Nobody speaks of any.
+    /// Nobody claims to have any.
     case none
     /// A member has some, and we have not tried the port ourselves.
     case told
@@ -22,7 +23,7 @@ struct Suspicion: Equatable, Sendable {
     case sought
     /// The port refuses us.
     case seen
-    /// It answered, or its port accepts us: the usual times hold.
+    /// The suspect answered, or its port accepts connections: the usual timeouts apply.
     case withdrawn
   }
 
@@ -68,7 +69,7 @@ struct Suspicion: Equatable, Sendable {
   /// Whether its accuser has evidence. Members that hear of the suspicion from us then look for evidence themselves.
   var hasEvidence: Bool { evidence != .none && evidence != .withdrawn }
 
-  /// Why it is dead, once it is.
+  /// The reason to give when we declare it dead.
   var reasonForDeath: Reason {
     evidence == .seen ? .portRefused(unansweredPings: unanswered) : .suspicionExpired(unansweredPings: unanswered)
   }
@@ -85,7 +86,7 @@ struct Suspicion: Equatable, Sendable {
     nextPing = now
   }
 
-  /// We try the port.
+  /// Notes that we are trying the port.
   mutating func seek() { evidence = .sought }
 
   /// The port answered our attempt to connect.
@@ -96,7 +97,7 @@ struct Suspicion: Equatable, Sendable {
     if !isOpen { nextPing = min(nextPing, now + evidenceInterval) }
   }
 
-  /// Adds an accuser. True when it is news: a new accuser, and among the first that count.
+  /// Adds an accuser. True when it is news: a new accuser, and one of the first few, which count.
   mutating func confirm(by accuser: Address, wanted: Int) -> Bool {
     guard !accusers.contains(accuser), accusers.count <= wanted else { return false }
     accusers.append(accuser)
@@ -114,10 +115,10 @@ struct Suspicion: Equatable, Sendable {
   }
 
   /// It answered a notify over HTTP: its process runs, so its silence may be bad luck with datagrams. That excuses it
-  /// once, until it answers a datagram. A process that datagrams no longer reach is no member, whatever HTTP says: if
-  /// every notify excused it, it would never miss four pings in a row where four take as long as the time between two
-  /// notifies (four times 0.5 s, at round trips of 0.35 s), and would stay suspect for ever. Without any excuse, a
-  /// process that we know to be running would have a ping's time less to refute.
+  /// once, until it answers a datagram. A process that datagrams no longer reach is not a member, whatever HTTP says.
+  /// At round trips of 0.35 s, four pings (0.5 s each) take as long as the time between two notifies. If every notify
+  /// excused the suspect, it would never miss four in a row there, and would stay suspect for ever. Without any excuse,
+  /// a process that we know to be running would have one ping interval less to refute.
   mutating func answeredNotify() {
     guard !isExcused else { return }
     answered()

@@ -1,4 +1,4 @@
-// The members that we suspect: we ping them, count their accusers, and declare those dead that do not refute in time.
+// The members that we suspect: we ping them, count their accusers, and declare them dead unless they refute in time.
 //
 // Members that hear of a suspicion ping the suspect themselves, some at once and the others an interval later, so that
 // the accused learns of it within a round trip, and a death rests on a node's own pings. Rejected: leaving the pings to
@@ -26,8 +26,8 @@ struct Suspicions: Equatable, Sendable {
     /// The accuser's connection to it ended, and its port refuses another one.
     var hasEvidence = false
 
-    /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered us,
-    /// which may belong to an uninvolved third party.
+    /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered
+    /// us, which may belong to an uninvolved third party.
     fileprivate func evidence(against member: Member) -> Suspicion.Evidence {
       if isOurs { return hasEvidence ? .seen : .none }
       return hasEvidence && member.mayBeDialled ? .told : .none
@@ -35,8 +35,8 @@ struct Suspicions: Equatable, Sendable {
   }
 
   private var list: [Suspicion] = []
-  /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at once, and a
-  /// liar makes us try no more than ten a second.
+  /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
+  /// once, and a liar makes us try no more than ten a second.
   private var dials: TokenBucket
 
   init(at now: Instant) { dials = TokenBucket(perSecond: 10, burst: 64, at: now) }
@@ -64,7 +64,8 @@ struct Suspicions: Equatable, Sendable {
     of member: Member, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
     using generator: inout Generator
   ) {
-    // Our own probe has just pinged it; a few of the members that hear of it ping at once, and with evidence all of them.
+    // Our own probe has just pinged it; of the members that hear of the suspicion, a few ping at once, or all if there
+    // is evidence.
     let waits =
       !accusation.hasEvidence
       && (accusation.isOurs
@@ -101,7 +102,7 @@ struct Suspicions: Equatable, Sendable {
     if let index = list.firstIndex(where: { $0.address == address }) { list[index].confirmFully() }
   }
 
-  /// The accuser in this record may have evidence against a suspect.
+  /// Notes the evidence against a suspect, if the accuser in this record has any.
   mutating func heardOfEvidence(in record: Record, _ context: Context) {
     guard record.hasEvidence, self[record.address]?.incarnation == record.incarnation else { return }
     heardOfEvidence(against: record.address, context)
@@ -123,7 +124,7 @@ struct Suspicions: Equatable, Sendable {
   }
 
   /// Pings the suspects whose next ping is due.
-  /// - Parameter pingsNeeded: how many pings a running member cannot all miss by chance.
+  /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Verdicts {
     let wanted = Suspicions.wanted(context)
     var verdicts = Verdicts()
@@ -160,8 +161,8 @@ struct Suspicions: Equatable, Sendable {
     if let index = list.firstIndex(where: { $0.address == address }) { list[index].answeredNotify() }
   }
 
-  /// The time between two pings to a member that has never answered us. A liar may have said that it reaches this address,
-  /// whose owner may want none of this. So the death of such a member may take some seconds longer.
+  /// The time between two pings to a member that has never answered us. A liar may have said that it reaches this
+  /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
   private static let unreachedInterval: Duration = .seconds(1)
 
   /// How many confirmations shrink a suspicion to its minimum: fewer if there are not enough members to give them.

@@ -1,11 +1,11 @@
-// Finds and mends lists that still differ after rumours have passed: it compares digests, which every datagram carries,
-// and pulls the records of the buckets that differ (Demers and others 1987, section 1.3, by pull).
+// Finds and repairs lists that still differ after rumours have passed: it compares digests, which every datagram
+// carries, and pulls the records of the buckets that differ (Demers and others 1987, section 1.3, by pull).
 //
 // A pull is as large as its answer, so a node may answer anyone's pull: that is also how a newcomer gets the list.
 // Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
 //
-// A node that joins does all this twenty times as often at first. It learns of members one after the other, and only those
-// that it has reached tell it more, so some rumours pass it by.
+// A node that joins does all this twenty times as often at first. It learns of members one after the other, and only
+// those that it has reached tell it more, so some rumours pass it by.
 
 /// The state of comparing and pulling.
 struct AntiEntropy: Equatable, Sendable {
@@ -37,10 +37,10 @@ struct AntiEntropy: Equatable, Sendable {
   private var wait: Duration
   private(set) var pull: Pull?
   private var number: UInt64 = 0
-  /// We know nobody for certain: until we have pulled a list ourselves, we do not answer pulls with ours.
+  /// Whether our list is unreliable: until we have pulled a list ourselves, we do not answer pulls with ours.
   private(set) var isRestarting = false
   private(set) var pathSize: PathSize
-  /// Until then we are new here.
+  /// Until this time we count as a new node.
   private let joinsUntil: Instant
 
   init(at now: Instant, _ settings: Settings) {
@@ -50,7 +50,7 @@ struct AntiEntropy: Equatable, Sendable {
     pathSize = PathSize(at: now)
   }
 
-  /// How long a difference that began at this time must last.
+  /// How long a difference that began at this time must last before we pull.
   private func grace(from start: Instant, _ settings: Settings) -> Duration {
     start < joinsUntil ? min(AntiEntropy.quickInterval, settings.mismatchGrace) : settings.mismatchGrace
   }
@@ -118,7 +118,7 @@ struct AntiEntropy: Equatable, Sendable {
     current.pages += 1
     pull = current
     pathSize.pageCame(afterTries: current.tries, at: context.time, settings)
-    // The cursor moves on with each page, or a liar could keep us pulling for ever.
+    // The cursor must advance with each page, or a liar could keep us pulling for ever.
     let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
     if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
       let peer = otherPeer(than: current.peer, context, using: &generator) ?? current.peer
@@ -192,7 +192,7 @@ struct AntiEntropy: Equatable, Sendable {
     return isOnRequest || now - current.since >= grace(from: current.since, settings)
   }
 
-  /// The peer to ask now whether it still differs, if any. Drops a peer that did not answer this.
+  /// The peer to ask now whether it still differs, if any. Drops a peer that did not answer that question.
   mutating func peerToAsk(at now: Instant, _ settings: Settings) -> Address? {
     guard pull == nil, deadline(settings) <= now, let current = difference else { return nil }
     guard current.asked == nil else {
@@ -241,15 +241,16 @@ struct AntiEntropy: Equatable, Sendable {
     }.first
   }
 
-  /// How long a node is new, and how soon it pulls again meanwhile. Fifty nodes that start together know each other after a
-  /// quarter of a second; with the usual waits it takes two. A tenth of a second is longer than rumours travel.
+  /// How long a node is new, and how soon it pulls again meanwhile. Fifty nodes that start together know each other
+  /// after a quarter of a second; with the usual waits it takes two seconds. A tenth of a second is longer than rumours
+  /// travel.
   private static let joining: Duration = .seconds(10)
   private static let quickInterval: Duration = .milliseconds(100)
-  /// A comparison is a ping: half a second is several of its round trips.
+  /// How long we wait for a comparison. It is a ping, and half a second is several round trips.
   private static let comparisonTimeout: Duration = .milliseconds(500)
   /// How many peers we ask for one page before we give up the pull.
   private static let peersPerPage = 3
-  /// The size of a page without its records, with the longest header, an IPv6 sender's.
+  /// The size of a page without its records, with the longest header (that of an IPv6 sender).
   static let pageOverhead = 104
   /// The fewest records in a page that is not the last: a small page that begins with an accusation of the asker, with
   /// the longest names.

@@ -1,10 +1,10 @@
-// Clients that wait until others hold what they wrote.
+// Clients that wait until other members hold their writes.
 //
 // Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one look at
-// what members sent last answers all clients that wait. Members that are behind get a ping. It carries our stamp, as
+// what members sent last answers all waiting clients. Members that are behind get a ping. It carries our stamp, as
 // every datagram does, and its answer carries theirs: one round for all clients that wait at the same time. A new write
-// starts a round as soon as the rate limit allows, without waiting for answers to the last one. So a client that writes one value
-// after another hardly waits.
+// starts a round as soon as the rate limit allows, without waiting for answers to the last one. So a client that writes
+// one value after another hardly waits.
 //
 // This is not agreement: a greater stamp may still win, and the receipt says so. And it trusts members: one that lies
 // about itself counts as a copy. Rejected: acknowledged pushes, which would double the packets of every write for the
@@ -23,15 +23,15 @@ struct CopyWaits: Equatable, Sendable {
   private var list: [Wait] = []
   /// What members have on their disks; only while somebody waits.
   private var disks = Disks()
-  /// When the first of them has waited long enough.
+  /// When the first wait times out.
   private var firstEnd = Instant.distantFuture
   /// When to check whether somebody has waited long enough: at once after news of a copy.
   private var lookAt = Instant.distantFuture
   /// When the next round of pings is due.
   private var roundAt = Instant(microseconds: 0)
-  /// When the rate limit allows it.
+  /// When the rate limit allows the next round.
   private var allowedAt = Instant(microseconds: 0)
-  /// The stamp that the last round asked for, and how many rounds have.
+  /// The stamp that the last round asked for, and how many rounds have asked for it.
   private var asked = Stamp.initial
   private var rounds = 0
   /// Whether a round for this stamp was brought forward, for disks that will be done in a moment.
@@ -42,7 +42,7 @@ struct CopyWaits: Equatable, Sendable {
   var isEmpty: Bool { list.isEmpty }
   var deadline: Instant { list.isEmpty ? .distantFuture : min(firstEnd, lookAt, roundAt) }
 
-  /// A client wants to know when enough members hold this.
+  /// A client wants to know when enough members hold this stamp.
   /// - Returns: whether there was room.
   mutating func add(
     _ request: RequestID, for stamp: Stamp, _ goal: CopyGoal, within time: Duration, at now: Instant, limit: Int
@@ -55,7 +55,7 @@ struct CopyWaits: Equatable, Sendable {
     return true
   }
 
-  /// This client waits no longer: it gets its answer now, if it is still there.
+  /// Ends this client's wait: it gets its answer now, if it is still there.
   mutating func end(_ request: RequestID, at now: Instant) {
     guard let index = list.firstIndex(where: { $0.request == request }) else { return }
     list[index].until = now
@@ -86,7 +86,7 @@ struct CopyWaits: Equatable, Sendable {
   ///
   /// - Parameters:
   ///   - onOwnDisk: what our own disk has; nil without one.
-  ///   - unlisted: how many nodes there may be that the member list does not know.
+  ///   - unlisted: how many nodes there may be that are not in the member list.
   ///   - isSuperseded: whether this write of ours was lost; nil when nobody knows.
   mutating func advance(
     _ context: Context, onOwnDisk: Stamp?, unlisted: Int, isSuperseded: (Stamp) -> Bool?,
@@ -116,11 +116,11 @@ struct CopyWaits: Equatable, Sendable {
   ) {
     let ourselves = context.ourselves
     let targets = context.members.random(CopyWaits.perRound, using: &generator) {
-      // Suspects are pinged anyway, and may not take the pings that others need.
+      // Suspects are pinged anyway, and must not use up the pings that others need.
       $0.state == .alive && $0.isReached && $0.address != ourselves && !copies.hasCopy($0, wanted)
     }
     for target in targets where budget.take(at: context.time) { outbox.ask(.ping(target: target), target, for: .copy) }
-    // It is smaller if the last one was given up (`Register.giveUp`).
+    // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).
     if wanted != asked { (asked, rounds, isEarly) = (wanted, 0, false) }
     rounds += 1
     let quickRounds = CopyWaits.quickRounds + context.members.activeCount / CopyWaits.perRound
@@ -131,29 +131,30 @@ struct CopyWaits: Equatable, Sendable {
     roundAt = max(answered, allowedAt)
   }
 
-  /// The time between two rounds of pings for the same stamp. With less, busy members would get a second ping before they could answer
-  /// the first.
+  /// The time between two rounds of pings for the same stamp. With less, busy members would get a second ping before
+  /// they could answer the first.
   private static let interval: Duration = .milliseconds(8)
-  /// A member that has no copy after so many rounds has a slow disk, or none that works. At 20 % packet loss, one in twenty
-  /// thousand is asked in vain so often. In a large cluster, a round asks only some.
+  /// A member that has no copy after this many rounds has a slow disk, or a broken one. At 20 % packet loss, one member
+  /// in twenty thousand misses that many rounds. In a large cluster, a round asks only some members.
   private static let quickRounds = 10
   private static let longInterval: Duration = .milliseconds(100)
-  /// For each ping of a round, the next round waits this long: 1 ms in a cluster of five, 12 ms in one of fifty. So a node sends at
-  /// most four thousand pings a second, which take it a tenth of a core with their answers.
+  /// For each ping of a round, the next round waits this long: 1 ms in a cluster of five, 12 ms in one of fifty. So a
+  /// node sends at most four thousand pings a second, which, with their answers, cost it a tenth of a core.
   private static let spacing: Duration = .microseconds(250)
-  /// Smaller rounds count as so many pings, because the write's own push may have to wait for a millisecond, and goes first.
+  /// Smaller rounds count as this many pings, because the write's own push may have to wait for a millisecond, and goes
+  /// first.
   private static let leastPings = 4
-  /// Most disks take less than this. There is one such round for each stamp.
+  /// Most disks sync in less than this. For each stamp, one round may be brought forward to this time.
   private static let usualSync: Duration = .milliseconds(2)
-  /// Members that a round asks: all members of a usual cluster.
+  /// The most members that a round asks: all members of a usual cluster.
   private static let perRound = 64
-  /// Unanswered pings a second in the long run. We remember requests for five seconds, and these must leave room for those of the
-  /// probes.
+  /// The rate limit for unanswered pings, per second. We remember requests for five seconds, and these pings must leave
+  /// room for the probes' requests.
   private static let pingRate = 400
   private static let pingBurst = 256
 }
 
-/// What members with a disk are known to have there.
+/// The stamps that members are known to have on their disks.
 private struct Disks: Equatable, Sendable {
   private struct Copy: Equatable, Sendable {
     var address: Address
@@ -176,7 +177,7 @@ private struct Disks: Equatable, Sendable {
     }
   }
 
-  /// Nil if nothing is known of the present process.
+  /// The stamp on this member's disk; nil if nothing is known of its present process.
   func stamp(of member: Member) -> Stamp? {
     let index = position(of: member.address)
     guard index < list.count, list[index].address == member.address, list[index].incarnation == member.incarnation
@@ -191,18 +192,18 @@ private struct Disks: Equatable, Sendable {
 
 /// Which members hold what, at one moment.
 private struct Copies {
-  /// All that have not left, as far as we know.
+  /// How many members have not left, as far as we know.
   let members: Int
   private let active: Int
   private let disks: Disks
-  /// What members hold for good, greatest first, ours among them.
+  /// The stamps that members hold safely, greatest first, ours among them.
   private var held: [Stamp] = []
   private var stored: [Stamp] = []
 
   init(_ context: Context, _ disks: Disks, onOwnDisk: Stamp?, unlisted: Int) {
     self.disks = disks
     active = context.members.activeCount
-    // Without a disk we hold what we answered. With one, our copy counts like any other, once it is there.
+    // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
     let ours = onOwnDisk ?? Stamp(generation: .max, value: .max)
     held = [ours]
     if onOwnDisk != nil { stored = [ours] }
@@ -242,8 +243,8 @@ private struct Copies {
   func onDisk(_ stamp: Stamp) -> Int { stored.firstIndex { $0 < stamp } ?? stored.count }
   func hasCopy(_ member: Member, _ stamp: Stamp) -> Bool { Copies.safe(member, disks).map { $0 >= stamp } ?? false }
 
-  /// The names of some members that count for this client and are not known to hold its write. More names would only make the
-  /// answer long.
+  /// The names of some members that count for this client and are not known to hold its write. More names would only
+  /// make the answer long.
   func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
     var names: [String] = []
     for index in 0..<context.members.count where names.count < 8 {

@@ -1,7 +1,7 @@
-// The original program's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the extra
-// peers. It is the safety net if datagrams get lost, and all that the original program understands. One of the two is the next
-// of the members that we watch, whose connections these posts keep open (see `Sentinels`); the other is random. Rejected:
-// skipping it while datagrams get through (no node can know that they do).
+// The original program's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
+// extra peers. It is the safety net if datagrams get lost, and all that the original program understands. One of the
+// two is the watched member whose turn it is, because these posts keep its connection open (see `Sentinels`); the other
+// is random. Rejected: skipping it while datagrams get through (no node can know that they do).
 
 /// When to post the stamp, and to whom.
 struct NotifyTicker: Equatable, Sendable {
@@ -61,6 +61,6 @@ struct NotifyTicker: Equatable, Sendable {
   /// A member accepted a notify.
   mutating func delivered(to address: Address) { refusedPorts.tookNotify(address) }
 
-  /// Stops posting, because we leave.
+  /// Stops posting, because we are leaving.
   mutating func stop() { isStopped = true }
 }

@@ -2,17 +2,18 @@
 // everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and anti-entropy
 // reach the members that pushes missed.
 //
-// In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (section 1.2 of the same
-// paper calls that direct mail). A write then takes one delay instead of three, and in a stream a quarter of the datagrams, because
-// nobody gets it four times. The datagram says so, and its receivers push only later, to members that it may have missed. Where
-// datagrams get lost, a member may need several copies, and it gets them soonest if many nodes push.
+// In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (section
+// 1.2 of the same paper calls that direct mail). A write then takes one delay instead of three, and in a stream only a
+// quarter of the datagrams, because nobody gets it four times. The datagram says so, and its receivers push only later,
+// to members that it may have missed. Where datagrams get lost, a member may need several copies, and it gets them
+// soonest if many nodes push.
 //
-// If a single member has a bad link, the others seldom notice. But it notices, and says so in each of its datagrams, and then
-// direct mail goes to it several times, while the rate limit allows. With one copy, it would miss as many writes of a fast stream as datagrams, since nobody
-// repeats what a newer write replaces.
+// If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
+// datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, each lost datagram
+// would cost it a write of a fast stream, since nobody repeats a write that a newer one has replaced.
 //
-// Rejected: pushing until no member is known to lag (from 20 members on, learning that takes longer than pushing) and acknowledging
-// pushes (twice the packets, no gain).
+// Rejected: pushing until no member is known to lag (from 20 members on, learning that takes longer than pushing) and
+// acknowledging pushes (twice the packets, no gain).
 //
 // Some receivers of a push are our neighbours in address order, and the rest are random. Random ones alone miss a node
 // with probability e^-4, one in 55 for each write. But a node that they miss has a neighbour that they reach, so
@@ -21,21 +22,21 @@
 //
 // In a stream of writes, the first round of the newest stamp is worth more than anything else: until it has arrived,
 // the next write may start on a node that does not know it, and then one of the two is lost. So first rounds wait for
-// nothing but the rate limit, and repeats leave them enough of it. And the next write repeats the news of this one, so
-// with fan-out, a stamp that follows another within a tenth of a second is repeated only once, after 30 ms: usually a newer one
-// comes first. After direct mail, each receiver also pushes it to one member after 10 ms.
+// nothing but the rate limit, and repeats leave them enough of it. Each write also repeats the news of the one before.
+// So with fan-out, a stamp that follows another within a tenth of a second is repeated only once, after 30 ms: usually
+// a newer one comes first. After direct mail, each receiver also pushes it to one member after 10 ms.
 //
-// Where many nodes share a processor, each runs late and finds several datagrams waiting. It handles all of them before it
-// pushes. For each further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle (RFC
-// 6206); neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, and those
-// that are overloaded no longer fall seconds behind. Rejected: saving pushes only when writes arrive faster than a node can
-// push them. That took effect too late, and nodes fell behind again.
+// Where many nodes share a processor, each runs late and finds several datagrams waiting. It handles all of them before
+// it pushes. For each further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle
+// (RFC 6206); neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, and
+// those that are overloaded no longer fall seconds behind. Rejected: saving pushes only when writes arrive faster than
+// a node can push them. That took effect too late, and nodes fell behind again.
 
 /// When the next push goes out. Each change except a newcomer restarts it, and it always carries the newest stamp.
 struct Push: Equatable, Sendable {
   /// The cause of a push.
   enum Cause: Sendable {
-    /// A write of a client of ours, which nobody else knows.
+    /// A write from one of our clients, which nobody else knows of yet.
     case write
     /// A newer stamp from anywhere else.
     case stamp
@@ -47,14 +48,14 @@ struct Push: Equatable, Sendable {
   /// The receivers of one round.
   struct Round: Equatable, Sendable {
     var receivers: [Address] = []
-    /// These are all members that lack the stamp.
+    /// Whether the receivers are all the members that lack the stamp.
     var isDirectMail = false
   }
 
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture
   /// How many more rounds go even to members that already hold the stamp, because a member changed. They are counted
-  /// apart from those of the stamp, which start over with every write: in a stream of writes they would never end.
+  /// separately from those of the stamp, which start over with every write: in a stream of writes they would never end.
   private var roundsAboutMembers = 0
   private var began: Instant
   private var round = 0
@@ -62,12 +63,12 @@ struct Push: Equatable, Sendable {
   private var duplicates = 0
   /// When the stamp last changed.
   private var stampAt: Instant
-  /// The newest change. Once we have sent a write of ours to all, it is direct mail to us, too.
+  /// The newest change. Once we have sent our own write to all members, we treat it as direct mail too.
   private var cause = Cause.stamp
   /// The newest change is a stamp of a stream (see above).
   private var isStreaming = false
   private var last: Instant
-  /// When the last rounds that only tell of newcomers began, or will begin.
+  /// When the last rounds that only announce newcomers began, or will begin.
   private var newcomersAt: Instant
   private var tokens: TokenBucket
   private var replies: TokenBucket
@@ -103,13 +104,14 @@ struct Push: Equatable, Sendable {
   /// A member has sent us, for the first time, the stamp that we hold already.
   mutating func receivedDuplicate() { duplicates += 1 }
 
-  /// Many nodes that start together would make each other send three rounds for each of them, while all their datagrams carry
-  /// the news anyway. So a newcomer shortly after another one gets a single round, together with those that follow.
+  /// Many nodes that start together would make each other send three rounds for each of them, while all their datagrams
+  /// carry the news anyway. So a newcomer shortly after another one gets a single round, together with those that
+  /// follow.
   private mutating func welcomeNewcomer(at now: Instant, _ settings: Settings) {
     guard deadline == .distantFuture else { return roundsAboutMembers = max(roundsAboutMembers, 1) }
     isStreaming = false
     let isAlone = now - newcomersAt >= Push.newcomerSpacing
-    // Something else may have taken over the last one's round, which was still to come.
+    // Something else may have taken over the previous newcomer's pending round.
     newcomersAt = isAlone ? now : min(newcomersAt, now) + Push.newcomerSpacing
     began = newcomersAt
     round = isAlone ? 0 : max(0, settings.pushes.count - 1)
@@ -123,8 +125,8 @@ struct Push: Equatable, Sendable {
 
   /// Starts a round of pushes if one is due.
   ///
-  /// The receivers are members that do not hold this stamp. They bypass the outbox, because all get the same datagram, the one
-  /// that a node sends most.
+  /// The receivers are members that do not hold this stamp. They bypass the outbox, because they all get the same
+  /// datagram, and it is the kind that a node sends most often.
   /// - Parameter loss: the share of pings that got lost lately.
   mutating func advance(
     _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
@@ -210,23 +212,25 @@ struct Push: Equatable, Sendable {
     deadline = max(began + settings.pushes[round], last + spacing)
   }
 
-  /// Below this share of lost pings, a node sends its writes to all itself: the first ping of each of its last dozen probes was
-  /// answered. At 200 writes a second, the next write comes before the repeat. So a node that misses a write never gets it, and its
-  /// own client's next write may replace it. A new node assumes loss, and uses fan-out in its first seconds.
+  /// Below this share of lost pings, a node sends its writes to all members itself: the first ping of each of its last
+  /// dozen probes was answered. At 200 writes a second, the next write comes before the repeat. So a node that misses a
+  /// write never gets it, and its own client's next write may replace it. A new node assumes loss, and uses fan-out in
+  /// its first seconds.
   private static let lossForDirectMail = 0.02
 
-  /// How many copies of direct mail go to a member that loses datagrams. Of 200 writes a second, a member that loses a fifth of them
-  /// misses a fifth with one copy and one in 125 with three. It costs two datagrams for each write and such member.
+  /// How many copies of direct mail go to a member that loses datagrams. Of 200 writes a second, a member that loses a
+  /// fifth of them misses a fifth with one copy and one in 125 with three. That costs two more datagrams per write for
+  /// each such member.
   private static let copiesForLossy = 3
 
-  /// Stamps that follow each other faster than this are a stream. With fan-out, from 34 writes a second on, the late repeat never goes
-  /// out, and a write costs a node four datagrams instead of eight. That is half of what 50 nodes on two cores can carry
-  /// at 50 writes a second. In the simulation no write is lost either way, even at 20 % packet loss. With a longer gap,
-  /// more writes that nothing follows would go without their first repeat.
+  /// Stamps that follow each other faster than this are a stream. With fan-out, from 34 writes a second on, the late
+  /// repeat never goes out, and a write costs a node four datagrams instead of eight. That is half of what 50 nodes on
+  /// two cores can carry at 50 writes a second. In the simulation no write is lost either way, even at 20 % packet
+  /// loss. With a longer gap, more writes that have no successor would go without their first repeat.
   private static let streamGap: Duration = .milliseconds(100)
 
-  /// The least time between the rounds for newcomers. With it, a hundred processes that start together on one machine send half
-  /// as many datagrams until all know each other, and take a fifth less time. A newcomer that follows another one is known up to
-  /// this much later, unless other datagrams bring the news first.
+  /// The least time between the rounds for newcomers. With it, a hundred processes that start together on one machine
+  /// send half as many datagrams until all know each other, and take a fifth less time. A newcomer that follows another
+  /// one is known up to this much later, unless other datagrams bring the news first.
   private static let newcomerSpacing: Duration = .milliseconds(100)
 }

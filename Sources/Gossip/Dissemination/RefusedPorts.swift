@@ -1,7 +1,7 @@
 // Members whose HTTP port refused a connection of ours.
 //
 // Usually the member's process has just ended, and probing it at once finds that out a few tenths of a second earlier.
-// But the port of a running node refuses too: behind a firewall that rejects, at an address that leads elsewhere for
+// But the port of a running node may refuse too: behind a firewall that rejects, at an address that leads elsewhere for
 // TCP, or while a listener closes. So a refused connection makes the next probe urgent and proves nothing. A port that
 // keeps refusing counts once, and is tried again after a wait that doubles. Rejected: failing the probe that is under
 // way. A refusal arrives within a round trip of the notify, as does the answer to a ping sent with it, and chance
@@ -39,11 +39,12 @@ struct RefusedPorts: Equatable, Sendable {
     list.contains { $0.address == address && $0.incarnation == incarnation && now < $0.until }
   }
 
-  /// First five notifies: a port that refused only for a moment goes without the safety net for this long, and each node
-  /// tries a port that refuses for ever six times in its first ten minutes. Then six tries an hour, which cost nothing;
-  /// with fewer, an opened firewall would go unnoticed for longer than people watch.
+  /// How long we leave a port alone. At first it is the time of five notifies: a port that refused only for a moment
+  /// goes without the safety net for this long, and each node tries a port that refuses for ever six times in its first
+  /// ten minutes. Later there are six tries an hour, which cost nothing; with fewer, an opened firewall would go
+  /// unnoticed for longer than people watch.
   private static let usualRest = Backoff(from: .seconds(10), to: .seconds(600))
-  /// A node posts to one member a second, so no more than this can rest within the longest wait. The bound also matters
-  /// because each draw for a notify searches this list.
+  /// A node posts to one member a second, so no more ports than this can be resting within the longest wait. The bound
+  /// also matters because each draw for a notify searches this list.
   private static let capacity = 600
 }

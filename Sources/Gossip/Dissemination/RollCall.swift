@@ -1,22 +1,23 @@
 // Finds out whether all members have come over to our side after concurrent writes.
 //
-// A member answers the roll call with any datagram that carries our present stamp, or one that led to it since the roll call began.
-// So a roll call also ends in a stream of writes, unless a member always lags by more than a lineage reaches. It sends nothing,
-// because probes reach every member in the end: within a few seconds in a cluster of five, and half a minute in one of fifty.
+// A member answers the roll call with any datagram that carries our present stamp, or one that led to it since the roll
+// call began. So a roll call also ends in a stream of writes, unless a member always lags further behind than a lineage
+// reaches. It sends nothing, because probes reach every member in the end: within a few seconds in a cluster of five,
+// and half a minute in one of fifty.
 //
-// Rejected: pinging all members (a burst from each writer, just when the cluster is busiest), and a time in each member (eight
-// bytes that most nodes never need).
+// Rejected: pinging all members (a burst from each writer, just when the cluster is busiest), and a time in each member
+// (eight bytes that most nodes never need).
 
 /// The members that have shown our stamp since a certain time. It runs only while writes are contested.
 struct RollCall: Equatable, Sendable {
-  /// When to count those present next.
+  /// When we next count the members that are present.
   private(set) var deadline = Instant.distantFuture
   private var began: Instant?
-  /// What we held then.
+  /// The stamp that we held when the roll call began.
   private var floor = Stamp.initial
   /// How many other members were active then.
   private var others = 0
-  /// In address order.
+  /// The members that have answered, in address order.
   private var present: [Address] = []
 
   /// A write is contested. The first roll call begins when its answers would count.
@@ -38,7 +39,7 @@ struct RollCall: Equatable, Sendable {
     if !isPresent { present.insert(message.sender.address, at: index) }
   }
 
-  /// Counts those present, and begins the next roll call if all are.
+  /// Counts the members that are present, and begins the next roll call if none is missing.
   /// - Parameter missesMembers: whether a lost member may still come back, even if it is no longer listed.
   mutating func advance(holding stamp: Stamp, missesMembers: Bool, _ context: Context) -> Losses.Evidence {
     deadline = context.time + Losses.grace
@@ -58,7 +59,8 @@ struct RollCall: Equatable, Sendable {
   private func isAccountedFor(_ member: Member) -> Bool {
     switch member.state {
     case .alive, .suspect: place(of: member.address).isPresent
-    // Even one that died before the write may know it: it may still hear us, or a client may have carried the write there.
+    // Even a member that was declared dead before the write may know of it: it may still hear us, or a client may have
+    // carried the write there.
     case .dead: false
     // A member that leaves still stores its last write, which nobody may have seen.
     case .left: member.durability != .storing
@@ -70,8 +72,9 @@ struct RollCall: Equatable, Sendable {
     return (index, index < present.count && present[index] == address)
   }
 
-  /// When a partition ends, the other side's stamp arrives first, and its last member is back within this time. With less, such
-  /// losses would be unknown; with more, a member that never returns would keep writes contested for longer.
+  /// When a partition ends, the other side's stamp arrives first, and its last member is back within this time. With
+  /// less, such losses would count as unknown; with more, a member that never returns would keep writes contested for
+  /// longer.
   private static let longestHeal: Duration = .seconds(60)
   /// Every other probe walks through the members in order, and a write may have to wait for two roll calls.
   private static let periodsPerMember = 4

@@ -1,9 +1,9 @@
 // How long a write takes until a majority is known to hold it.
 //
-// Members say in each datagram what they hold. So a count of those that did not have the write before and have it now is enough,
-// and costs nothing for each datagram. It follows one write at a time: a stream of writes gives enough samples, and in a
-// stream most are replaced before they have arrived. Rejected: asking members, as clients do that wait for copies, which would
-// cost packets for a figure.
+// Members say in each datagram what they hold. So it is enough to count the members that newly show the write, which
+// costs nothing per datagram. We follow one write at a time: a stream of writes gives enough samples, and in a stream
+// most are replaced before they have arrived. Rejected: asking members, as we do for clients that wait for copies (that
+// would spend packets on a statistic).
 
 /// Follows one write of this node.
 struct SpreadTime: Equatable, Sendable {
