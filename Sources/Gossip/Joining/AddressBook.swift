@@ -1,5 +1,5 @@
-// Keeps a node from being isolated for ever: an address that is not an active member's is still in the address book,
-// and the node never stops contacting its entries.
+// Keeps a node from being isolated for ever: the address book keeps addresses even when no active member has them, and
+// the node never stops contacting them.
 //
 // The book holds every seed, and the members that once answered us and are gone now. A node contacts one random entry
 // in each interval, so that a partition of any length heals in about a second for a small cluster and at a constant
@@ -64,8 +64,8 @@ struct AddressBook: Equatable, Sendable {
   /// Whether the last look-up of a seed's name led to this address.
   func isListed(_ address: Address) -> Bool { seeds.contains { $0.isListed(address) } }
 
-  /// Whether to contact a seed that we cannot read. Somebody may pretend to be one, and our `join` is longer than what came: so
-  /// only once a second, whichever seed it is.
+  /// Whether to contact a seed that we cannot read. Somebody may pretend to be one, and our `join` is longer than the
+  /// datagram that came. So we do it only once a second, for all seeds together.
   mutating func contactsUnreadable(at now: Instant) -> Bool {
     guard unreadableAt <= now else { return false }
     unreadableAt = now + .seconds(1)
@@ -85,9 +85,10 @@ struct AddressBook: Equatable, Sendable {
     }
   }
 
-  /// Whether a partition may hide nodes that write. A lost member may come back from one with writes of its own, though it is no
-  /// longer listed. A node that started over within a partition knows nobody on the other side, but it misses the seeds there. It
-  /// may have no seeds, or only such as started over too. So we also wait until nobody has come for a while.
+  /// Whether a partition may hide nodes that write. A lost member may come back from one with writes of its own, though
+  /// it is no longer listed. A node that started over within a partition knows nobody on the other side, but it misses
+  /// the seeds there. It may have no seeds, or only seeds that started over too. So we also wait until nobody has
+  /// joined for a while.
   func mayMissWriters(_ context: Context) -> Bool {
     if context.time - newcomerAt <= AddressBook.longestHeal { return true }
     if missesMembers(at: context.time) { return true }
@@ -98,18 +99,18 @@ struct AddressBook: Equatable, Sendable {
   /// Whether a lost member may still come back with writes of its own.
   func missesMembers(at now: Instant) -> Bool { gone.contains { now - $0.since <= AddressBook.longestPartition } }
 
-  /// How long we wait for a lost member before its writes no longer matter. If a partition lasts longer, writes that were accepted
-  /// after its first day may be lost without being counted. With a longer wait, a cluster in which a machine fails now and then
-  /// would never settle anything.
+  /// How long we wait for a lost member before its writes no longer matter. If a partition lasts longer, writes that
+  /// were accepted after its first day may be lost without being counted. With a longer wait, a cluster in which a
+  /// machine fails now and then would never settle anything.
   private static let longestPartition: Duration = .seconds(86_400)
 
-  /// Most partitions end within this time. A node that starts in a longer one may take writes for settled that the other side
-  /// never saw. But if the next partition begins within this time after somebody joined, all writes since the last settled one may
-  /// be called unknown.
+  /// Most partitions end within this time. A node that starts in a longer one may consider writes settled although the
+  /// other side never saw them. But if the next partition begins within this time after somebody joined, all writes
+  /// since the last settled one may count as unknown.
   private static let longestHeal: Duration = .seconds(600)
 
-  /// How many nodes there may be that the member list does not know: recently lost members, and seeds with an
-  /// address that no listed member has.
+  /// How many nodes there may be that are not in the member list: recently lost members, and seeds with an address that
+  /// no listed member has.
   func unlisted(_ context: Context) -> Int {
     let lost = gone.filter { entry in
       context.members.index(of: entry.address) == nil
@@ -131,8 +132,8 @@ struct AddressBook: Equatable, Sendable {
     lost.add(address, room: settings.addressBookSize - seeds.count, at: now, using: &generator)
   }
 
-  /// Takes in the members of this node's last run. We lost them during that run, or when it ended, which is now as far
-  /// as we know.
+  /// Restores the members from this node's last run. We lost them during that run, or when it ended, which is now as
+  /// far as we know.
   mutating func restore(
     _ members: [LastSeen], except ourselves: Address, at now: Now, _ settings: Settings,
     using generator: inout Generator
@@ -158,7 +159,7 @@ struct AddressBook: Equatable, Sendable {
     metOurselvesAt.removeAll { $0 == address }
   }
 
-  /// Somebody joined whom we did not list. Others may follow, from the same side of a partition.
+  /// A node that we did not list has joined. Others may follow, from the same side of a partition.
   mutating func metNewcomer(at now: Instant) { newcomerAt = now }
 
   /// Stops joining: we are not alone, or there is nobody to join.
@@ -170,10 +171,10 @@ struct AddressBook: Equatable, Sendable {
     isJoining = !seeds.isEmpty
   }
 
-  /// A seed has answered, though not in a way that we understand: to say that none has would be wrong.
+  /// A seed has answered, though not in a way that we understand, so we must not report that none has.
   mutating func answeredByForeignSeed(at now: Instant) { reportAt = max(reportAt, now + AddressBook.firstReport) }
 
-  /// Stops contacting, because we leave.
+  /// Stops contacting, because we are leaving.
   mutating func stop() { isStopped = true }
 
   /// A look-up of a seed ended. If its name does not resolve, we keep contacting the last known addresses.
@@ -211,7 +212,7 @@ struct AddressBook: Equatable, Sendable {
 
   // MARK: Contacts
 
-  /// An entry at random; nil when no entry is due.
+  /// A random entry; nil when no entry is due.
   mutating func draw(at now: Instant, _ settings: Settings, using generator: inout Generator) -> Entry? {
     guard count > 0 else { return nil }
     let index = generator.below(count)
@@ -275,7 +276,8 @@ struct AddressBook: Equatable, Sendable {
     reportAt = context.time + min(context.time - started, .seconds(600))
   }
 
-  /// Long enough for all seeds to start together, or to be asked again if answers got lost.
+  /// The wait before the first report: long enough for all seeds to start together, or to be asked again if answers got
+  /// lost.
   private static let firstReport: Duration = .seconds(3)
 
   /// The waits while joining: short at first, for lost packets and nodes that start together; then a second.

@@ -4,19 +4,19 @@
 //   unknown     datagrams from anywhere else: newcomers, and senders that pretend to be one
 //   pings       the same for pings: everybody who hears of us asks us, and an answer costs little
 //   hearsay     addresses that we verify because a member mentions them; an answer gives the share back
-//   challenges  newcomers for which the share of the unknown has no room
+//   challenges  newcomers that find no room in the share for unknown senders
 //   proven      addresses that answered a challenge
 //   foreign     nodes of another version or another cluster, which get a header of ours
 //
-// Answers to our nonces need none of these. A source can be forged, so no share of the unknown is safe from a flood that seems
-// to come from everywhere. But a forger can't answer datagrams that we send to the address that it forges. So we challenge a
-// newcomer that arrives when its share is used up: for its `join` of 500 bytes we send a ping of 190 bytes to the address that
-// it claims, with a keyed hash of that address and the time as its nonce. That costs us no memory, so there may be many. A
-// newcomer that answers it, with its record, is a member; forged addresses do not get that far, so each machine has its share.
-// SYN cookies do the same for TCP (Bernstein 1996).
+// Answers to our nonces need no share. A source can be forged, so the share for unknown senders is not safe from a
+// flood that seems to come from everywhere. But a forger can't answer datagrams that we send to the address that it
+// forges. So we challenge a newcomer that arrives when its share is used up: for its `join` of 500 bytes we send a ping
+// of 190 bytes to the address that it claims, with a keyed hash of that address and the time as its nonce. That costs
+// us no memory, so we can send many challenges. A newcomer that answers it, with its record, is a member; forged
+// addresses do not get that far, so each machine has its share. SYN cookies do the same for TCP (Bernstein 1996).
 //
-// A member that mentions others uses up its share only with those that do not answer. So an honest member can introduce
-// a thousand others in a moment, and a liar's tales end after a hundred.
+// A member that mentions others uses up its share only for those that do not answer. So an honest member can introduce
+// a thousand others in a moment, and a liar is cut off after a hundred.
 //
 // Rejected: one share for all (3,000 small datagrams a second kept newcomers out for minutes), admitting only sources
 // that come twice (a forger comes twice), and a proof of work (phones join slower than attackers).
@@ -102,26 +102,28 @@ struct AdmissionControl: Equatable, Sendable {
   /// long.
   private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / 4_000_000) }
 
-  /// Hearsay has the burst of the others, and fills up more slowly. Honest members hardly notice, as answers give their shares
-  /// back. But the kernel holds datagrams to an unused address in our own subnet for three seconds, and they take the room of those
-  /// to members.
+  /// Hearsay has the same burst as the other shares, but refills this many times more slowly. Honest members hardly
+  /// notice, as answers give their shares back. But the kernel holds datagrams to an unused address in our own subnet
+  /// for three seconds, and they take up room that datagrams to members need.
   private static let hearsayRest = 4
 }
 
 /// How many times each address was challenged in the present slot.
 ///
-/// Whoever claims a third party's address would otherwise have it pinged thousands of times a second. All challenges of a slot
-/// to one address are the same, so a few are enough, and nobody is kept out by somebody else who claims its address. An
-/// address has a place by its nonce, which nobody can guess. So a flood that fills places hits one newcomer in four at most, and
-/// another one four seconds later. Ports count apart, because members may share a machine.
+/// Otherwise an attacker that claims a third party's address could have it pinged thousands of times a second. Within a
+/// slot, all challenges to one address are the same, so a few are enough, and nobody is kept out by somebody else who
+/// claims its address. An address's place in the table depends on its nonce, which nobody can guess. So a flood that
+/// fills places hits one newcomer in four at most, and a different one four seconds later. Ports count separately,
+/// because members may share a machine.
 private struct ChallengeTally: Equatable, Sendable {
   private var slot: UInt64 = 0
   /// Empty until the first challenge.
   private var counts: [UInt8] = []
 
-  /// One a second on average, of 190 bytes each. With fewer, a newcomer would be kept out where half of them get lost.
+  /// The most challenges to one address in a slot: one a second on average, of 190 bytes each. With fewer, a newcomer
+  /// would be kept out where half of them get lost.
   private static let perSlot: UInt8 = 4
-  /// A power of two: about as many as there are challenges in a slot (`Settings.challengeRate`).
+  /// The size of the table, a power of two: about the number of challenges in a slot (`Settings.challengeRate`).
   private static let places = 16_384
 
   mutating func hasRoom(for nonce: UInt64, in slot: UInt64) -> Bool {

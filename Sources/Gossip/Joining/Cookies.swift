@@ -1,12 +1,13 @@
 // Shows who really sent a datagram, wherever it comes from.
 //
-// A source address proves nothing: anybody can forge one, and honest datagrams come from elsewhere than the advertised
-// address, behind a port mapping, on a host with several addresses, with temporary IPv6 addresses. So each process marks
-// its datagrams with a cookie for the address that it sends them to: a keyed hash that nobody else can make. A receiver
-// learns a member's cookie when the member answers a nonce at its advertised address, and from then on a datagram with that
-// cookie is the member's own word. The cookie for an address travels only to that address, so anybody who asks for it
-// in another's name gets a different one. It costs eight bytes in each datagram, and nothing is stored about the
-// receivers. (QUIC's address validation and connection identities are the model: RFC 9000, sections 5.1 and 8.1.)
+// A source address proves nothing: anybody can forge one, and honest datagrams may come from another address than the
+// advertised one: behind a port mapping, on a host with several addresses, or with temporary IPv6 addresses. So each
+// process marks its datagrams with a cookie for the address that it sends them to: a keyed hash that nobody else can
+// make. A receiver learns a member's cookie when the member answers a nonce at its advertised address, and from then on
+// a datagram with that cookie is the member's own word. The cookie for an address travels only to that address, so
+// anybody who asks for it in somebody else's name gets a different one. It costs eight bytes in each datagram, and
+// nothing is stored about the receivers. (QUIC's address validation and connection identities are the model: RFC 9000,
+// sections 5.1 and 8.1.)
 //
 // Rejected: believing the source address (a dozen nodes behind a port mapping stayed strangers to each other, and were
 // declared dead), and a signature of each datagram (that is the seal's business, and needs a key that all share).
@@ -15,7 +16,7 @@
 struct Cookies: Equatable, Sendable {
   private let key: SecretKey
 
-  /// - Parameter key: used for cookies only. It belongs to the process, so a restarted one has other cookies.
+  /// - Parameter key: used for cookies only. It belongs to the process, so a restarted process has different cookies.
   init(key: SecretKey) { self.key = key }
 
   /// The cookie for datagrams to this address; never zero, which stands for "none known".

@@ -23,12 +23,12 @@ struct Leaving: Equatable, Sendable {
     giveUpAt = now + settings.leaveTimeout
   }
 
-  /// A member acknowledged that we leave.
+  /// A member acknowledged that we are leaving.
   mutating func acknowledged(by member: Address) {
     if !confirmed.contains(member) { confirmed.append(member) }
   }
 
-  /// Announces that we leave, and ends when enough members know or the time is over.
+  /// Announces that we are leaving, and ends when enough members know or the time is over.
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     guard isUnderWay, !isOver else { return }
     if isConfirmed(context) || giveUpAt <= context.time {
@@ -53,6 +53,6 @@ struct Leaving: Equatable, Sendable {
     confirmed.count >= min(context.settings.leaveConfirmations, context.members.activeCount)
   }
 
-  /// Several round trips of a LAN; ten announcements fit in before giving up.
+  /// The time between two announcements: several round trips of a LAN; ten announcements fit in before we give up.
   private static let interval: Duration = .milliseconds(100)
 }

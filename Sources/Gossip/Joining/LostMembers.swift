@@ -1,12 +1,12 @@
 // Members that are gone and may come back, and which of them to keep if there is no room for all.
 //
 // A member that is lost alone has most likely crashed. A member that is lost together with fifty others most likely has
-// not: the network between us is cut, they go on as a cluster of their own, and one of them that is still in the book
-// when the network heals is enough to rejoin all. So the members lost within a minute form one loss. Each of its
-// entries stands for the loss's size divided by its number of entries, and when room is needed, the loss whose entries
-// stand for the fewest members gives one up. In this way losses share the book in proportion to their size (as the
-// D'Hondt method gives seats to parties), a large one never loses its last entry to small ones, and single crashes only
-// displace each other, however many there are.
+// not: the network between us is cut, they go on as a cluster of their own, and if one of them is still in the book
+// when the network heals, that is enough to rejoin them all. So the members lost within a minute form one loss. Each of
+// its entries stands for the loss's size divided by its number of entries, and when room is needed, the loss whose
+// entries stand for the fewest members gives one up. In this way losses share the book in proportion to their size (as
+// the D'Hondt method gives seats to parties), a large one never loses its last entry to small ones, and single crashes
+// only displace each other, however many there are.
 //
 // Rejected: dropping the member that has been gone for longest (64 single crashes push out the other side of a
 // partition), dropping one at random (640 do), and keeping a sample of all losses so far (after a year of crashes, a
@@ -39,8 +39,8 @@ struct LostMembers: Equatable, Sendable {
     /// How many of them have an entry.
     var held = 0
 
-    /// Whether this loss gives up an entry before the other one: its entries stand for fewer members, or for as many
-    /// and it is smaller, or it is as large and older.
+    /// Whether this loss gives up an entry before the other one: its entries stand for fewer members, or, in a tie, it
+    /// is the smaller loss, or else the older one.
     func yields(to other: Loss) -> Bool {
       (lost * other.held, lost, number) < (other.lost * held, other.lost, other.number)
     }
@@ -68,7 +68,7 @@ struct LostMembers: Equatable, Sendable {
     entries.append(Entry(address: address, since: now, loss: losses[losses.count - 1].number))
   }
 
-  /// It came back, or left gracefully.
+  /// The member came back, or left gracefully.
   mutating func remove(_ address: Address) {
     guard let index = entries.firstIndex(where: { $0.address == address }) else { return }
     drop(index, isBack: true)
@@ -89,7 +89,8 @@ struct LostMembers: Equatable, Sendable {
     if losses[loss].held == 0, loss < losses.count - 1 { losses.remove(at: loss) }
   }
 
-  /// In a partition of a hundred, both sides declare each other dead within seconds; at the worst local health it takes
-  /// a minute. More would take unrelated crashes for a partition.
+  /// Members lost within this time form one loss. When a hundred nodes are partitioned, both sides declare each other
+  /// dead within seconds; at the worst local health it takes a minute. A longer time would mistake unrelated crashes
+  /// for a partition.
   private static let atOneTime: Duration = .seconds(60)
 }

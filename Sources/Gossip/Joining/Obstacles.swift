@@ -1,6 +1,6 @@
 // The nodes from which we cannot learn the value, though they may know it.
 //
-// A header may have been damaged on its way, so only a second one that says the same counts, whichever seed it comes
+// A header may have been damaged on its way, so it counts only when a second one says the same, whichever seed it comes
 // from. Each node is an obstacle of its own until we understand it: an upgrade replaces one node after the other, and
 // the value is gone only with the last of them. Rejected: remembering the latest obstacle alone (the first seed to be
 // replaced would clear the way, while another one still holds the value).
@@ -18,16 +18,16 @@ struct Obstacles: Equatable, Sendable {
     let obstacle: Obstacle
   }
 
-  /// The latest is last.
+  /// The confirmed obstacles; the latest is last.
   private var list: [Entry] = []
   /// Headers that came once.
   private var unconfirmed: [Unconfirmed] = []
 
-  /// Nil if there is none.
+  /// The latest obstacle; nil if there is none.
   var latest: Obstacle? { list.last?.obstacle }
 
-  /// Whether we saw ourselves that we cannot understand a seed. Each datagram says so, and there is hardly ever an
-  /// obstacle.
+  /// Whether we know first-hand that we cannot understand a seed. This is read for each datagram, and the list is
+  /// nearly always empty.
   var isFirstHand: Bool { !list.isEmpty && list.contains { $0.obstacle.why != .heldBack } }
 
   /// A seed sent a header that makes it an obstacle.
@@ -50,9 +50,9 @@ struct Obstacles: Equatable, Sendable {
     list.append(Entry(obstacle: obstacle, heard: now))
   }
 
-  /// We understand this node, so it is no obstacle any more, unless it is still held back itself. Nor is a seed with another key: the
-  /// wrong one is there, or somebody forges its address.
-  /// - Returns: whether it was the last one.
+  /// We understand this node, so it is no longer an obstacle, unless it is still held back itself. Seeds with another
+  /// key no longer count either: such a seed has the wrong key, or somebody is forging its address.
+  /// - Returns: whether it was the last obstacle.
   mutating func understood(_ node: Address, isHeldBack: Bool) -> Bool {
     guard !list.isEmpty else { return false }
     unconfirmed.removeAll { $0.obstacle.node == node }
@@ -62,7 +62,8 @@ struct Obstacles: Equatable, Sendable {
     return list.isEmpty
   }
 
-  /// Drops those that are gone and have said nothing for a minute: a seed may have been replaced at another address.
+  /// Drops the obstacles that are gone and have said nothing for a minute: a seed may have been replaced at another
+  /// address.
   /// - Returns: whether these were the last ones.
   mutating func removeSilent(at now: Instant, isGone: (Obstacle) -> Bool) -> Bool {
     guard !list.isEmpty else { return false }
@@ -72,7 +73,7 @@ struct Obstacles: Equatable, Sendable {
 
   mutating func removeAll() { list = [] }
 
-  /// Enough for what a node contacts at once. If there are more, we forget the oldest, which comes again with its next
-  /// answer.
+  /// Enough for the seeds that a node contacts at once. If there are more, we forget the oldest, which comes again with
+  /// its next answer.
   private static let capacity = 8
 }

@@ -5,8 +5,7 @@
 // three signs. A member that pings us used the advertised address, because no ping goes anywhere else. A member that we
 // `join` and that does not list us verifies that address, and sends a notice if nobody answers there, or another
 // process does. And a member that answers the `join` and sends no notice lists us. So a node that no member pings
-// contacts one now and then. Among members that list us, one pings us every fraction of a second, and this costs
-// nothing.
+// contacts one now and then. If members list us, we get several pings a second, and the check costs nothing.
 //
 // A single member may lie, or may have lost three packets: we accept a notice only when a second one comes, from
 // another member where there is one. With a single other member nobody can tell whether it lies; we believe it, because
@@ -15,7 +14,7 @@
 
 /// What members report about our advertised address.
 struct Reachability: Equatable, Sendable {
-  /// What is wrong with it, and which member says so; nil while nothing is.
+  /// What is wrong with the address, and which member says so; nil if nothing is wrong.
   private(set) var complaint: Complaint?
   /// When we next check whether a member has reached us.
   private(set) var deadline: Instant
@@ -98,8 +97,8 @@ struct Reachability: Equatable, Sendable {
     if let member { outbox.join(member, for: .reach) }
   }
 
-  /// The member that we contacted last, if it lists us and that is enough: after two notices, a third that was lost on
-  /// its way must not outweigh them.
+  /// The member that we contacted last, if it lists us and that is proof enough: one lost notice must not outweigh two
+  /// that arrived.
   mutating func listing() -> Address? {
     guard let listedBy else { return nil }
     listings += 1
@@ -132,16 +131,17 @@ struct Reachability: Equatable, Sendable {
       now + (asked <= Reachability.quickChecks ? Reachability.firstRecheckInterval : Reachability.recheckInterval)
   }
 
-  /// After this time without a member's ping we contact one, and for this time a ping outweighs members that cannot
-  /// reach us. A member is pinged 12 times in it, at any size of cluster. If it were shorter, healthy nodes would ask
-  /// now and then, which costs two datagrams.
+  /// After this time without a member's ping we contact one, and for this long a ping outweighs members that cannot
+  /// reach us. A member is pinged 12 times in this time, in a cluster of any size. If it were shorter, healthy nodes
+  /// would ask now and then, which costs two datagrams.
   private static let recheckInterval: Duration = .seconds(5)
   /// How often we ask at first: two notices take 0.6 s each, so people learn of a wrong address within three seconds.
   private static let firstRecheckInterval: Duration = .seconds(1)
   private static let quickChecks = 3
-  /// Time for six `join`s: while anybody is there, that many answers are not all lost.
+  /// How long we remember a notice: time for six `join`s. While any member is there, not all six answers will be lost.
   private static let memory: Duration = .seconds(30)
-  /// At 20 % loss, one verdict in 125 is withdrawn wrongly. Members that really list us ping us long before that.
+  /// How many members in a row must list us before we withdraw the verdict. At 20 % loss, one verdict in 125 is
+  /// withdrawn wrongly. Members that really list us ping us long before that.
   private static let listingsToWithdraw = 3
   /// The time until the report is repeated; it doubles each time.
   private static let usualSilence = Backoff(from: .seconds(5), to: .seconds(600))

@@ -5,9 +5,9 @@
 // Being ready for clients is one thing, and vouching for the value to peers is another. A node without seeds is ready
 // at once, because there is nobody to wait for. But others may still know it from before, and until they have had time
 // to say so, it must not tell a joiner that the cluster holds (0, 42). So it vouches only once it has heard from a node
-// that does, or after 1.5 s. While a seed has not answered, it waits longer: otherwise, if the seed that knows the value takes
-// two seconds to answer, two newcomers start each other with 42. Its clients' writes wait just as long, because they need
-// the generation of the cluster's value.
+// that does, or after 1.5 s. While a seed has not answered, it waits longer: otherwise, if the seed that knows the
+// value takes two seconds to answer, two newcomers convince each other that the value is 42. Its clients' writes wait
+// just as long, because they need the generation of the cluster's value.
 //
 // Silence is not the same as an answer that we cannot read. If a seed says that it speaks another version, or belongs
 // to another cluster, the value is probably there: an upgrade to another version of the protocol or a mistyped
@@ -26,11 +26,11 @@ struct ReadinessGate: Equatable, Sendable {
   private let earliest: Instant
   private let latest: Instant
   private let hasSeeds: Bool
-  /// Whether we never wait for those that we do not understand (`--alone`).
+  /// Whether we never wait for seeds that we do not understand (`--alone`).
   private let startsAlone: Bool
   private var hasFirstStamp = false
   private var obstacles = Obstacles()
-  /// Until then we wait for a second header to confirm one that may have been damaged, or for others to tell us.
+  /// Until this time we wait for a second header to confirm one that may have been damaged, or for others to tell us.
   private var heldUntil: Instant
   private var tellAt: Instant
   private var silence = ReadinessGate.usualSilence
@@ -46,11 +46,11 @@ struct ReadinessGate: Equatable, Sendable {
     tellAt = now
   }
 
-  /// Why we do not know the value; nil if we know it, or if nobody else does.
+  /// Why we do not know the value; nil if we know it, or if nobody else knows it either.
   var obstacle: Obstacle? { obstacles.latest }
 
-  /// Whether to tell others that we are held back. A member that is held back only by another one does not say so, or two
-  /// would wait for each other for ever.
+  /// Whether to tell others that we are held back. A member that is held back only by another one does not say so, or
+  /// two would wait for each other for ever.
   var isHeldBack: Bool { obstacles.isFirstHand }
 
   /// When the node becomes ready without hearing from anybody: at once if it has no seeds.
@@ -58,14 +58,15 @@ struct ReadinessGate: Equatable, Sendable {
     state != nil || obstacle != nil ? .distantFuture : max(hasSeeds ? joinsUntil : started, heldUntil)
   }
 
-  /// When the node vouches for its stamp, unless it hears earlier from a node that does; never while there is an obstacle.
+  /// When the node vouches for its stamp, unless it hears earlier from a node that does; never while there is an
+  /// obstacle.
   /// - Parameter hasMetSeeds: whether we have heard from every seed. Then a new cluster need not wait any longer.
   func vouchesAt(hasMetSeeds: Bool) -> Instant {
     obstacle == nil ? max(hasMetSeeds ? earliest : latest, heldUntil) : .distantFuture
   }
 
-  /// Whether this node vouches for its stamp, so that a newcomer may start from it. Until then writes have to wait, even on a node
-  /// without seeds: others may still know the node and bring the value.
+  /// Whether this node vouches for its stamp, so that a newcomer may start from it. Until then writes have to wait,
+  /// even on a node without seeds: others may still know the node and bring the value.
   func vouches(at now: Instant, hasMetSeeds: @autoclosure () -> Bool) -> Bool {
     hasFirstStamp || vouchesAt(hasMetSeeds: latest <= now || hasMetSeeds()) <= now
   }
@@ -84,7 +85,7 @@ struct ReadinessGate: Equatable, Sendable {
     return become(.synchronised)
   }
 
-  /// What to do about a node from which we may not learn the value.
+  /// What to do about a node from which we may be unable to learn the value.
   enum Consequence: Equatable {
     case nothing
     /// Contact it once more: its header may have been damaged on the way.
@@ -93,7 +94,7 @@ struct ReadinessGate: Equatable, Sendable {
     case askAll
     /// There is an obstacle now. It is reported at first, and then more and more rarely.
     case wait(isReported: Bool)
-    /// We went on without this node, and say so as rarely.
+    /// We went on without this node, and report that just as rarely.
     case goOn(without: Obstacle)
   }
 
@@ -105,12 +106,12 @@ struct ReadinessGate: Equatable, Sendable {
     _ header: Header, _ obstacle: Obstacle, _ origin: Register.Origin, isAlone: Bool = true, at now: Instant
   ) -> Consequence {
     guard isAlone, mayHoldBack(because: obstacle.why, origin, at: now) else {
-      // A key may also turn wrong while a node runs.
+      // A key may also become wrong while a node runs.
       let isNews = obstacle.isAboutKeys || state == .alone && !hasFirstStamp
       return isNews && mayTell(at: now) ? .goOn(without: obstacle) : .nothing
     }
     if obstacles.received(header, obstacle, at: now) { return hold(at: now) }
-    // One request at a time, or seeds of two versions would have us ask each of them in turn for ever.
+    // One request at a time, or with seeds of two versions we would ask each of them in turn for ever.
     guard heldUntil <= now else { return .nothing }
     heldUntil = now + ReadinessGate.secondLook
     return .ask
@@ -145,10 +146,11 @@ struct ReadinessGate: Equatable, Sendable {
     !startsAlone && !hasFirstStamp && (obstacle != nil || mayDoubt(origin, because: why, at: now))
   }
 
-  /// Whether our own value may be out of date or nobody's. Otherwise it is too late: holding back would only take a value from our
-  /// clients. A value from the disk, from a client that read it elsewhere, or from a notify says nothing about what seeds of
-  /// another version hold. But a node that has served with it for a while goes on, or one newcomer with a wrong setting would stop
-  /// it. And a value from the disk belongs to our own cluster, whatever seeds belong to another.
+  /// Whether our own value may be out of date, or merely the initial one. Otherwise it is too late: holding back would
+  /// only take a value from our clients. A value from the disk, from a client that read it elsewhere, or from a notify
+  /// says nothing about what seeds of another version hold. But a node that has served with it for a while goes on, or
+  /// one newcomer with a wrong setting would stop it. And a value from the disk belongs to our own cluster, even if
+  /// some seeds belong to another.
   private func mayDoubt(_ origin: Register.Origin, because why: Obstacle.Why, at now: Instant) -> Bool {
     switch (origin, why) {
     // Anybody who can forge a seed's address may have sent this, so it must not stop a node that serves.

@@ -10,7 +10,7 @@
 struct SeedAddresses: Equatable, Sendable {
   private struct Known: Equatable, Sendable {
     var address: Address
-    /// When it was first listed; since then it was never dropped.
+    /// When it was first listed; we have kept it ever since.
     var since: Instant
     /// When it was last listed.
     var listed: Instant
@@ -66,7 +66,8 @@ struct SeedAddresses: Equatable, Sendable {
     return failures & (failures - 1) == 0 ? failure ?? "it has no address" : nil
   }
 
-  /// A look-up gave these addresses. If there are more than we keep, chance decides, and the next look-up draws again.
+  /// A look-up gave these addresses. If there are more than we keep, we choose at random, and the next look-up draws
+  /// again.
   mutating func learnt(_ addresses: [Address], at now: Instant, using generator: inout Generator) {
     guard !addresses.isEmpty else { return }
     answered = now
@@ -120,7 +121,7 @@ struct SeedAddresses: Equatable, Sendable {
   }
 
   /// How long we try an address that its name no longer lists. Less would drop members that a name server left out
-  /// during half an hour of trouble; this costs an occasional contact to an address where nobody is.
+  /// during half an hour of trouble; this costs an occasional contact to an unused address.
   static let stay: Duration = .seconds(3600)
   /// The most addresses per seed, 40 bytes each: all pods of the largest clusters that we simulate.
   static let capacity = 1024
@@ -130,7 +131,7 @@ struct SeedAddresses: Equatable, Sendable {
   /// How many addresses we contact at a time: four datagrams of 500 bytes. If a name has two hundred addresses, all
   /// have had their turn after fifty contacts; more would heal sooner if most of them lead nowhere.
   static let perContact = 4
-  /// The same while joining, and until each address has had its turn after the start: a burst of 8 KB.
+  /// The same number while joining, and until each address has had its turn after the start: a burst of 8 KB.
   static let perQuickContact = 16
   /// The time between two such contacts. This tries all 500 addresses of a name in three seconds, at 80 KB/s. Twelve
   /// nodes behind a name that also has 500 unused addresses form one cluster after 0.2 s; when each contact waited for

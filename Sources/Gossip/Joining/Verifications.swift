@@ -2,7 +2,7 @@
 //
 // Anybody who sends datagrams may claim any address, and a member may mention anybody. If we believed either, one liar
 // could fill every list with ghosts and have the whole cluster send to a third party. So we ping the address first, and
-// only the answer, with the record that the member gives of itself, makes it a member here.
+// only the answer, which carries the member's own record, makes it a member here.
 //
 // Addresses that have never answered get as little as possible: a ping that is just as long as the answer that we want.
 // We ping an address that a stranger claims only as far as the claim's own bytes pay for it, so nobody can use us to
@@ -36,8 +36,8 @@ struct Verifications: Equatable, Sendable {
     /// How many bytes the claim still pays for.
     var credit = 0
 
-    /// Whether another process than the claimant answered at the address. The claimant may have refuted a few accusations
-    /// meanwhile, each of which raises its incarnation by one.
+    /// Whether a process other than the claimant answered at the address. The claimant may have refuted a few
+    /// accusations meanwhile, each of which raises its incarnation by one.
     fileprivate func isAnother(than sender: Message.Sender, at address: Address) -> Bool {
       let isClaimant = sender.incarnation >= incarnation && sender.incarnation - incarnation < 16
       return !isClaimant && source != address
@@ -56,7 +56,7 @@ struct Verifications: Equatable, Sendable {
     /// The length of a ping that asks for the record.
     var pingSize: Int { Wire.answerSize(from: address) + recordSize }
 
-    /// Whether to ping once more. Behind 20 % loss, one in twenty fails three tries.
+    /// Whether to ping once more. At 20 % loss, one address in twenty fails three tries.
     var mayPing: Bool {
       switch reason {
       case .known: tries < 3
@@ -71,7 +71,7 @@ struct Verifications: Equatable, Sendable {
 
   var count: Int { list.count }
 
-  /// When the next ping is due, or the next address is given up.
+  /// When the next ping is due, or when we give up on the next address.
   private(set) var deadline = Instant.distantFuture
 
   /// Whether a member mentioned this address, and it did not answer us.
@@ -103,8 +103,8 @@ struct Verifications: Equatable, Sendable {
     return true
   }
 
-  /// The same address comes up again. Only the first node that claimed it learns the result, and a better reason replaces
-  /// a worse one.
+  /// The same address comes up again. Only the first node that claimed it learns the result, and a better reason
+  /// replaces a worse one.
   private mutating func renew(
     _ index: Int, because reason: Reason, _ claim: Claim?, _ recordSize: Int, at now: Instant
   ) {
@@ -133,8 +133,8 @@ struct Verifications: Equatable, Sendable {
     deadline = min(deadline, list[index].next)
   }
 
-  /// Pings again, or gives up. It does only some at a time: after a flood and a stop all are due at once, and the rest
-  /// stay due.
+  /// Pings again, or gives up. It handles only some addresses at a time, because after a flood and a stall all are due
+  /// at once. The rest stay due.
   /// - Returns: the addresses that a member told us of and that do not answer: somebody else may reach them.
   mutating func advance(_ context: Context, into outbox: inout Outbox) -> [Address] {
     let now = context.time
@@ -179,13 +179,13 @@ struct Verifications: Equatable, Sendable {
     outbox.send(request)
   }
 
-  /// The address answered. If the member sent its record, it is listed now; if the record did not fit, we ask again with
-  /// a longer ping, which it has earned. If another node claimed the address, that one gets a notice.
+  /// The address answered. If the member sent its record, it is listed now; if the record did not fit, we ask again
+  /// with a longer ping, which it has earned. If another node claimed the address, that one gets a notice.
   /// - Returns: the member that told us of the address, if one did.
   mutating func answered(by sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
     guard let index = list.firstIndex(where: { $0.address == sender.address }) else { return nil }
     let entry = list[index]
-    // This very answer gave a new reason to ask, and that request is still to come.
+    // This answer itself gave a new reason to ask, and that request is still to come.
     if entry.reason == .known, entry.tries == 0 { return nil }
     let isAnother = entry.claim.map { $0.isAnother(than: sender, at: entry.address) } ?? false
     if context.isActive(sender.address) || entry.reason == .known {
@@ -227,8 +227,9 @@ struct Verifications: Equatable, Sendable {
     }
   }
 
-  /// A claim takes one round trip, or three intervals if nobody answers, and a newcomer that finds no room comes again. Answers limit
-  /// what members mention (`AdmissionControl`), and an address that does not answer rests here for a second.
+  /// How many verifications of this kind may be under way. A claim takes one round trip, or three intervals if nobody
+  /// answers, and a newcomer that finds no room comes again. Answers limit what members mention (`AdmissionControl`),
+  /// and an address that does not answer rests here for a second.
   private func capacity(_ reason: Reason) -> Int {
     switch reason {
     case .known, .unrecognised: 192
@@ -239,17 +240,18 @@ struct Verifications: Equatable, Sendable {
 
   private static let interval: Duration = .milliseconds(200)
 
-  /// When to ping again. While many nodes start on one machine, answers take longer than usual, and second pings and requests to
-  /// helpers would only keep it busy: they were two thirds of all verifying traffic.
+  /// When to ping again. While many nodes start on one machine, answers take longer than usual, and second pings and
+  /// requests to helpers would only keep it busy: they were two thirds of all verification traffic.
   private static func interval(_ context: Context) -> Duration {
     max(interval, min(.microseconds(context.members.roundTrip.bound), rest))
   }
 
-  /// A new member that answers late is found a second later, and an address where nobody is gets two pings in that time.
+  /// How long an address rests. A new member that answers late is found a second later, and an unused address gets two
+  /// pings in that time.
   private static let rest: Duration = .seconds(1)
-  /// The longest pause between two pings of a member that only others reach, in rests. Behind 20 % loss, two first pings of eight go
-  /// unanswered, and the next ones find the member within seconds.
+  /// The longest pause between two pings of a member that only others reach, in rests. At 20 % loss, both of the first
+  /// two pings go unanswered one time in eight, and the next ones find the member within seconds.
   private static let longestRest = 10
-  /// How many verifications one event advances: all that can wait take some thirty events.
+  /// How many verifications one event advances: a full list takes some thirty events.
   private static let atOnce = 32
 }

@@ -2,7 +2,7 @@
 //
 // It is small, because the member list is nearly all of a node that grows with the cluster: 104 bytes each, and a
 // datagram touches two cache lines of them. So the fields of the record are stored here without its accuser, in an
-// order that wastes none. A value that cannot occur stands for "not known yet" instead of an optional, whose flag
+// order that wastes no space. A value that cannot occur stands for "not known yet" instead of an optional, whose flag
 // would take eight bytes of padding. Rejected: storing the record itself, with optionals (176 bytes), and two arrays,
 // one of records and one of observations (each datagram would look into both).
 
@@ -11,7 +11,7 @@ struct Member: Equatable, Sendable {
   let address: Address
   private(set) var httpPort: UInt16
   private(set) var state: Record.State
-  /// How many of our requests it has answered, without late answers that say nothing new; not counted beyond 255.
+  /// How many of our requests it has answered, not counting late answers that say nothing new; the count stops at 255.
   private(set) var answers: UInt8 = 0
   private var traits: Traits = []
   /// How it keeps the stamp that it sent last.
@@ -24,7 +24,7 @@ struct Member: Equatable, Sendable {
   private(set) var roundTrip = RoundTrip()
   private var lastHeard = Instant.never
   private var lastStamp = Member.noStamp
-  /// What marks its datagrams to us (see `Cookies`); 0 until it has answered us at its address.
+  /// The cookie that marks its datagrams to us (see `Cookies`); 0 until it has answered us at its address.
   private(set) var cookie: UInt64 = 0
 
   init(record: Record, since: Instant) {
@@ -53,8 +53,8 @@ struct Member: Equatable, Sendable {
   /// Alive or suspect: it is probed, pushed to and part of the digest.
   var isActive: Bool { state < .dead }
 
-  /// Whether it has answered us at its address. Otherwise others reach it and we do not: we list and probe it, and send it
-  /// nothing else.
+  /// Whether it has answered us at its address. Otherwise others reach it and we do not: we list and probe it, and send
+  /// it nothing else.
   var isReached: Bool { cookie != 0 }
 
   /// Its own datagram came, and says how it keeps its stamp, and whether it loses datagrams.
@@ -63,22 +63,22 @@ struct Member: Equatable, Sendable {
     if isLossy { traits.insert(.lossy) } else { traits.remove(.lossy) }
   }
 
-  /// Whether it has sent from another address than its own.
+  /// Whether it has sent from an address other than its own.
   var isElsewhere: Bool { traits.contains(.elsewhere) }
 
   /// Whether it says that datagrams to and from it often get lost.
   var isLossy: Bool { traits.contains(.lossy) }
 
-  /// It holds this stamp. A datagram that was overtaken on its way has an older one than we know.
+  /// It holds this stamp. A datagram that was overtaken on its way may show an older one than we already know.
   mutating func showed(_ stamp: Stamp) { lastStamp = max(self.stamp ?? stamp, stamp) }
 
   /// Nobody knows what it holds.
   mutating func forgetStamp() { lastStamp = Member.noStamp }
 
-  /// Its datagram came from another address than its own.
+  /// Its datagram came from an address other than its own.
   mutating func spokeFromElsewhere() { traits.insert(.elsewhere) }
 
-  /// It answered our nonce at its address, and marks its datagrams to us with this from now on.
+  /// It answered our nonce at its address, and marks its datagrams to us with this cookie from now on.
   mutating func learn(cookie: UInt64) { self.cookie = cookie }
 
   /// Whether it has ever answered a request of ours: then it deserves an entry in the address book when it is gone.
@@ -107,18 +107,18 @@ struct Member: Equatable, Sendable {
     forgetStamp()
   }
 
-  /// What is either so or not. Two Booleans would make each member eight bytes longer.
+  /// The member's flags. Two Booleans would make each member eight bytes longer.
   private struct Traits: OptionSet {
     let rawValue: UInt8
     static let elsewhere = Traits(rawValue: 1)
     static let lossy = Traits(rawValue: 2)
   }
 
-  /// A machine that returns was gone for longer. One that is far away, and was declared dead because we did not know that yet, answers
-  /// sooner, and its answers must count.
+  /// A member that returns after more than this time was really gone. A distant member that we declared dead before we
+  /// knew its round trip answers sooner, and its answers must count.
   private static let absence: Duration = .seconds(3)
 
-  /// No stamp that a node can hold: generations stay below 2^53 (see `Ceiling`).
+  /// Stands for "no stamp". No node can hold this one: generations stay below 2^53 (see `Ceiling`).
   private static let noStamp = Stamp(generation: .max, value: .min)
 }
 
@@ -128,7 +128,7 @@ extension Instant {
   fileprivate static let never = Instant(microseconds: .min)
 }
 
-/// A smoothed round-trip time and how much later answers come, much as TCP keeps them (RFC 6298, section 2).
+/// A smoothed round-trip time and how late answers tend to be, much as TCP keeps them (RFC 6298, section 2).
 ///
 /// Unlike TCP's, the estimate falls fast, and an early answer is no deviation: a network is at most as slow as its
 /// fastest answers, while a late answer may only mean that a machine was busy. In a cluster of a hundred, we measure
@@ -154,13 +154,13 @@ struct RoundTrip: Equatable, Sendable {
   /// nothing is known.
   var bound: Int64 { Int64(smoothed) + 4 * Int64(deviation) }
 
-  /// Applies one measurement. A later one moves the estimate by an eighth and its lateness moves the deviation by a
-  /// quarter; an earlier one moves the estimate by half.
+  /// Applies one measurement. A slower one moves the estimate by an eighth, and its lateness moves the deviation by a
+  /// quarter; a faster one moves the estimate by half.
   ///
   /// A measurement counts for at most twice what was expected. An answer that waited two seconds in the socket of a
   /// stopped process says nothing about the network, and would make us wait for that member for minutes. And the dozen
-  /// answers that waited there together count only once: after a slow answer, another one counts only if we asked for it
-  /// later. If the network really is slow, the estimate reflects it after a few requests.
+  /// answers that waited there together count only once: after a slow answer, another one counts only if we asked for
+  /// it later. If the network really is slow, the estimate reflects it after a few requests.
   /// - Returns: whether it counted.
   @discardableResult
   mutating func measured(_ duration: Duration, at now: Instant) -> Bool {
@@ -183,7 +183,8 @@ struct RoundTrip: Equatable, Sendable {
     return true
   }
 
-  /// The machine at the other end was gone, and has returned. Our kernel has kept what we sent to it for a while, and those answers
-  /// took as long as it was gone. Nodes that believed them took up to four seconds longer than others to declare a death.
+  /// The machine at the other end was gone, and has returned. Our kernel has kept what we sent to it for a while, and
+  /// those answers took as long as it was gone. Nodes that counted those answers took up to four seconds longer than
+  /// others to declare a death.
   mutating func interrupted(at now: Instant) { heldUpUntil = now }
 }

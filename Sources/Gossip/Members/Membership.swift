@@ -13,8 +13,8 @@
 package struct Membership: Equatable, Sendable {
   private var list: [Member]
   private var gone = Tombstones()
-  /// How many buckets addresses are divided into: as many as their digests have room for beside the longest header of a
-  /// pull. With fewer, pages would carry more records that both sides already hold.
+  /// How many buckets addresses are divided into: as many as there is room for in a pull, with one digest each and the
+  /// longest header. With fewer, pages would carry more records that both sides already hold.
   package static let bucketCount = 128
   /// The digest of each bucket of addresses.
   private(set) var buckets = [UInt64](repeating: 0, count: Membership.bucketCount)
@@ -150,8 +150,8 @@ extension Membership {
     return addresses
   }
 
-  /// The active members that we reach and that are not known to hold this stamp or a newer one, except the one at this address.
-  /// After them come those that lose datagrams again, until each of these is there `copies` times.
+  /// The active members that we reach and that are not known to hold this stamp or a newer one, except the one at this
+  /// address. The lossy ones are repeated at the end, until each of them appears `copies` times.
   func lacking(_ stamp: Stamp, except address: Address, copies: Int) -> [Address] {
     var (everyone, lossy): ([Address], [Address]) = ([], [])
     everyone.reserveCapacity(activeCount)
@@ -163,15 +163,16 @@ extension Membership {
     return everyone
   }
 
-  /// Whether all others hold exactly this stamp, as far as we know; false if there are none. A member that left holds nothing.
+  /// Whether all others hold exactly this stamp, as far as we know; false if there are none. A member that left holds
+  /// nothing.
   func allHold(_ stamp: Stamp, except ourselves: Int) -> Bool {
     list.count > 1 && list.indices.allSatisfy { $0 == ourselves || list[$0].state == .left || list[$0].stamp == stamp }
   }
 
-  /// Whether we may list one more member on the word of others alone: at most a quarter of the others, or a single one in a small
-  /// cluster. So a liar cannot fill the list with ghosts.
+  /// Whether we may list one more member on the word of others alone: at most a quarter of the others, or a single one
+  /// in a small cluster. So a liar cannot fill the list with ghosts.
   var mayListUnreached: Bool {
-    // We are one of them, in our own list.
+    // This count includes ourselves.
     let unreached = list.indices.count { list[$0].isActive && !list[$0].isReached }
     return unreached <= max(1, (activeCount - 1) / 4)
   }
@@ -181,7 +182,7 @@ extension Membership {
   ///
   /// It draws active members and rejects those that do not qualify, up to six draws for each one wanted. If that finds
   /// too few, as when most do not qualify, one pass over the active members chooses the rest among those that were not
-  /// drawn. So it takes a few draws at any size of cluster as long as a third qualifies, and at most one look at each
+  /// drawn. So it takes a few draws in a cluster of any size as long as a third qualifies, and at most one look at each
   /// member, a few tenths of a millisecond at ten thousand, when only a few do. Rejected: accepting fewer in a long
   /// list (a missing push or helper is as bad as loss), and ending the pass once enough are found (a member that
   /// follows many unqualified ones would be chosen more often).

@@ -1,17 +1,17 @@
 // Merging a claim about a member: one pure function from the record held, the claim and its sender to a change.
 //
 // A claim replaces another if it has a higher incarnation, or the same incarnation and a worse state (SWIM, section
-// 4.2). Five rules stand beside that order. Death by hearsay becomes suspicion (see `Suspicion`). Life by hearsay is a
-// hint: if others say that a node is running that we do not list, or list as gone, we check for ourselves (see
+// 4.2). Five rules apply on top of that order. Death by hearsay becomes suspicion (see `Suspicion`). Life by hearsay is
+// a hint: if others say that a node is running, and we do not list it or list it as gone, we check for ourselves (see
 // `Verifications`). An incarnation that no clock can have reached is not merged when others claim it: we ping the
-// member, which alone could have said so. A sender that accuses a member that said goodbye missed the goodbye, and we
-// tell it. And a tombstone of an unknown member is dropped, or tombstones would never die: each node that forgot one
-// would learn it again from a node that has not yet.
+// member, because only it could have claimed that. A sender that accuses a member that said goodbye missed the goodbye,
+// and we tell it. And a tombstone of an unknown member is dropped, or tombstones would never die: each node that forgot
+// one would learn it again from a node that still lists it.
 //
 // Rejected: carrying out the consequences of a change in the same place (then none of this could be tested without a
 // node).
 
-/// What a claim leads to.
+/// The result of merging a claim.
 enum Merge: Equatable, Sendable {
   /// It says nothing new.
   case known
@@ -23,7 +23,8 @@ enum Merge: Equatable, Sendable {
   case implausible
   /// It is about an unlisted member at an address that our datagrams cannot reach.
   case unreachable
-  /// The sender says that a member is running that we do not list, or list as dead or left: we check for ourselves.
+  /// The sender says that a member is running, but we do not list it, or list it as dead or left: we check for
+  /// ourselves.
   case hint
   /// A new member, by its own word.
   case newcomer

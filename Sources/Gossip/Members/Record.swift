@@ -13,7 +13,8 @@ package struct Record: Equatable, Sendable {
   package var httpPort: UInt16
   /// The accuser, when the state is suspect or dead; otherwise nil.
   package var accuser: Address?
-  /// Whether somebody says that a suspect or dead member's connection ended and its port refuses another one (see `Sentinels`).
+  /// Whether somebody says that a suspect or dead member's connection ended and its port refuses another one (see
+  /// `Sentinels`).
   package var hasEvidence = false
 
   package init(
@@ -42,8 +43,8 @@ package struct Record: Equatable, Sendable {
     package static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }
   }
 
-  /// Whether this claim replaces the other: the one order of the protocol, by incarnation and then by state.
-  /// Accusers stand outside it (see `Suspicion`).
+  /// Whether this claim replaces the other: the one order of the protocol, by incarnation and then by state. Accusers
+  /// are not part of it (see `Suspicion`).
   package func outranks(_ other: Record) -> Bool {
     (incarnation, state) > (other.incarnation, other.state)
   }
