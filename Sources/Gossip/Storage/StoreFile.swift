@@ -1,5 +1,5 @@
-// The file in which a node keeps its stamp, byte by byte. Reading and writing are pure, so that the simulation and the tests can
-// damage it in every way that a disk can.
+// The file in which a node keeps its stamp, byte by byte. Reading and writing are pure, so that the simulation and the
+// tests can damage it in every way that a disk can.
 //
 // There are three slots, written in turn: a crash tears at most the one that is being written. The record before it may
 // be only in the kernel's memory, if its process was killed before it could sync; the one before that is certainly on
@@ -18,8 +18,8 @@
 //      328   176  zeros
 //      504     8  SipHash-2-4 of everything before it
 //
-// Rejected: a log of records (it grows, and must be cut, which is a second thing that can be interrupted) and one slot that is
-// replaced by renaming a new file (two more syncs for each write).
+// Rejected: a log of records (it grows, and must be cut, which is a second thing that can be interrupted) and one slot
+// that is replaced by renaming a new file (two more syncs for each write).
 
 /// Makes the next record of a store, and reads records.
 package struct StoreFile: Sendable {
@@ -33,11 +33,12 @@ package struct StoreFile: Sendable {
     package var lineage: Lineage
   }
 
-  /// Why a file is not used. A node that guesses may bring back a value that was replaced, or lose one that it acknowledged.
+  /// Why a file is not used. A node that guessed might bring back a value that was replaced, or lose one that it
+  /// acknowledged.
   package enum Damage: Error, Equatable {
-    /// It does not have the length that every store has.
+    /// The file has the wrong length.
     case length(Int)
-    /// No record is whole.
+    /// No record is intact.
     case unreadable
     /// It belongs to a cluster with another name.
     case otherCluster
@@ -45,7 +46,7 @@ package struct StoreFile: Sendable {
 
   /// The length of every store.
   package static let size = slots * slotSize
-  /// A page: disks and file systems write no less.
+  /// A page: the smallest unit that disks and file systems write.
   package static let slotSize = 4096
   private static let slots = 3
   private static let copies = 2
@@ -67,7 +68,8 @@ package struct StoreFile: Sendable {
   }
 
   /// Continues after the newest record of a file.
-  /// - Returns: also whether a record was incomplete. That is what a crash leaves, and it loses nothing.
+  /// - Returns: the store, and whether a record was incomplete. A crash leaves such a record, and nothing is lost by
+  ///   it.
   package static func reading(
     _ bytes: [UInt8], cluster: UInt64
   ) throws(Damage) -> (store: StoreFile, isDamaged: Bool) {
@@ -91,7 +93,7 @@ package struct StoreFile: Sendable {
     return (Int(last.sequence % UInt64(StoreFile.slots)) * StoreFile.slotSize, slot)
   }
 
-  /// A new process writes and syncs this before anything else: the last record again, because it may not be on the disk
+  /// The last record again. A new process writes and syncs it before anything else, because it may not be on the disk
   /// yet.
   package mutating func again() -> (offset: Int, slot: [UInt8]) { next(last.stamp, last.lineage) }
 

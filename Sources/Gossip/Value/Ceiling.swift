@@ -1,9 +1,9 @@
 // What depends on wall clocks, and how wrong they may be.
 //
-// Two limits do: the highest generation that we accept, because an absurd one would freeze the value for ever; and the
-// highest incarnation that we accept from other members, because an absurd one would keep a member out for ever.
-// Apart from these limits, only the order of half of the probes depends on clocks. The tolerance applies to each clock
-// on its own, so two clocks may differ by twice as much:
+// Two limits depend on them: the highest generation that we accept, because an absurd one would freeze the value for
+// ever; and the highest incarnation that we accept from other members, because an absurd one would keep a member out
+// for ever. Apart from these limits, only the order of half of the probes depends on clocks. The tolerance applies to
+// each clock on its own, so two clocks may differ by twice as much:
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them
@@ -21,7 +21,7 @@
 /// write: the value stays writable whatever was accepted. It also stays far below 2^53, so that generations are exact
 /// in every JSON reader.
 package struct Ceiling: Equatable, Sendable {
-  /// A clock that a node may trust: never before the day when the program was released.
+  /// The wall clock as far as a node trusts it: never before the day when the program was released.
   package let effectiveClock: UInt64
 
   /// - Parameters:
@@ -35,8 +35,8 @@ package struct Ceiling: Equatable, Sendable {
   /// The ceiling for stamps from outside the cluster (`/notify`): the clock plus a day. Honest clients never get there.
   package var forStrangers: UInt64 { effectiveClock + Ceiling.day }
 
-  /// The ceiling for stamps from members and for our own writes: a node whose clock is a year behind accepts what a
-  /// stranger brought in where the clock is a year ahead, and a day's room, 86 billion writes, remains for writes on
+  /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
+  /// that a stranger gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
   /// top of it. More would cost nothing, because writable generations follow a member's lie at once.
   package var forMembers: UInt64 { effectiveClock + 2 * Ceiling.year + 2 * Ceiling.day }
 

@@ -1,4 +1,5 @@
-// What a member says about its copy in each datagram, so that clients that wait for copies know what these are worth.
+// What a member says about its copy in each datagram, so that clients that wait for copies know what each copy is
+// worth.
 
 /// How a node keeps the stamp that it shows.
 package enum Durability: UInt8, Equatable, Sendable {

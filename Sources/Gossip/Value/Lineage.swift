@@ -1,13 +1,13 @@
 // What a stamp was written on top of: short hashes of the eight stamps before it.
 //
-// A stamp alone does not say which write it replaced. If two sides of a partition write, one side's value wins, and nobody
-// could tell the other side which of its writes are lost. With the lineage of both stamps, a node finds the generation
-// where they parted: the writes after it are lost, the ones before it are not.
+// A stamp alone does not say which write it replaced. If two sides of a partition write, one side's value wins, and
+// nobody could tell the other side which of its writes are lost. With the lineage of both stamps, a node finds the
+// generation where they parted: the writes after it are lost, the ones before it are not.
 //
-// Each hash has 16 bits. An ancestor always matches its hash, so no write that was kept is ever called lost. A lost write
-// matches by chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 bytes in each datagram, which
-// carries a ping's 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and a miss in 65,535
-// is not), and the names of writers (they say who wrote, but not on top of what).
+// Each hash has 16 bits. An ancestor always matches its hash, so no write that was kept is ever declared lost. A lost
+// write matches by chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 more bytes in each
+// datagram, where a ping has 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and one
+// miss in 65,535 is not), and the names of writers (they say who wrote, but not on top of what).
 
 /// The ancestors of a stamp, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {
@@ -27,7 +27,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
   /// Nothing is known of what came before.
   package static let unknown = Lineage(recent: 0, older: 0)
 
-  /// It reaches as far back as a lineage can.
+  /// Whether it reaches as far back as a lineage can.
   var isWhole: Bool { older >> 48 != 0 }
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.
@@ -36,7 +36,7 @@ package struct Lineage: Equatable, Hashable, Sendable {
     return UInt16(truncatingIfNeeded: mixed % 65_535) + 1
   }
 
-  /// The lineage of a write on top of this stamp, whose own lineage this is.
+  /// The lineage of a write on top of `stamp`, given that this is the lineage of `stamp`.
   package func child(of stamp: Stamp) -> Lineage {
     Lineage(recent: recent << 16 | UInt64(Lineage.hash(of: stamp)), older: older << 16 | recent >> 48)
   }

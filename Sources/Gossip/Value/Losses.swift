@@ -1,11 +1,11 @@
 // The writes of this node that another stamp replaced without being written on top of them.
 //
-// At first such a write is only contested: another node may have written on top of it, and that branch may still win. In a fast
-// stream this happens many times a second. The write is lost once every member has come over to the
-// winner's side (`RollCall`). If we cannot find that out, its fate is unknown.
+// At first such a write is only contested: another node may have written on top of it, and that branch may still win.
+// In a fast stream this happens many times a second. The write is lost once every member has come over to the winner's
+// side (`RollCall`). If we cannot find that out, its fate is unknown.
 //
-// Rejected: counting a loss at once and taking it back later (nobody can trust such a count, or alert on it), and waiting until
-// all members hold one stamp (a stream never pauses for that long).
+// Rejected: counting a loss at once and taking it back later (nobody can trust such a count, or alert on it), and
+// waiting until all members hold one stamp (a stream never pauses for that long).
 
 /// A write of this node, and the stamp that replaced it.
 package struct LostWrite: Equatable, Sendable {
@@ -23,7 +23,7 @@ package struct Losses: Equatable, Sendable {
     var replaced: Instant
   }
 
-  /// What the node knows about those who could still bring a contested write back.
+  /// What the node knows about the members that could still bring a contested write back.
   struct Evidence: Equatable, Sendable {
     /// Since this time, each member has shown our stamp, or one that led to it; nil if we do not know such a time.
     var agreedSince: Instant?
@@ -41,14 +41,14 @@ package struct Losses: Equatable, Sendable {
   /// No entry has a higher generation.
   private var highest: UInt64 = 0
 
-  /// How many lost writes we keep by name. A stamp can name writes up to eight generations back, and with them restore others up
-  /// to eight before. In each generation, at most one was ours.
+  /// How many lost writes we remember individually. A stamp can name writes up to eight generations back, and with them
+  /// restore others up to eight before. In each generation, at most one was ours.
   static let named = 2 * Int(Lineage.reach) + 1
-  /// How many writes may be contested; the fate of older ones is unknown. These take 150 kB, and are enough for a node that
-  /// loses a hundred writes a second while a roll call takes 20 s.
+  /// How many writes may be contested; the fate of older ones is unknown. The entries take 150 kB, and are enough for a
+  /// node that loses a hundred writes a second while a roll call takes 20 s.
   static let mostContested = 2048
-  /// How long rival branches get to show themselves before agreement counts. They overtake each other within milliseconds, or
-  /// within a probe or two if pushes get lost. More would only delay the count.
+  /// How long rival branches get to show themselves before agreement counts. They overtake each other within
+  /// milliseconds, or within a probe or two if pushes get lost. More would only delay the count.
   static let grace: Duration = .seconds(1)
 
   /// How many writes are contested now.
@@ -72,7 +72,7 @@ package struct Losses: Equatable, Sendable {
 
   /// Adds a contested write. If there is no room, it gives up on the oldest ones, and returns how many there were.
   mutating func contest(_ entry: Entry) -> UInt64 {
-    // An eighth at once, because that moves all the others.
+    // Evict an eighth at once, because each eviction moves all the other entries.
     let evicted = open.count < Losses.mostContested ? 0 : Losses.mostContested / 8
     open.removeFirst(evicted)
     open.append(entry)
@@ -80,7 +80,7 @@ package struct Losses: Equatable, Sendable {
     return UInt64(evicted)
   }
 
-  /// This write was kept after all, or never accepted. Returns false if it is not here.
+  /// Removes a write that was kept after all, or never accepted. Returns false if it is not listed.
   @discardableResult
   mutating func remove(_ stamp: Stamp) -> Bool {
     if let index = open.lastIndex(where: { $0.loss.write.stamp == stamp }) {
@@ -100,7 +100,7 @@ package struct Losses: Equatable, Sendable {
     return UInt64(before - open.count)
   }
 
-  /// Declares lost the contested writes that no member can bring back, and returns them.
+  /// Declares contested writes lost if no member can bring them back, and returns them.
   /// - Parameter accepted: greater writes still wait for the disk, and may be refused.
   mutating func declare(by evidence: Evidence, upTo accepted: Stamp) -> [LostWrite] {
     guard let agreed = evidence.agreedSince else { return [] }

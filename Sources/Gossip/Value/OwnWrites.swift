@@ -2,22 +2,23 @@
 //
 // A write that loses to a concurrent one vanishes without a trace from the value itself; that cannot be helped in a
 // last-writer-wins register, but it can be told. When another stamp takes the place of ours, the lineages of both say
-// where their histories part (`Fork`): our writes from there on are contested. If they do not reach that far, nobody can
-// know, and that is counted too.
+// where their histories part (`Fork`): our writes from there on are contested. If the lineages do not reach that far,
+// nobody can know, and that is counted too.
 //
-// If somebody wrote on top of a contested write elsewhere, and that branch wins later, the write is kept. Otherwise it is
-// lost (`Losses`). Once all members hold our stamp, every later write is on top of it, and the writes that led to it are settled.
+// If somebody wrote on top of a contested write elsewhere, and that branch wins later, the write is kept. Otherwise it
+// is lost (`Losses`). Once all members hold our stamp, every later write is on top of it, and the writes that led to it
+// are settled.
 //
-// Only the last few generations are remembered write by write. No lineage names anything older, so all writes before them
-// share one fate, and a count is enough, however many there are. Rejected: forgetting settled writes altogether (the rare
-// stamp that shows that not all members were asked would lose them without a word).
+// Only the last few generations are remembered write by write. No lineage names anything older, so all writes before
+// them share one fate, and a count is enough, however many there are. Rejected: forgetting settled writes altogether (a
+// rare stamp shows that not all members were asked, and then those writes would be lost silently).
 
 /// The account of a node's own writes.
 package struct OwnWrites: Equatable, Sendable {
   /// What another stamp, or a roll call, changed.
   struct Verdict: Equatable, Sendable {
     var contested: [Stamp] = []
-    /// They had been contested.
+    /// Contested writes that were kept after all.
     var kept: [Stamp] = []
     var lost: [LostWrite] = []
     /// How many writes nobody can judge any longer.
@@ -29,10 +30,10 @@ package struct OwnWrites: Equatable, Sendable {
   /// How many writes nobody can judge. It only grows.
   package private(set) var unknown: UInt64 = 0
 
-  /// Our latest writes that led to the present stamp, oldest first. If two of them came back after a loss, one need not have led
-  /// to the other.
+  /// Our latest writes that led to the present stamp, oldest first. If two of them came back after a loss, one need not
+  /// have led to the other.
   private var recent: [Write] = []
-  /// How many came before them.
+  /// How many of our writes came before those.
   private var older: UInt64 = 0
   private var olderSettled: UInt64 = 0
   /// Up to this generation, all members held what we hold.
@@ -50,10 +51,10 @@ package struct OwnWrites: Equatable, Sendable {
     forgetNames(before: write.generation)
   }
 
-  /// Whether this write of ours led to the present stamp, as far back as we know writes one by one.
+  /// Whether this write of ours led to the present stamp, as far back as we remember individual writes.
   func remembers(_ stamp: Stamp) -> Bool { recent.contains { $0.stamp == stamp } }
 
-  /// Nobody has seen these writes. They may appear after a restart, as those of another process.
+  /// Withdraws writes that nobody has seen. They may appear after a restart, as writes of another process.
   mutating func withdraw(_ writes: [Stamp]) {
     let before = recent.count
     recent.removeAll { writes.contains($0.stamp) }
@@ -71,7 +72,7 @@ package struct OwnWrites: Equatable, Sendable {
     return Verdict(lost: lost, unknown: expired)
   }
 
-  /// All members hold our stamp, of this generation.
+  /// All members hold our stamp, which has this generation.
   mutating func settle(_ generation: UInt64) {
     settledGeneration = generation
     olderSettled += older
@@ -122,14 +123,14 @@ package struct OwnWrites: Equatable, Sendable {
 
   // MARK: Fates
 
-  /// Takes back the replaced writes that the new stamp was written on top of.
+  /// Restores the replaced writes that the new stamp was written on top of.
   private mutating func restoreNamed(_ entries: [Losses.Entry], by new: Write, _ verdict: inout Verdict) {
     let named = entries.map(\.loss.write).filter { new.isOnTop(of: $0.stamp) }.max { $0.stamp < $1.stamp }
     guard let named else { return }
     for entry in entries {
       let (write, winner) = (entry.loss.write, entry.loss.winner)
-      // The lineage of our own write names more than that of the new stamp does. Where it knows nothing, a write that
-      // was replaced only after ours was made had led to ours.
+      // The lineage of our own write reaches further back than that of the new stamp. Where it has no entry, a write
+      // counts as an ancestor of ours if it was replaced only after ours was made.
       let led = write.stamp < named.stamp && winner.generation >= named.generation && named.mayBeOnTop(of: write.stamp)
       guard led || new.isOnTop(of: write.stamp) else { continue }
       losses.remove(write.stamp)
@@ -140,7 +141,7 @@ package struct OwnWrites: Equatable, Sendable {
     verdict.kept.sort()
   }
 
-  /// These did not lead to the new stamp.
+  /// Marks the writes that did not lead to the new stamp as contested.
   private mutating func contest(
     by winner: Stamp, at now: Now, _ verdict: inout Verdict, where isReplaced: (Write) -> Bool
   ) {
@@ -152,8 +153,8 @@ package struct OwnWrites: Equatable, Sendable {
     recent.removeAll(where: isReplaced)
   }
 
-  /// Nobody knows which writes led to the new stamp before this generation. What all members held counts as kept, and what was
-  /// declared lost stays lost.
+  /// Nobody knows which writes led to the new stamp before this generation. What all members held counts as kept, and
+  /// what was declared lost stays lost.
   private mutating func doubt(before generation: UInt64, _ verdict: inout Verdict) {
     let settled = recent.count { $0.generation <= settledGeneration }
     verdict.unknown += older + UInt64(recent.count - settled) + losses.abandon { $0.loss.write.generation < generation }

@@ -1,8 +1,8 @@
 // Clients' writes that are not answered yet, and what each of them waits for.
 //
-// A write waits at most twice. In a node's first moments it waits until the node knows what the cluster holds, or has waited long
-// enough for that: otherwise a restarted node would write at generation 1, behind everybody's back. Then it gets its stamp. With a
-// disk it waits again, and nobody sees it, until the disk has that stamp.
+// A write waits at most twice. In a node's first moments it waits until the node knows what the cluster holds, or has
+// waited long enough for that: otherwise a restarted node would write at generation 1, behind everybody's back. Then it
+// gets its stamp. With a disk it waits again, and nobody sees it, until the disk has that stamp.
 //
 // At most one stamp is on its way to the disk, always the newest: all writes that come meanwhile share the next one
 // (group commit). We do not try again after a disk has failed once: nobody knows what is left of a page whose sync
@@ -10,10 +10,10 @@
 //
 // `Write` says what becomes of a write next.
 //
-// Rejected: refusing early writes (a client that starts with its node would have to try again, which clients seldom do well), a
-// record on the disk for each write (the newest stamp stands for all before it), and a retry after a failure.
+// Rejected: refusing early writes (a client that starts with its node would have to try again, which clients seldom do
+// well), a record on the disk for each write (the newest stamp stands for all before it), and a retry after a failure.
 
-/// The writes that wait, in the order in which they came, and what the disk has.
+/// The waiting writes, in the order in which they came, and what the disk has.
 struct PendingWrites: Equatable, Sendable {
   /// What a write waits for.
   private enum State: Equatable, Sendable {
@@ -49,17 +49,17 @@ struct PendingWrites: Equatable, Sendable {
   /// Whether any write waits for the cluster's stamp. Those that do came before all others.
   var awaitFirstStamp: Bool { if case .firstStamp = list.first?.state { true } else { false } }
 
-  /// A write that came before the cluster's stamp.
+  /// Adds a write that came before the cluster's stamp.
   mutating func add(_ value: Int64, _ request: RequestID) {
     list.append(Waiting(request: request, state: .firstStamp(value: value)))
   }
 
-  /// A write that the disk does not have yet. Later ones have greater stamps.
+  /// Adds a write that the disk does not have yet. Later ones have greater stamps.
   mutating func add(_ write: Write, _ request: RequestID) {
     list.append(Waiting(request: request, state: .disk(write)))
   }
 
-  /// Removes and returns those that wait for the cluster's stamp.
+  /// Removes and returns the writes that wait for the cluster's stamp.
   mutating func takeEarly() -> [(value: Int64, request: RequestID)] {
     let early = list.compactMap { write in
       if case .firstStamp(let value) = write.state { (value, write.request) } else { nil }
@@ -83,7 +83,7 @@ struct PendingWrites: Equatable, Sendable {
     return true
   }
 
-  /// The disk has what was on its way.
+  /// The disk has stored the stamp that was on its way.
   /// - Returns: the writes that need not wait any longer, oldest first.
   mutating func finishedStoring() -> [(write: Write, request: RequestID)] {
     guard let stamp = onItsWay else { return [] }
@@ -102,7 +102,7 @@ struct PendingWrites: Equatable, Sendable {
     return (list.map(\.request), stamped(list[...]).map(\.write.stamp))
   }
 
-  /// Nobody may hold the stamps of the writes that wait for the disk.
+  /// Abandons the writes that wait for the disk, because nobody may hold their stamps.
   /// - Returns: their requests.
   mutating func abandon() -> [RequestID] {
     // The stamp on its way covers no write that comes from now on.
@@ -118,7 +118,7 @@ struct PendingWrites: Equatable, Sendable {
     waiting.compactMap { if case .disk(let write) = $0.state { (write, $0.request) } else { nil } }
   }
 
-  /// Longer than storage networks need to switch over, and longer than clients wait. If a disk takes longer, nobody can
-  /// tell whether it will ever answer; with less, a hiccup would cost a restart.
+  /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. If a disk
+  /// takes longer, nobody can tell whether it will ever answer; with less, a hiccup would cost a restart.
   static let diskTimeout: Duration = .seconds(30)
 }

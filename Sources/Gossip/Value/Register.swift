@@ -9,9 +9,9 @@
 /// This node's stamp and the account of its own writes.
 package struct Register: Equatable, Sendable {
   private var held: Write
-  /// When this stamp became ours: a member that was heard since then and holds an older one is behind.
+  /// When this stamp became ours: a member that we have heard from since then and holds an older one is behind.
   private(set) var changed: Instant
-  /// How many writes of clients were accepted. It never falls.
+  /// How many client writes were accepted. It never falls.
   package private(set) var sets: UInt64 = 0
   package private(set) var ownWrites = OwnWrites()
   /// Whether this node held a value when it last ran.
@@ -22,8 +22,8 @@ package struct Register: Equatable, Sendable {
   private var tiedGeneration: UInt64?
   /// Our latest write, while the disk does not have it: nobody may see it yet, and the next write is made on top of it.
   private var hidden: Write?
-  /// What the hidden writes were made on top of. Others may show us something greater meanwhile that is still below them: it
-  /// will lose to them, unless the disk fails.
+  /// What the hidden writes were made on top of. Others may show us something greater meanwhile that is still below
+  /// them: it will lose to them, unless the disk fails.
   private var base: Write?
 
   /// Why this node holds a value.
@@ -38,7 +38,7 @@ package struct Register: Equatable, Sendable {
     case received
   }
 
-  /// Why this node holds a value. If several reasons apply, the one that binds it most.
+  /// Why this node holds a value. If several reasons apply, the strongest one.
   var origin: Origin {
     if sets > 0 || hidden != nil { return .written }
     if stamp.generation == 0 { return .initial }
@@ -49,7 +49,8 @@ package struct Register: Equatable, Sendable {
   enum Outcome: Equatable {
     /// It is older than ours or the same: nothing changed.
     case known
-    /// It is ours now and replaces this one; the verdict says what that means for our own writes, if anything.
+    /// The stamp is ours now, and replaces the one in `after`; the verdict says what that means for our own writes, if
+    /// anything.
     case adopted(after: Stamp, OwnWrites.Verdict?)
   }
 
@@ -133,7 +134,8 @@ package struct Register: Equatable, Sendable {
     return .adopted(after: previous, verdict)
   }
 
-  /// Whether another stamp took the place of this write of ours without being made on top of it; nil when nobody knows any more.
+  /// Whether another stamp took the place of this write of ours without being made on top of it; nil when nobody knows
+  /// any more.
   func isSuperseded(_ write: Stamp) -> Bool? {
     if ownWrites.losses.contains(write) { return true }
     return write == stamp || ownWrites.remembers(write) ? false : nil
@@ -156,8 +158,8 @@ package struct Register: Equatable, Sendable {
   /// Whether all members held this stamp once.
   var isSettled: Bool { ownWrites.settledGeneration >= stamp.generation }
 
-  /// All members hold this stamp, so every later write is on top of it. Hidden ones may not be: ours are waited for, and others'
-  /// show when they come (`OwnWrites.unsettle`).
+  /// All members hold this stamp, so every later write is on top of it. Hidden writes may not be: we wait for our own,
+  /// and notice those of other nodes when they arrive (`OwnWrites.unsettle`).
   mutating func settle() {
     if hidden == nil { ownWrites.settle(stamp.generation) }
   }

@@ -9,10 +9,11 @@
 //   if contested, waits for a roll call: kept, lost or unknown             Losses
 //   meanwhile its client may wait until others hold it                     CopyWaits
 //
-// The states have different owners because different things end them: the first stamp of a peer, the disk, a greater stamp, what
-// members say that they hold. `Node/Node+Writes.swift` carries a write from one to the next. Rejected: one object for each write that
-// goes through all states (an allocation for each, though the newest write stands for all before it, on the disk and at
-// members), and one part that owns them all (it would have to know the disk, the member list and the clients).
+// The states have different owners because different things end them: the first stamp of a peer, the disk, a greater
+// stamp, what members say that they hold. `Node/Node+Writes.swift` carries a write from one to the next. Rejected: one
+// object per write that goes through all states (an allocation per write, though the newest write stands for all before
+// it, on the disk and at members), and one part that owns them all (it would have to know the disk, the member list and
+// the clients).
 
 /// A stamp with its lineage.
 package struct Write: Equatable, Sendable {
@@ -34,8 +35,8 @@ package struct Write: Equatable, Sendable {
     Write(Stamp(generation: generation + 1, value: value), lineage.child(of: stamp))
   }
 
-  /// Whether this was written on top of the other one, perhaps with others between them. False if the lineage does not reach
-  /// that far.
+  /// Whether this was written on top of the other one, perhaps with others between them. False if the lineage does not
+  /// reach that far.
   func isOnTop(of other: Stamp) -> Bool {
     guard other.generation < generation, generation - other.generation <= Lineage.reach else { return false }
     return lineage.entry(generation - other.generation) == Lineage.hash(of: other)
@@ -51,15 +52,15 @@ package struct Write: Equatable, Sendable {
 struct Fork: Equatable, Sendable {
   /// From this generation on, they are different writes.
   var generation: UInt64
-  /// Before it they are the same writes; otherwise nobody knows.
+  /// Whether they are known to be the same writes before that generation.
   var isCommonBefore: Bool
 }
 
 extension Fork {
   /// Compares the histories of a new write and of the older one that it replaces.
   ///
-  /// The latest generation in which they agree counts, not the first in which they differ: two nodes that write the same
-  /// value in the same generation make one stamp, perhaps on top of different ones, and then both are kept.
+  /// The latest generation in which they agree counts, not the first in which they differ: two nodes that write the
+  /// same value in the same generation make one stamp, perhaps on top of different ones, and then both are kept.
   init(_ new: Write, from old: Write) {
     generation = new.generation
     isCommonBefore = false
