@@ -43,7 +43,7 @@ struct Context: Equatable, Sendable {
     members.index(of: address).map { members[$0].isActive && members[$0].heard != nil } ?? false
   }
 
-  /// Whether this is the address of an active member that others reach, and we do not.
+  /// Whether this is the address of an active member that others can reach and we cannot.
   func isUnreached(_ address: Address) -> Bool {
     members.index(of: address).map { members[$0].isActive && !members[$0].isReached } ?? false
   }
@@ -69,19 +69,20 @@ struct Context: Equatable, Sendable {
   }
 
   private func isForgotten(_ member: Member) -> Bool {
-    // Only the member itself can have claimed an incarnation that no clock can reach. If it is gone, its next process
-    // starts with a lower one, so we forget the tombstone soon, or it would keep the member out.
+    // Only the member itself can have claimed an incarnation that no clock can reach. If the member is gone, its next
+    // process starts with a lower one, so we forget the tombstone soon, or it would keep the member out.
     let isAbsurd = member.incarnation > ceiling.forHearsay
     let lifetime = isAbsurd ? min(settings.tombstoneLifetime, Context.absurdLifetime) : settings.tombstoneLifetime
     return !member.isActive && time - member.since > lifetime
   }
 
-  /// Longer than rumours travel. Such a member is kept out for a minute instead of an hour.
+  /// The lifetime of such a tombstone: longer than rumours travel. Such a member is kept out for a minute instead of an
+  /// hour.
   private static let absurdLifetime: Duration = .seconds(60)
 
-  /// Whether a datagram to this address can reach the right member. A loopback address means whatever process has it on
-  /// this machine. It means the same to all nodes only if they all advertise one; otherwise only the member's own word
-  /// shows that it is here.
+  /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
+  /// on this machine. It means the same thing to all nodes only if they all advertise one; otherwise only the member's
+  /// own word shows that it is here.
   func canReach(_ address: Address) -> Bool {
     switch settings.reach {
     case .ipv4 where !address.isIPv4, .ipv6 where address.isIPv4: false
@@ -110,12 +111,12 @@ struct Context: Equatable, Sendable {
     return min(max(1, Double(bound) / Double(spacing.microseconds)), Context.largestMultiplier)
   }
 
-  /// The time between two pings to a member whose port refuses: two round trips. So four pings cover eight.
+  /// The time between two pings to a member whose port refuses: two round trips. So four pings cover eight round trips.
   ///
-  /// After few answers the shorter one of its own round trip and the usual one counts, because many members were measured just
-  /// once, in the busy moment when they joined. The bound above would be too careful: after such a moment it is a tenth of a
-  /// second for a while, in any network. A far newcomer has time all the same: its refusal takes as long as its first answer,
-  /// unless a firewall close to us refuses for it.
+  /// After only a few answers, we use the member's own round trip or the usual one, whichever is shorter, because many
+  /// members were measured just once, in the busy moment when they joined. The bound above would be too cautious: after
+  /// such a moment it stays at a tenth of a second for a while, in any network. A distant newcomer still has enough
+  /// time: its refusal takes as long as its first answer, unless a firewall close to us refuses on its behalf.
   func evidenceInterval(for member: Member) -> Duration {
     let all = members.roundTrip.estimate ?? .zero
     let own = member.roundTrip.estimate ?? all
@@ -123,7 +124,7 @@ struct Context: Equatable, Sendable {
   }
 
   /// After this many answers, a member's own measurements count. Each answer halves the effect of a slow first one.
-  /// Until then, a member that alone is more than 0.35 s away is suspected now and then.
+  /// Until then, a member that is the only one more than 0.35 s away is suspected now and then.
   private static let answersNeeded = 4
   /// Probes wait for round trips of up to 0.7 s; with more, a probe would take minutes at the worst local health.
   private static let largestMultiplier = 10.0

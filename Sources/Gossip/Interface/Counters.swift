@@ -31,9 +31,9 @@ package struct Counters: Equatable, Sendable {
   package private(set) var bytesSent: UInt64 = 0
   package private(set) var bytesReceived: UInt64 = 0
 
-  /// Answers to our requests.
+  /// The round-trip times of our requests.
   package private(set) var roundTrips = TimeHistogram()
-  /// From a write here until most active members were known to hold it.
+  /// The times from a write on this node until most active members were known to hold it.
   package private(set) var spreads = TimeHistogram()
 
   package init() {}
@@ -67,7 +67,7 @@ package struct Counters: Equatable, Sendable {
   /// A request of ours was answered.
   mutating func answered(after time: Duration) { roundTrips.add(time) }
 
-  /// A write from here was on most active members.
+  /// A write from this node has reached most active members.
   mutating func spread(in time: Duration) { spreads.add(time) }
 
   /// A header went out alone, in answer to a node that we cannot understand.

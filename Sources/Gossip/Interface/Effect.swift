@@ -7,9 +7,9 @@ package enum Answer: Equatable, Sendable {
   case accepted(Stamp)
   /// The generation is above this ceiling (see `Ceiling`): refused, nothing changed.
   case aboveCeiling(UInt64)
-  /// Too many writes or clients wait already: try again in a second.
+  /// Too many writes or clients are already waiting: try again in a second.
   case overloaded
-  /// This node does not know the value, and cannot learn it from a node that may: refused, nothing changed.
+  /// This node does not know the value, and cannot learn it from a node that may know it: refused, nothing changed.
   case heldBack(Obstacle)
   /// Enough members hold the write, or it took too long.
   case copied(Receipt)
@@ -33,7 +33,7 @@ package enum Effect: Equatable, Sendable {
   /// Post the stamp and its lineage over HTTP.
   case notify(NotifyTarget, Stamp, Lineage)
   /// Keep the connections over which these members got notifies, and only these, for as long as they last. Hand in
-  /// `Event.connectionEnded` when one ends without your doing.
+  /// `Event.connectionEnded` when one ends and you did not close it.
   case watch([Address])
   /// Open a connection to this member's HTTP port, hand in `Event.portAnswered`, and close it.
   case dial(Address, http: Address)
@@ -50,8 +50,8 @@ package enum Effect: Equatable, Sendable {
   case answer(RequestID, Answer)
   /// Look up the seed with this index in `Settings.seeds`, and hand in the result as `Event.resolved`.
   case resolve(seed: Int)
-  /// Answer `/readyz` with this from now on. Several threads may carry out effects at once: then `Node.readinessState`
-  /// counts.
+  /// Answer `/readyz` with this from now on. Several threads may carry out effects at once: in that case
+  /// `Node.readinessState` is authoritative.
   case readiness(ReadinessState)
   /// Report this to people.
   case report(Report)
@@ -61,20 +61,22 @@ package enum Effect: Equatable, Sendable {
 
 /// Something that people want to know. It becomes a line of the log.
 package enum Report: Equatable, Sendable {
-  /// We took over a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
+  /// We adopted a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
   case valueChanged(from: Stamp, to: Stamp, notifier: String)
   /// Two values were written in one generation and the greater one stayed.
   case concurrentWrites(kept: Stamp, dropped: Stamp)
-  /// We gave up a stamp that no clock allows for another: our clock was wrong by years and has been set right.
+  /// We replaced a stamp that no clock allows with another one: our clock was wrong by years and has been set right.
   case stampGivenUp(Stamp, for: Stamp)
   /// This member's claim is so far above our clock that one of the two clocks is wrong by more than we tolerate.
   /// Reported at once, and then more and more rarely.
   case clocksDiffer(name: String, Address, by: Duration)
-  /// A member's datagrams come from another address than the one that it advertises, for the first time.
+  /// For the first time, a member's datagram came from an address other than the one that it advertises.
   case memberElsewhere(name: String, Address, source: Address)
-  /// This stamp replaced a write that this node accepted, and was not written on top of it. The write may still come back.
+  /// This stamp replaced a write that this node accepted, and was not written on top of it. The write may still come
+  /// back.
   case writeContested(Stamp, by: Stamp)
-  /// This many contested writes are lost, because no member can bring them back. The last of them gave way to this stamp.
+  /// This many contested writes are lost, because no member can bring them back. The last of them gave way to this
+  /// stamp.
   case writesLost(Int, last: Stamp, to: Stamp)
   /// A contested write was kept: somebody had written on top of it, and that led to this stamp.
   case writeKept(Stamp, by: Stamp)
@@ -99,8 +101,8 @@ package enum Report: Equatable, Sendable {
   case seedUnresolved(seed: Int, failure: String)
   /// No seed has answered so far. Reported after 3 s, and then more and more rarely.
   case noSeedAnswered(attempts: Int)
-  /// This node cannot learn the value from a node that may hold it, and waits. Reported at first, and then more and more
-  /// rarely.
+  /// This node cannot learn the value from a node that may hold it, and waits. Reported at first, and then more and
+  /// more rarely.
   case heldBack(Obstacle)
   /// The same, but this node went on alone: it has a value of its own, or was started with `--alone`.
   case goesOn(without: Obstacle)
@@ -114,7 +116,7 @@ package enum Report: Equatable, Sendable {
 package enum Readiness: Equatable, Sendable {
   /// It received the first stamp from a ready peer.
   case synchronised
-  /// It has no seeds, or they are all itself.
+  /// It has no seeds, or all of them are the node itself.
   case first
   /// Seeds are configured, but no ready one answered in time.
   case alone
@@ -136,7 +138,7 @@ package enum ReadinessState: Equatable, Sendable {
   /// Its disk failed, for this reason: it takes no writes until somebody restarts it, but keeps gossiping. Can move to:
   /// leaving.
   case notStoring(String)
-  /// It was asked to stop: it announces that it leaves, and connections are drained. Can move to: nothing.
+  /// It was asked to stop: it announces that it is leaving, and connections are drained. Can move to: nothing.
   case leaving
 }
 
@@ -156,9 +158,10 @@ package enum Reason: Equatable, Sendable {
   case connectionLost
   /// It stayed suspect until the suspicion expired, and our own pings stayed unanswered.
   case suspicionExpired(unansweredPings: Int)
-  /// Its port refuses connections, and it did not answer our pings, since a member lost its connection to it.
+  /// A member lost its connection to it. Since then its port has refused connections, and it has not answered our
+  /// pings.
   case portRefused(unansweredPings: Int)
-  /// It said that it leaves.
+  /// It announced that it is leaving.
   case announced
 }
 

@@ -1,8 +1,8 @@
-// What goes into a node and comes out of it, in words: one short sentence for each event and effect. The traces of the simulation
-// and of a running node use them. Reports have the log's words, which come from the caller.
+// What goes into a node and comes out of it, in words: one short sentence for each event and effect. The traces of the
+// simulation and of a running node use them. Reports use the log's wording, which the caller supplies.
 
 extension Event {
-  /// For a line of a whole trace.
+  /// The event in words, for a line of a full trace.
   package var inWords: String {
     switch self {
     case .timePassed: "its timer fires"
@@ -28,7 +28,7 @@ extension Event {
 }
 
 extension Effect {
-  /// For a line of a trace; for a report that is the log's business.
+  /// The effect in words, for a line of a trace; empty for a report, which the log puts into words.
   package var inWords: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"

@@ -22,17 +22,17 @@ package enum Event: Equatable, Sendable {
   case notifyDelivered(Address)
   /// The connection to a member that we watch ended, and we did not close it.
   case connectionEnded(Address)
-  /// The member's HTTP port accepted the connection that `Effect.dial` asked for, or refused it. A port that does neither is
-  /// no event.
+  /// The member's HTTP port accepted the connection that `Effect.dial` asked for, or refused it. If it does neither,
+  /// there is no event.
   case portAnswered(Address, isOpen: Bool)
-  /// A client wants to know when enough members hold this stamp, which this node accepted. `Answer.copied` follows:
-  /// then, or after this time.
+  /// A client wants to know when enough members hold this stamp, which this node accepted. `Answer.copied` follows when
+  /// they do, or after this time.
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID)
   /// The client with this request is gone, or no longer waits. It gets its answer now.
   case copiesUnwanted(RequestID)
   /// The stamp of the last `Effect.store` is on the disk.
   case stored
-  /// It is not, or nobody knows whether it is, for this reason. This is final.
+  /// The stamp is not on the disk, or nobody knows whether it is, for this reason. This is final.
   case storeFailed(String)
   /// This node is asked to leave: announce it, then report `Effect.left`.
   case leaveRequested

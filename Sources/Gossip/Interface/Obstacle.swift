@@ -23,10 +23,10 @@ package struct Obstacle: Equatable, Sendable {
     self.node = node
   }
 
-  /// Whether the node's key differs, or its cluster's use of keys.
+  /// Whether the node has another key, or none.
   package var isAboutKeys: Bool { why == .otherKey || why == .noKey }
 
-  /// The obstacle that the sender of this header is to a node of the cluster with this hash; nil if there is none.
+  /// Nil unless the sender of this header is an obstacle to a node of the cluster with this hash.
   init?(_ header: Header, from node: Address, to cluster: UInt64) {
     guard header.version != Wire.version || header.cluster != cluster else { return nil }
     self.init(header.version != Wire.version ? .version(header.version) : .cluster, node)

@@ -26,7 +26,7 @@ struct PendingRequests: Equatable, Sendable {
     case verification
     /// A ping to see whether a member's digest still differs from ours.
     case comparison
-    /// A ping that announces that we leave.
+    /// A ping that announces that we are leaving.
     case farewell
     /// The pull with this number (see `AntiEntropy`).
     case pull(UInt64)
@@ -38,7 +38,7 @@ struct PendingRequests: Equatable, Sendable {
     var target: Address
     var purpose: Purpose
     var asked: Instant
-    /// Of the datagram, if it is a `join`: a node that does not understand us repeats it.
+    /// The hash of the datagram, if it is a `join`: a node that does not understand us repeats the hash.
     var hash: UInt64?
     var isAnswered = false
     var isNoticed = false
@@ -67,9 +67,9 @@ struct PendingRequests: Equatable, Sendable {
     if let index = list.lastIndex(where: { $0.nonce == nonce }) { list[index].hash = Hash.of(bytes) }
   }
 
-  /// The address that we contacted, if these bytes answer a `join` that was not understood. Only such answers are so short, and
-  /// no damage turns a datagram of ours into one. Another version may answer with its header alone, which names no `join` and
-  /// so counts only from the address itself.
+  /// The address that we contacted, if these bytes answer a `join` that was not understood. Only such answers are this
+  /// short, and no damage turns a datagram of ours into one. Another version may answer with its header alone, which
+  /// names no `join` and so counts only from the address itself.
   func join(answeredBy bytes: [UInt8], from source: Address) -> Address? {
     if bytes.count == Wire.headerSize { return source }
     guard let hash = Header.requestHash(answeredBy: bytes) else { return nil }
@@ -102,7 +102,7 @@ struct PendingRequests: Equatable, Sendable {
     return isExpected ? request : nil
   }
 
-  /// Marks the request as answered; false when it was already (the answer came twice) or is unknown.
+  /// Marks the request as answered; false if it was already answered (the answer came twice) or is unknown.
   mutating func answered(_ nonce: UInt64) -> Bool {
     guard let index = list.lastIndex(where: { $0.nonce == nonce }), !list[index].isAnswered else { return false }
     list[index].isAnswered = true
@@ -128,11 +128,13 @@ struct PendingRequests: Equatable, Sendable {
     if dropped > 0 { list.removeFirst(dropped) }
   }
 
-  /// Later answers match no request: by then the slowest probe (local health and round trip at their worst) has ended.
+  /// How long we remember a request; later answers match none. By then a probe has ended, even at the worst local
+  /// health or the longest round trip, though not at both together.
   private static let memory: Duration = .seconds(5)
   /// For this long the network may bring an answer twice, which is no reason to count it as dropped.
   private static let repeats: Duration = .milliseconds(100)
   /// A node sends a few dozen requests a second, and ten a second to each suspect. This is enough for 80 suspects for
-  /// the whole time, and for the pings to hundreds for as long as answers take. If there are more, we drop the oldest.
+  /// the whole time, and for pings to hundreds of members for as long as answers take. If there are more, we drop the
+  /// oldest.
   private static let capacity = 4096
 }

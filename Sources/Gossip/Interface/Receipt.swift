@@ -17,9 +17,9 @@ package struct Receipt: Equatable, Sendable {
   package var copies: Int
   /// How many of these are on a disk.
   package var onDisk: Int
-  /// How many were wanted.
+  /// How many copies were wanted.
   package var needed: Int
-  /// The names of some active members that are not known to hold it.
+  /// The names of some members that count towards the goal and are not known to hold the write.
   package var behind: [String]
   package var waited: Duration
   /// How many members have not left, as far as this node knows.

@@ -1,5 +1,5 @@
-// What a node says about itself when it is asked: the state behind `/members` and `/metrics`, and the small views that a checker
-// takes after each step. `Node/Node+Status.swift` fills them in.
+// What a node says about itself when it is asked: the state behind `/members` and `/metrics`, and the small views that
+// a checker takes after each step. `Node/Node+Status.swift` fills them in.
 //
 // They are copies. Rejected: opening the member list itself to other modules, which would then depend on its layout.
 
@@ -13,7 +13,7 @@ package enum Convergence: String, Equatable, Sendable, CaseIterable {
   /// We have not heard from it since we got our stamp, so we do not know what it holds.
   case unheard = "unheard"
 
-  /// The class of a member, if we hold this stamp since then; nil if it is not active.
+  /// Classifies a member, given that we have held this stamp since `changed`; nil if the member is not active.
   init?(of member: Member, against stamp: Stamp, since changed: Instant) {
     guard member.isActive else { return nil }
     guard let held = member.stamp, let heard = member.heard else {
@@ -41,7 +41,8 @@ package struct MemberView: Equatable, Sendable {
   package var convergence: Convergence?
   /// Whether it is this node.
   package var isSelf: Bool
-  /// The key of the last sealed datagram that came from it; nil if none came. Whoever seals for the node fills this in.
+  /// The key of the last sealed datagram that came from it; nil if none came. The owner of the node's seal fills this
+  /// in.
   package var sealKey: KeyID?
 }
 

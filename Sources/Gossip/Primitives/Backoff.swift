@@ -1,5 +1,5 @@
-// Waits that double: for attempts and reports that repeat, and matter less the longer they go on. Rejected: equal waits, which
-// are too long at first or too short later.
+// Waits that double: for attempts and reports that repeat, and matter less the longer they go on. Rejected: equal
+// waits, which are too long at first or too short later.
 
 /// How long to wait before the next attempt or report.
 struct Backoff: Equatable, Sendable {

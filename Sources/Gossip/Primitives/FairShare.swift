@@ -17,9 +17,9 @@ struct FairShare: Equatable, Sendable {
   /// When each slot of the table has its whole share again, in microseconds; empty until first needed.
   private var fullAt: [Int64] = []
 
-  /// - Parameter openRate: how many tokens a second go to the sources that come first, even if no other source wants
-  ///   one.
-  ///   - burst: how many tokens there are after a quiet time; those of a second unless given.
+  /// - Parameters:
+  ///   - openRate: the most tokens a second that go to the sources that come first, even if no other source wants one.
+  ///   - burst: how many tokens there are after a quiet time; one second's worth by default.
   init(perSecond: Int, burst: Int? = nil, openRate: Int? = nil, key: SecretKey, at now: Instant) {
     let burst = burst ?? perSecond
     all = TokenBucket(perSecond: perSecond, burst: burst, at: now)

@@ -5,8 +5,8 @@
 // spend random bits may change between toolchains, and with it every recorded run).
 
 /// SplitMix64 (Steele, Lea, Flood 2014, "Fast splittable pseudorandom number generators", section 4): 64 bits of state,
-/// equidistributed, more than good enough to choose peers. It keeps no secret, because its output is a bijection of its
-/// state: numbers that nobody must guess come from `SipHash`.
+/// equidistributed, more than good enough to choose peers. It cannot keep a secret, because its output is a bijection
+/// of its state: numbers that nobody must guess come from `SipHash`.
 package struct Generator: RandomNumberGenerator, Equatable, Sendable {
   private var state: UInt64
 
@@ -53,7 +53,7 @@ package enum Hash {
   /// The hash of a datagram.
   package static func of(_ bytes: [UInt8]) -> UInt64 { fnv(bytes) }
 
-  /// FNV-1a over the bytes, then mixed. Always inlined, because a generic loop asks for each byte by a call.
+  /// FNV-1a over the bytes, then mixed. Always inlined, because a generic loop makes a call for each byte.
   @inline(__always) private static func fnv(_ bytes: some Sequence<UInt8>) -> UInt64 {
     var hash: UInt64 = 0xCBF2_9CE4_8422_2325
     for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }

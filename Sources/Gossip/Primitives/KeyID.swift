@@ -1,5 +1,5 @@
-// Which of a cluster's keys sealed a datagram. Operators compare these names, and never see a key. Rejected: names that they
-// choose (two keys of one name would be hard to find).
+// Which of a cluster's keys sealed a datagram. Operators compare these names, and never see a key. Rejected: names that
+// operators choose (two keys with the same name would be hard to spot).
 
 /// The public name of a key: 64 bits that are derived from it, written as 16 hexadecimal digits.
 package struct KeyID: Hashable, Sendable, CustomStringConvertible {

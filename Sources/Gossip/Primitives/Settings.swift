@@ -27,7 +27,7 @@ package struct Identity: Equatable, Sendable {
 
 /// The protocol's settings.
 package struct Settings: Equatable, Sendable {
-  /// The cluster's name. Nodes of different names ignore each other.
+  /// The cluster's name. Nodes with different cluster names ignore each other.
   package var cluster = "unum"
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
@@ -45,18 +45,18 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Probing (SWIM, section 3.1)
 
-  /// One probe each period. At n = 20, half of it finds a crash 0.3 s earlier in the median (0.79 s) and 0.7 s earlier
-  /// in 99 % (1.09 s), for twice the idle traffic and 2.5 times the false suspicions at 20 % loss; twice the period
-  /// takes 0.7 and 1.3 s longer.
+  /// One probe each period. At n = 20, half the period finds a crash 0.3 s earlier in the median (0.79 s) and 0.7 s
+  /// earlier in 99 % (1.09 s), for twice the idle traffic and 2.5 times the false suspicions at 20 % loss; twice the
+  /// period takes 0.7 and 1.3 s longer.
   package var period: Duration = .milliseconds(400)
   /// Whether every second probe takes a member in address order, by the wall clock. Otherwise all probes take the next
   /// of the shuffled list, as SWIM's do (section 4.3). In order, a crashed member is first probed after 0.7 periods
   /// instead of 1.0 on average, and after 2.3 instead of 4.4 in 99 % (n = 20): all nodes list it as dead after 1.8 s
   /// instead of 2.3 in 99 %, without one more packet.
   package var probesInOrder = true
-  /// When within a probe the target is pinged. With four pings an active member rarely fails a probe (0.36^4, 1.7 %, at 20
-  /// % loss each way; far less with the indirect ones), and the last three cost nothing when the first is answered. At
-  /// 40 or 100 ms apart, detection is the same within chance, but false suspicions at 20 % loss rise by 20 and 27 %.
+  /// When within a probe the target is pinged. With four pings a running member rarely fails a probe (0.36^4, 1.7 %, at
+  /// 20 % loss each way; far less with the indirect ones), and the last three cost nothing when the first is answered.
+  /// At 40 or 100 ms apart, detection is the same within chance, but false suspicions at 20 % loss rise by 20 and 27 %.
   package var directPings: [Duration] = [.zero, .milliseconds(70), .milliseconds(140), .milliseconds(210)]
   /// When within a probe helpers are asked: two tries. Asking earlier would bother helpers about members that are
   /// merely a little late.
@@ -74,10 +74,10 @@ package struct Settings: Equatable, Sendable {
   // MARK: Suspicion (SWIM, section 4.2; Lifeguard, section IV.B)
 
   /// How long a fully confirmed suspect has to refute. Five of our pings fit in, one more than a death needs; at 0.4 s
-  /// and below, those pings decide. 0.7 s would find a crash 0.2 s later in the median and 0.4 s later in 99 % (2.18
-  /// s), and 1 s would find it 0.5 s later. In 720 simulated node-hours at 20 % loss it killed nobody. A shorter time
-  /// forgives less when a process stops for a moment: with this one a member survives any stop below 0.85 s (the probe
-  /// and this), and many longer ones.
+  /// and below, those pings decide. 0.7 s would find a crash 0.2 s later in the median and 0.4 s later in 99 %
+  /// (2.18 s), and 1 s would find it 0.5 s later. In 720 simulated node-hours at 20 % loss no running member was
+  /// declared dead. A shorter time forgives less when a process stops for a moment: with this one a member survives any
+  /// stop below 0.85 s (the probe and this), and many longer ones.
   package var suspicionMinimum: Duration = .milliseconds(500)
   /// How long a suspect with a single accuser has to refute. Doubling or halving it changes nothing at n = 20, because
   /// other members confirm with their own pings before it ends.
@@ -89,39 +89,44 @@ package struct Settings: Equatable, Sendable {
   /// How many of the members that hear of a suspicion ping at once, on average; the others start one interval later.
   /// Six are enough to tell the accused within a round trip, and its refutation usually spares the rest.
   package var suspectPingers = 6
-  /// How many of our own pings must stay unanswered before we declare a death. At 20 % loss each way an active member
+  /// How many of our own pings must stay unanswered before we declare a death. At 20 % loss each way a running member
   /// misses four with probability 1.7 %, and it also has to fail to refute: none was declared dead in 720 simulated
   /// node-hours.
   package var pingsBeforeDeath = 4
-  /// The most pings that loss can make necessary for a quick death: enough for 28 % each way. At 20 %, twelve are needed.
+  /// The most pings that a quick death can require under packet loss: enough for 28 % each way. At 20 %, twelve are
+  /// needed.
   static let mostPingsNeeded = 16
 
   // MARK: Evidence (see `Sentinels`)
 
-  /// How many members this node keeps a connection to; 0 turns it off. With three, noticing a killed member takes as long as
-  /// without connections only if its three watchers end with it, or lost their connections to it in the last few seconds.
+  /// How many members this node keeps a connection to; 0 turns it off. With three, detection falls back to the speed of
+  /// probes only if all three watchers of a killed member end with it, or lost their connections to it in the last few
+  /// seconds.
   package var sentinels = 3
-  /// The least time between two pings to a member whose port refuses; a slower network widens it. Four of them decide, or more
-  /// if datagrams get lost. So a machine whose port refuses may be busy for four times this long without being declared dead.
+  /// The least time between two pings to a member whose port refuses; a slower network widens it. Four of them decide,
+  /// or more if datagrams get lost. So a machine whose port refuses connections may be busy for four times this long
+  /// without being declared dead.
   package var evidenceInterval: Duration = .milliseconds(10)
 
   // MARK: Dissemination (SWIM, section 4.1)
 
-  /// A change rides on this many times log2(n + 1) packets. Twice the logarithm tells every member with room to spare.
+  /// A change rides on this many times log2(n + 1) packets. Twice the logarithm reaches every member, with room to
+  /// spare.
   package var rumourFactor = 2
-  /// How many active members each push goes to at most. At 200 writes a second on 50 nodes, 99 % of writes are on all nodes
-  /// within 3.4 ms, and at 20 % loss 0.7 % of them are lost. With three it takes 4.3 ms and 4 % are lost, for a quarter
-  /// fewer packets; with two, 6.7 ms and 27 % (`Tests/Benchmarks/streams.csv`). With more, most packets go to members
-  /// that know already.
+  /// How many active members each push goes to at most. At 200 writes a second on 50 nodes, 99 % of writes are on all
+  /// nodes within 3.4 ms, and at 20 % loss 0.7 % of them are lost. With three it takes 4.3 ms and 4 % are lost, for a
+  /// quarter fewer packets; with two, 6.7 ms and 27 % (`Tests/Benchmarks/streams.csv`). With more, most packets go to
+  /// members that know already.
   package var fanout = 4
   /// How many of these are neighbours in address order, alternately after and before us. Without any, one first round
   /// in fifty misses a node, which then waits for the repeat: 99 % of writes are on 20 nodes after 13 ms instead of
   /// 2.7, and at 200 a second 1 % are lost instead of none. With one it takes 0.2 ms longer. If all four were
   /// neighbours, a write would travel around the ring hop by hop, and a few dead nodes side by side would stop it.
   package var ringNeighbours = 2
-  /// The most other members to which a node sends each write of its clients itself (see `Push`). At 200 writes a second on 50 nodes,
-  /// that takes a quarter of the datagrams that fan-out takes, and a write is on all nodes after 1.0 ms instead of 2.6. For a hundred
-  /// members it takes the sender a millisecond or two. Beyond that fan-out is as quick, as all nodes share its work.
+  /// The most other members to which a node sends each write of its clients itself (see `Push`). At 200 writes a second
+  /// on 50 nodes, that takes a quarter of the datagrams that fan-out takes, and a write is on all nodes after 1.0 ms
+  /// instead of 2.6. For a hundred members it takes the sender a millisecond or two. Beyond that fan-out is as quick,
+  /// as all nodes share its work.
   package var directMailLimit = 100
   /// When the pushes of one change go out. A newer stamp starts over, and the one it replaced is no longer repeated.
   /// The repeats make up for loss: without them, a node that missed all pushes of a write learns of it only from the
@@ -134,18 +139,19 @@ package struct Settings: Equatable, Sendable {
   /// Repeats start at least this long after the previous round.
   package var pushInterval: Duration = .milliseconds(10)
   /// Pushes a second in the long run: enough for the first rounds of 200 writes a second, wherever in the cluster they
-  /// are made. 50 writes a second use a quarter of it. With 100, as it once was, eight writes a second use all of it, and at
-  /// 50 a second 19 % are lost at 5 nodes and 32 % at 20. It bounds what a storm of writes costs: 130 KB/s per node.
+  /// are made. 50 writes a second use a quarter of it. With 100, eight writes a second would use all of it, and at 50 a
+  /// second 19 % are lost at 5 nodes and 32 % at 20. It bounds what a storm of writes costs: 130 KB/s per node.
   package var pushRate = 800
-  /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or two writes to a hundred members, if none is lossy.
-  /// With half as many, one in five of 200 writes a second on 50 nodes would go by fan-out, for half as many datagrams again.
+  /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or two writes to a
+  /// hundred members, if none is lossy. With half as many, one in five of 200 writes a second on 50 nodes would go by
+  /// fan-out, which costs 50 % more datagrams.
   package var pushBurst = 260
   /// Repeats leave this many pushes for the first rounds of newer stamps: fifteen rounds. A repeat makes up for one
   /// loss in fifty; a first round that has to wait loses a write.
   package var pushReserve = 60
-  /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and as many at once
-  /// after a quiet time. A reply helps only its receiver, and in a stream of writes pushes reach it just as soon, so an
-  /// eighth of the pushes is enough.
+  /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and a burst of
+  /// `replyBurst` after a quiet time. A reply helps only its receiver, and in a stream of writes pushes reach it just
+  /// as soon, so an eighth of the pushes is enough.
   package var replyRate = 100
   package var replyBurst = 60
   /// How often to notify over HTTP: the safety net, and all that the original program understands.
@@ -182,8 +188,8 @@ package struct Settings: Equatable, Sendable {
   /// How long dead and left members stay listed. It must be longer than rumours live and other members stall, or a
   /// forgotten member returns as alive for a moment. Its address stays in the address book all the same.
   package var tombstoneLifetime: Duration = .seconds(3600)
-  /// The most members that are listed, dead ones included. 10,000 take 1.4 MB: 104 bytes each, 24 for their place in the
-  /// probe order, and spare room for an eighth more.
+  /// The most members that are listed, dead ones included. 10,000 take 1.4 MB: 104 bytes each, 24 for their place in
+  /// the probe order, and spare room for an eighth more.
   package var maximumMembers = 10_000
   /// Three limits per second, of this many each: datagrams from unknown strangers, datagrams from strangers at
   /// addresses that we know, and addresses that we verify because a member mentions them (see `AdmissionControl`).
@@ -191,35 +197,36 @@ package struct Settings: Equatable, Sendable {
   /// How many newcomers above that limit are challenged each second to prove their address: 190 bytes for their 500. A
   /// flood of as many forged newcomers, 2 MB/s, keeps no real one out; among ten times as many a real one gets in at
   /// its tenth contact. A higher rate would send more to forged addresses (750 KB/s at this one) and cost more than 4 %
-  /// of a core. At 1,000, half of the newcomers among 3,000 forged ones a second were in after 0.3 s, but a tenth took
-  /// 7 s or more.
+  /// of a core. At 1,000, with 3,000 forged newcomers a second, half of the real ones were in after 0.3 s, but a tenth
+  /// took 7 s or more.
   package var challengeRate = 4000
-  /// How many newcomers that answered a challenge are admitted each second, and how many pings of strangers are answered. The
-  /// newcomers are real, and an answer is no longer than its ping, so both cost some microseconds each. With 100, a thousand
-  /// nodes that start with one seed take ten seconds longer to know each other.
+  /// How many newcomers that answered a challenge are admitted each second, and how many pings of strangers are
+  /// answered. The newcomers are real, and an answer is no longer than its ping, so both cost some microseconds each.
+  /// With 100, a thousand nodes that start with one seed take ten seconds longer to learn of each other.
   package var newcomerRate = 1000
-  /// A call that comes later than this means that our own process stalled. Schedulers of busy machines stay below 100
-  /// ms.
+  /// A call that is late by more than this means that our own process stalled. Schedulers of busy machines stay below
+  /// 100 ms.
   package var stallThreshold: Duration = .milliseconds(200)
 
   // MARK: Readiness and leaving
 
   /// A node with seeds that hears from no ready peer for this long goes on alone.
   package var joinTimeout: Duration = .seconds(3)
-  /// How long after its start a node waits for the cluster's stamp if it has not heard from all its seeds. Until then it neither
-  /// vouches for its own stamp nor accepts writes. This is a probe period and a half less than `joinTimeout`: if a seed of a new
-  /// cluster is missing, one node vouches and the others hear of it in time. Otherwise all would be ready alone, and warn of it.
+  /// How long after its start a node waits for the cluster's stamp if it has not heard from all its seeds. Until then
+  /// it neither vouches for its own stamp nor accepts writes. This is a probe period and a half less than
+  /// `joinTimeout`: if a seed of a new cluster is missing, one node vouches and the others hear of it in time.
+  /// Otherwise all would become ready alone, and log a warning.
   package var seedTimeout: Duration = .milliseconds(2400)
-  /// How long it waits if it has heard from all its seeds, or has none. So a restarted node learns the generation before it writes.
-  /// More would delay the first writes of a node that really is alone.
+  /// How long it waits if it has heard from all its seeds, or has none. So a restarted node learns the generation
+  /// before it writes. More would delay the first writes of a node that really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
   /// Whether to go on alone even if a seed speaks another version or belongs to another cluster (`--alone`): for an
   /// operator who knows that the value need not be kept.
   package var startsAlone = false
-  /// Whether this node has a disk. Then its own writes are shown and answered only once they are there.
+  /// Whether this node has a disk. Then its own writes are shown and answered only once they are on the disk.
   package var hasDisk = false
   /// How many clients may wait for copies of their writes: as many as HTTP allows, which refuses further ones before
-  /// they write. For each datagram from a member the node looks through all of them, so more would hold it up.
+  /// they write. For each datagram from a member the node looks through all of them, so more would slow it down.
   package var maximumCopyWaits = 8192
   /// How many writes may wait at once; we ask further clients to try again.
   package var maximumWaitingWrites = 1024

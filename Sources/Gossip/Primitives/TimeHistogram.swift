@@ -1,19 +1,20 @@
-// How long something took, counted in fixed ranges, so that people can ask for percentiles over many nodes and any time.
+// How long something took, counted in fixed ranges, so that people can ask for percentiles over many nodes and any
+// time.
 //
-// All durations have the same ranges, from a tenth of a millisecond to ten seconds in steps of 1, 2.5 and 5: a round trip in a
-// rack and a slow disk both fall into the middle of them. Rejected: ranges for each kind, which nobody could compare, and
-// percentiles computed here, which cannot be added up.
+// All durations have the same ranges, from a tenth of a millisecond to ten seconds in steps of 1, 2.5 and 5: a round
+// trip in a rack and a slow disk both fall into the middle of them. Rejected: ranges for each kind, which nobody could
+// compare, and percentiles computed here, which cannot be added up.
 
 /// Durations, counted by range.
 package struct TimeHistogram: Equatable, Sendable {
-  /// The upper ends of the ranges, in microseconds. What is longer than the last one falls into one more range.
+  /// The upper ends of the ranges, in microseconds. Anything longer than the last one falls into one more range.
   package static let bounds: [Int64] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000,
     10_000_000,
   ]
 
-  /// How many fell into each range. Empty until there is one.
+  /// How many durations fell into each range. Empty until the first is added.
   package private(set) var counts: [UInt64] = []
   package private(set) var sum = Duration.zero
 
