@@ -1,4 +1,4 @@
-// Converts the core's two words and a port to the kernel's form, and back.
+// Converts between the core's form of an address (two 64-bit words and a port) and the kernel's.
 
 package import Gossip
 
@@ -11,8 +11,8 @@ package import Gossip
 #endif
 
 extension Address {
-  /// Reads the kernel's form by its offsets: the family first, the port at 2, an IPv4 address at 4, an IPv6 address at
-  /// 8. Nil for other families, and for fewer bytes than the family needs.
+  /// Reads the kernel's form by its offsets: the family at 0, the port at 2, an IPv4 address at 4, and an IPv6 address
+  /// at 8. Nil for other families, and for fewer bytes than the family needs.
   package init?(socketAddress: UnsafePointer<sockaddr>?, size: Int) {
     guard size >= 2, let family = unsafe socketAddress?.pointee.sa_family else { return nil }
     let raw = unsafe UnsafeRawBufferPointer(start: socketAddress, count: size)

@@ -29,16 +29,16 @@ package enum CurrentProcess {
   /// The number of processors that can be used; at least one.
   package static var cores: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
 
-  /// Whether the process should end when its terminal closes. `nohup` and the like say no: they ignore the signal before
-  /// the program starts.
+  /// Whether the process should end when its terminal closes. `nohup` and the like say no: they ignore the signal
+  /// before the program starts.
   package static var endsWithItsTerminal: Bool {
     var action = sigaction()
     guard unsafe sigaction(SIGHUP, nil, &action) == 0 else { return false }
     // The structure begins with the handler. `SIG_IGN` is the number 1 in place of a function.
     let isIgnored = unsafe withUnsafeBytes(of: &action) { unsafe $0.load(as: Int.self) } == 1
     guard !isIgnored else { return false }
-    // The standard streams may lead elsewhere, or to a terminal of somebody else. This name is the process's own terminal, and
-    // leads nowhere if it has none.
+    // The standard streams may lead elsewhere, or to somebody else's terminal. `/dev/tty` is the process's own
+    // terminal, and cannot be opened if it has none.
     let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
     guard terminal >= 0 else { return false }
     close(terminal)
@@ -55,10 +55,11 @@ package enum CurrentProcess {
     }
   }
 
-  /// Lets a client that closes its connection, or a log reader that goes away, fail one write and not end the process.
+  /// Ignores SIGPIPE, so that when a client closes its connection or a log reader goes away, one write fails and the
+  /// process lives on.
   package static func ignoreBrokenPipes() { _ = signal(SIGPIPE, SIG_IGN) }
 
-  /// Ends the process, after the handlers that are registered for its end.
+  /// Ends the process after running its exit handlers.
   package static func end(_ status: Int32) -> Never { exit(status) }
 
   /// Ends the process at once, even if something hangs.
@@ -67,7 +68,7 @@ package enum CurrentProcess {
   /// Raises the soft limit of open files to the hard one, and returns the new limit.
   ///
   /// The usual soft limit of 1,024 is there for programs that call `select`, which nothing here does. Connections alone
-  /// may be that many.
+  /// may reach that number.
   package static func raiseOpenFiles() -> Int {
     #if canImport(Glibc)
       let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
@@ -91,6 +92,6 @@ package enum CurrentProcess {
     #endif
   }
 
-  /// The default of Linux.
+  /// The default on Linux.
   private static let usualOpenFiles = 1024
 }

@@ -23,8 +23,8 @@ package struct Descriptor: Sendable {
   /// Whether it is a terminal.
   package var isTerminal: Bool { isatty(number) == 1 }
 
-  /// Whether it is the stream with this name, a device and an inode as `JOURNAL_STREAM` has them. The variable alone says
-  /// nothing: a program that inherits it may write elsewhere.
+  /// Whether it is the stream with this name, a device and an inode in the format of `JOURNAL_STREAM`. The variable
+  /// alone proves nothing: a program that inherits it may write elsewhere.
   package func isStream(_ name: String) -> Bool {
     var file = stat()
     return unsafe fstat(number, &file) == 0 && name == "\(file.st_dev):\(file.st_ino)"
@@ -44,14 +44,14 @@ package struct Descriptor: Sendable {
   }
 
   /// Writes all bytes; a pipe takes them in pieces.
-  /// - Parameter isPatient: whether to wait for a reader, however long. If not, a descriptor without room is an error. But
-  ///   if others write to it at the same time, they may take the room, and then this waits all the same.
+  /// - Parameter isPatient: whether to wait for a reader, however long. If not, a descriptor without room is an error.
+  ///   But if others write to it at the same time, they may take the room, and then this waits all the same.
   package func put(_ text: String, isPatient: Bool = true) throws(SystemError) {
     if let error = putAsMuchAsFits(text, isPatient: isPatient).error { throw error }
   }
 
   /// The same, for callers that must know how much was written: a disk may fill up in the middle of a text.
-  /// - Returns: the bytes written, and why it was not all of them; nil if it was.
+  /// - Returns: the bytes written, and the error that stopped the write, if any.
   package func putAsMuchAsFits(_ text: String, isPatient: Bool = true) -> (written: Int, error: SystemError?) {
     var text = text
     return text.withUTF8 { bytes in
@@ -66,7 +66,7 @@ package struct Descriptor: Sendable {
     while let start = rest.baseAddress, rest.count > 0 {
       guard isPatient || hasRoom else { return .wouldBlock }
       let written = unsafe write(number, start, rest.count)
-      // We would repeat a write of nothing for ever.
+      // If nothing was written, retrying would loop for ever.
       guard written != 0 else { return .wouldBlock }
       if written > 0 {
         unsafe rest = UnsafeRawBufferPointer(rebasing: rest[written...])

@@ -1,4 +1,4 @@
-// What the C library does with memory better than we could.
+// Memory operations that the C library does better than we could.
 
 import CMalloc
 
@@ -16,7 +16,7 @@ package enum Memory {
     unsafe memcmp(one, other, count) == 0
   }
 
-  /// The same for secrets: it takes equally long wherever they differ, so nobody can guess one byte after another.
+  /// The same for secrets: it runs in constant time, so an attacker cannot guess a secret byte by byte.
   package static func isEqualSecret(_ one: UnsafeRawPointer, _ other: UnsafeRawPointer, count: Int) -> Bool {
     var difference: UInt64 = 0
     var place = 0
@@ -34,7 +34,6 @@ package enum Memory {
     return difference == 0
   }
 
-  /// Gives back to the system the free memory that the C library keeps for the next request. It takes about a
-  /// millisecond.
+  /// Returns the free memory that the C library has cached to the system. It takes about a millisecond.
   package static func giveBack() { unum_give_back_memory() }
 }

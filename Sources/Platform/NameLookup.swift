@@ -16,7 +16,8 @@ package enum NameLookup {
     package let reason: String
   }
 
-  /// All addresses of a host, each with this port, in the system's order of preference. It blocks, possibly for long.
+  /// All addresses of a host, each with this port, in the system's order of preference. It blocks, possibly for a long
+  /// time.
   package static func addresses(of host: String, port: UInt16) throws(Failure) -> [Address] {
     var hints = unsafe addrinfo()
     // Name one kind of socket, or each address is listed three times.

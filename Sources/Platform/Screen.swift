@@ -1,8 +1,9 @@
-// A terminal that somebody looks at, for a program that fills it and listens to keys.
+// An interactive terminal, for a program that draws on the whole screen and reads keys.
 //
-// A program that dies while it has the terminal leaves its user without a cursor, and without an echo of what they type. So
-// whoever takes a screen traps the signals that would end the process first, and gives the screen back when one comes. Rejected:
-// giving it back in a signal handler, which may call next to nothing, and would need the old mode in a global variable.
+// A program that dies while it has the terminal leaves its user without a cursor, and without an echo of what they
+// type. So before it takes the screen, the caller traps the signals that would end the process, and gives the screen
+// back when one arrives. Rejected: giving it back in a signal handler, which may call next to nothing, and would need
+// the old mode in a global variable.
 
 #if canImport(Glibc)
   import Glibc
@@ -23,18 +24,18 @@ package struct Screen: Sendable {
     before = mode
   }
 
-  /// Takes the terminal: keys arrive as they are typed, and are not shown. Ctrl-C and Ctrl-Z are keys as well, so neither ends
-  /// nor stops the program while it has the terminal; nor does Ctrl-S hold up what it draws.
+  /// Takes the terminal: keys arrive as they are typed, and are not shown. Ctrl-C and Ctrl-Z become ordinary keys, so
+  /// they cannot end or stop the program, and Ctrl-S does not pause its output.
   package func take() {
     var mode = before
     mode.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
     mode.c_iflag &= ~tcflag_t(IXON)
     _ = unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
-    // The terminal's second screen, without a cursor. A letter that is wider than we count must not begin a new line.
+    // The alternate screen, without a cursor. A character that is wider than we think must not wrap the line.
     try? Descriptor.standardOutput.put("\u{1B}[?1049h\u{1B}[?25l\u{1B}[?7l")
   }
 
-  /// Gives the terminal back as it was, with what stood on its first screen.
+  /// Restores the terminal, including the content of its main screen.
   package func giveBack() {
     try? Descriptor.standardOutput.put("\u{1B}[?7h\u{1B}[?25h\u{1B}[?1049l")
     var mode = before
@@ -43,12 +44,12 @@ package struct Screen: Sendable {
 
   /// Draws over the last picture. The lines must fit.
   package func draw(_ lines: [String]) {
-    // Each line is cleared first: behind a full one, this would take its last letter.
+    // Clear each line before writing it: clearing after a full line would erase its last character.
     let text = lines.map { "\u{1B}[K\($0)" }.joined(separator: "\r\n")
     try? Descriptor.standardOutput.put("\u{1B}[H\(text)\r\n\u{1B}[J")
   }
 
-  /// Its rows and columns; those of an old terminal if it does not say.
+  /// The terminal's rows and columns; 24 by 80 if it does not report them.
   package var size: (rows: Int, columns: Int) {
     var size = winsize()
     guard unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_row > 0, size.ws_col > 0 else {
@@ -57,7 +58,7 @@ package struct Screen: Sendable {
     return (Int(size.ws_row), Int(size.ws_col))
   }
 
-  /// Whether somebody typed q or Ctrl-C since the last look, or the terminal is gone. It does not wait.
+  /// Whether somebody typed q or Ctrl-C since the last call, or the terminal is gone. It does not wait.
   package var isLeft: Bool {
     var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
     while unsafe poll(&input, 1, 0) > 0 {

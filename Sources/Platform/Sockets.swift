@@ -1,5 +1,5 @@
-// Sends and looks on a socket's descriptor without ever waiting, in the places where NIO's way costs too much or closes
-// the channel on an error.
+// Non-blocking sends and peeks on a socket's descriptor, for the places where NIO costs too much or closes the channel
+// on an error.
 
 package import Gossip
 
@@ -19,7 +19,7 @@ package enum Sockets {
     return max(0, sent)
   }
 
-  /// The first bytes that have arrived on a connected socket and that nobody has read yet, at most this many. They stay there.
+  /// Up to `count` unread bytes that have arrived on a connected socket. They stay in the socket.
   /// - Returns: nil if none have arrived yet.
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
     var isNone = false
@@ -43,8 +43,8 @@ package enum Sockets {
     }
   }
 
-  /// If the reader went away, the call fails and there is no signal. On Darwin that is an option of the socket, which
-  /// NIO sets on all of its own.
+  /// If the reader went away, the call fails and there is no signal. On Darwin that is a socket option, which NIO sets
+  /// on all its sockets.
   private static let withoutWaiting: Int32 = {
     #if canImport(Darwin)
       Int32(MSG_DONTWAIT)

@@ -1,5 +1,5 @@
-// A small file that must survive a power cut. It takes every step that the system offers for that, and tries nothing
-// twice.
+// A small file that must survive a power cut. It takes every step that the system offers for that, and never retries a
+// failed write or sync.
 
 #if canImport(Glibc)
   import Glibc
@@ -20,7 +20,8 @@ package struct StoredFile: Sendable {
     guard number >= 0 else { throw .last }
   }
 
-  /// Opens or creates a file that processes take turns with, and waits for our turn, which lasts until the file is closed.
+  /// Opens or creates a file that processes take turns with, and waits for our turn, which lasts until the file is
+  /// closed.
   package init(sharing path: String) throws(SystemError) {
     number = unsafe open(path, O_RDWR | O_CLOEXEC | O_CREAT, 0o600)
     guard number >= 0 else { throw .last }
@@ -32,7 +33,7 @@ package struct StoredFile: Sendable {
     }
   }
 
-  /// Opens a file for reading alone. It never waits, not even for somebody to write into a pipe.
+  /// Opens a file read-only. It never waits, not even for somebody to write into a pipe.
   package init(reading path: String) throws(SystemError) {
     number = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard number >= 0 else { throw .last }
@@ -74,7 +75,7 @@ package struct StoredFile: Sendable {
     guard written == bytes.count else { throw .noSpace }
   }
 
-  /// Cuts off what follows this many bytes.
+  /// Cuts the file to this many bytes.
   package func truncate(to count: Int) throws(SystemError) {
     guard ftruncate(number, off_t(count)) == 0 else { throw .last }
   }
@@ -82,7 +83,7 @@ package struct StoredFile: Sendable {
   /// Returns when everything written is on the disk.
   package func sync() throws(SystemError) {
     #if canImport(Darwin)
-      // There, `fsync` leaves the data in the disk's own memory.
+      // On Darwin, `fsync` leaves the data in the disk's cache.
       let result = fcntl(number, F_FULLFSYNC)
     #else
       let result = fdatasync(number)
@@ -98,10 +99,10 @@ package struct StoredFile: Sendable {
   package func shut() { _ = close(number) }
 }
 
-/// What is done with the names of files.
+/// Operations on directories and file names.
 package enum Directory {
   /// Creates a directory, if there is none.
-  /// - Returns: whether there was none.
+  /// - Returns: whether it was created.
   package static func create(_ path: String) throws(SystemError) -> Bool {
     guard unsafe mkdir(path, 0o700) != 0 else { return true }
     let error = SystemError.last
@@ -109,7 +110,7 @@ package enum Directory {
     return false
   }
 
-  /// Gives a file another name, and replaces any file that has it.
+  /// Renames a file, replacing any file that has the new name.
   package static func rename(_ path: String, to other: String) throws(SystemError) {
     #if canImport(Glibc)
       let result = unsafe Glibc.rename(path, other)

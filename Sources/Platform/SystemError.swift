@@ -31,7 +31,7 @@ package struct SystemError: Error, Hashable {
   /// The symbol, as in manuals; the bare number for an error that no socket call is known to give.
   package var symbol: String { SystemError.symbols.first { $0.0 == number }?.1 ?? String(number) }
 
-  /// The system's own words.
+  /// The system's own description.
   package var words: String {
     // The text belongs to the system, and stays valid until the same thread asks again.
     unsafe strerror(number).map { unsafe String(cString: $0) } ?? "error \(number)"

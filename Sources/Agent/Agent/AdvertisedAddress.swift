@@ -1,13 +1,14 @@
-// Finds the address at which peers reach this node, if nobody configured one.
+// Finds the address at which peers reach this node, if none was configured.
 //
 // A machine has many addresses, and only the routing table knows which of them others can reach. Connecting a UDP
 // socket asks that table, and sends nothing. The route to the first seed is the best evidence, because that is where
 // the cluster is. Rejected: the host name's address (on many systems 127.0.1.1) and the first interface as first choice
 // (often a container bridge).
 //
-// A machine may also have no address yet: after a power cut the servers are up before the router. A node that settled for
-// loopback then would stay alone, because it keeps its address for as long as it runs. So it waits for a while. Rejected: a
-// new address for a running node, which to all others would be a new member, with its old self left to die.
+// A machine may also have no address yet: after a power cut the servers are up before the router. A node that settled
+// for loopback then would stay alone, because it keeps its address for as long as it runs. So it waits for a while.
+// Rejected: a new address for a running node, which all others would take for a new member while they declare the old
+// one dead.
 
 package import Gossip
 package import NIOCore
@@ -35,7 +36,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     /// There is only loopback: a cluster on one machine.
     case loopback
 
-    /// For the log.
+    /// The source in words, for the log.
     package var words: String {
       switch self {
       case .configured: "as configured"
@@ -60,8 +61,8 @@ package struct AdvertisedAddress: Equatable, Sendable {
   /// not kill it for being slow. Name servers in the same network answer in milliseconds, or after one retry.
   package static let lookUpTime: TimeAmount = .seconds(2)
 
-  /// How long to wait for the machine's first address, if seeds are on other machines. With more, a node would outlast
-  /// slower routers; but a machine that gets no address has clients of its own, and systemd ends a start after 90 s.
+  /// How long to wait for the machine's first address, if seeds are on other machines. A longer wait would cover slower
+  /// routers, but a machine that never gets an address still has local clients, and systemd aborts a start after 90 s.
   package static let networkTime: Duration = .seconds(30)
 
   /// Checks the configured address, or finds one at which the bound socket can be reached.
@@ -94,7 +95,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     guard own.source == .loopback, hasOthers else { return own }
     onWait()
     guard let first = await firstAddress(bound: bound, loop: loop) else { return own }
-    // With the network came the routes and the name server.
+    // Routes and the name server are available now that the network is up.
     found = await addresses(hosts.map { lookUp($0.host, loop) }, loop: loop, within: time)
     return await onRoute(to: zip(hosts, found), bound: bound, loop: loop) ?? first
   }
@@ -116,7 +117,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
     let deadline = ContinuousClock.now + networkTime
     return try? await cancelWhenGracefulShutdown {
       while .now < deadline {
-        // Nobody notices half a second, and looking takes a few system calls.
+        // Nobody notices half a second, and a check takes only a few system calls.
         try await Task.sleep(for: .milliseconds(500))
         let own = await ownAddress(bound: bound, loop: loop)
         if own.source != .loopback { return own }
@@ -162,8 +163,8 @@ package struct AdvertisedAddress: Equatable, Sendable {
     let isNumeric = Address(ip: host.host, port: host.port) != nil
     for address in addresses where bound.canSend(to: address) {
       guard let local = await localAddress(towards: address, loop: loop) else { continue }
-      // Many systems list their own name as a loopback address. If all nodes share a list of seeds, it names us too, but
-      // that is no reason to advertise an address that only we can reach. Loopback must be explicit.
+      // Many systems list their own name as a loopback address. If all nodes share a list of seeds, it names us too,
+      // but that is no reason to advertise an address that only we can reach. Loopback must be explicit.
       guard !local.isLoopback || isNumeric || host.host == "localhost" else { continue }
       return local.with(port: bound.port)
     }

@@ -1,5 +1,5 @@
-// The start and the stop of a node. The start makes the sockets first, then the identity that follows from them, then the node.
-// The stop takes its steps in an order in which nothing gets lost.
+// The start and the stop of a node. Starting creates the sockets, then the identity that follows from them, then the
+// node. Stopping orders its steps so that nothing gets lost.
 //
 // To stop, a node first says that it is not ready, and may keep serving for a while, so that load balancers notice.
 // Then it finishes what clients began (their writes still spread), announces that it is leaving, and closes its sockets
@@ -18,8 +18,8 @@ extension Agent {
   struct Workers: Sendable {
     var notifier: Notifier
     var resolver: NameResolver
-    /// The loop of most clients. It also handles what has reached the disk, so that everybody who waited gets an answer
-    /// in one go.
+    /// The loop that serves most clients. It also handles completed disk writes, so that all waiting clients get their
+    /// answers in one go.
     var clients: any EventLoop
   }
 
@@ -70,8 +70,7 @@ extension Agent {
       extraMetrics: extraMetrics)
     do {
       if let failure = await datagrams.sendToItself() {
-        // Without a way to the socket nothing is ever sent. Other failures may affect only this machine's own
-        // addresses.
+        // Without access to the socket we can never send. Other failures may affect only this machine's own addresses.
         guard failure != .notConnected else { throw StartError.cannotSend(datagrams.localAddress) }
         agent.log(LogLines.ownDatagramRefused(at: datagrams.localAddress, failure))
       }
@@ -142,7 +141,7 @@ extension Agent {
     }
   }
 
-  /// From now on clients may do what these rules say, and these keys count.
+  /// Switches to these access rules and keys.
   package func change(_ access: AccessRules, _ keys: KeyRing<ClusterKey>?) {
     let (server, workers) = bindings.withLockedValue { ($0.server, $0.workers) }
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
@@ -212,7 +211,7 @@ extension Agent {
     await isOver.wait()
   }
 
-  /// Lets the node say goodbye. The node itself bounds the time; this timer is for a node that cannot.
+  /// Lets the node say goodbye. The node itself bounds the time; this timer is a backstop in case it fails to.
   private func announceLeaving() async {
     let bound = loop.scheduleTask(in: .microseconds(configuration.stopTimes.leave.microseconds)) { [left] in
       _ = left.open()
@@ -251,7 +250,7 @@ extension Agent {
     return metrics + replayer.metrics + (disk?.metrics ?? []) + extraMetrics()
   }
 
-  /// Logs in one line what was refused since the last time, and schedules itself again. On the loop.
+  /// Logs what was dropped since the last call in one line, and schedules itself again. Runs on the loop.
   private func summarise(_ last: DropSummary, _ lastRebinds: UInt64) {
     guard !stopped.isOpen else { return }
     let summary = DropSummary(status().counters)
@@ -265,7 +264,7 @@ extension Agent {
     }
   }
 
-  /// Stores on the disk where the members are, and schedules itself again. On the loop.
+  /// Stores the members' addresses on disk, and schedules itself again. Runs on the loop.
   private func keepMembers() {
     guard let disk, !stopped.isOpen else { return }
     disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
@@ -273,7 +272,7 @@ extension Agent {
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.keepMembers() }
   }
 
-  /// As often as the other periodic lines; once a minute if those are turned off.
+  /// The interval of the other periodic lines, or a minute if those are turned off.
   private var summaryInterval: Duration {
     let interval = configuration.settings.reportInterval
     return interval > .zero ? interval : .seconds(60)

@@ -1,4 +1,4 @@
-// Whether a node still works, for a service manager that restarts it if it does not.
+// A heartbeat for a service manager, which restarts the node if it stops working.
 //
 // A separate timer would go on beating in a process whose node hangs. So a beat runs through everything that must work:
 // both event loops, and the node's lock. Rejected: a request to its own `/livez`, which fails too when clients hold all
@@ -8,8 +8,8 @@ import NIOConcurrencyHelpers
 package import NIOCore
 
 extension Agent {
-  /// Returns once the protocol's loop has had its turn and the node was free, and the loop of HTTP has had its turn. If one
-  /// of them hangs, it does not return.
+  /// Returns once the protocol's loop has run and taken the node's lock, and the HTTP loop has run too. If either
+  /// hangs, it never returns.
   /// - Parameter http: the loop of the node's clients.
   package func beat(http: any EventLoop) async throws {
     try await loop.submit { [core] in core.withLockedValue { _ = $0.isOver } }.get()

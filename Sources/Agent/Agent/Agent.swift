@@ -1,9 +1,9 @@
 // The node's connection to the world: sockets, clocks, log and HTTP around the one `Node`, which decides everything.
 //
-// Everything that happens is an event. The node handles it under one short lock, and the agent carries out its effects after
-// releasing the lock. So no system call, log line or client ever holds up the protocol, and a client's write needs no hop to
-// another thread. Rejected: an actor (a hop and an allocation for each datagram, and `/set` would wait behind them) and
-// confining the node to its loop (each write would cross threads twice).
+// Everything that happens is an event. The node handles it under one short lock, and the agent carries out its effects
+// after releasing the lock. So no system call, log line or client ever holds up the protocol, and a client's write
+// needs no hop to another thread. Rejected: an actor (a hop and an allocation for each datagram, and `/set` would wait
+// behind them) and confining the node to its loop (each write would cross threads twice).
 
 package import Gossip
 import Logging
@@ -26,7 +26,7 @@ package final class Agent: Backend, Service {
   let replayer: Replayer
   let datagrams: Datagrams
   let seal: DatagramSeal
-  /// Where the value is stored, if it is.
+  /// The disk that stores the value, if there is one.
   let disk: Disk?
   /// Metrics of the program that runs this agent, such as lost log lines.
   let extraMetrics: @Sendable () -> [ShellMetric]
@@ -60,7 +60,7 @@ package final class Agent: Backend, Service {
     let identity = Identity(address: configuration.bind, name: configuration.name, httpPort: configuration.http.port)
     bindings = NIOLockedValueBox(Bindings(identity: identity, httpAddress: configuration.http))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
-    // This comes before anybody can ask.
+    // Publish the restored stamp before any client can ask for it.
     if let disk { shown.withLockedValue { _ = $0.publish(disk.restored.stamp, retractions: 0) } }
   }
 
@@ -109,8 +109,8 @@ package final class Agent: Backend, Service {
       seal.addKeys(to: &status.members)
       return status
     }
-    // HTTP listens for a moment before the node exists, because the node must know the port. Until then, a node that
-    // never ran answers.
+    // HTTP listens for a moment before the node exists, because the node must know the port. Until then, a placeholder
+    // node answers.
     let unused = SecretKey(low: 0, high: 0)
     let restored = disk?.restored ?? .initial
     return Node(
@@ -125,14 +125,14 @@ extension Agent {
   /// Lets the node handle an event, and carries out its effects.
   func handle(_ event: Event, moreFollow: Bool = false) { _ = take(event, moreFollow: moreFollow) }
 
-  /// The same, and returns what came of it.
+  /// The same, and returns the outcome.
   private func take(_ event: Event, moreFollow: Bool) -> AgentCore.Outcome? {
     let outcome = core.withLockedValue { $0.handle(event, clocks, moreFollow: moreFollow) }
     if let outcome { perform(outcome) }
     return outcome
   }
 
-  /// Lets the node handle a datagram, or only count it if its seal is not right. On the loop.
+  /// Lets the node handle a datagram, or only count it if its seal is invalid. Runs on the loop.
   func received(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
     switch seal.opened(bytes, from: source) {
     case .failure(let error): handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
@@ -142,7 +142,8 @@ extension Agent {
     }
   }
 
-  /// The same for a client's request, which the agent remembers until it is answered, nearly always at once.
+  /// The same for a client's request. The agent remembers the request until it is answered, which is nearly always at
+  /// once.
   @discardableResult
   private func request(
     _ completion: @escaping @Sendable (Answer) -> Void, isWrite: Bool = false, _ event: (RequestID) -> Event
@@ -161,8 +162,8 @@ extension Agent {
     return identity
   }
 
-  /// Answers a client, which must see the stamp from then on. An effect has usually published it. But another thread that merged the
-  /// same stamp a moment ago may be late.
+  /// Answers a client, which must see the stamp from then on. An effect has usually published it. But another thread
+  /// that merged the same stamp a moment ago may be late.
   private func give(_ answer: Answer, to client: AgentCore.Client?, _ retractions: UInt64) {
     if case .accepted(let stamp) = answer {
       publish(stamp, retractions)
@@ -229,7 +230,7 @@ extension Agent {
     for wake in listeners { wake() }
   }
 
-  /// The members changed, or the stamp changed in another way than by growing.
+  /// Wakes the listeners: the members changed, or the stamp changed other than by growing.
   func wakeListeners() {
     for wake in shown.withLockedValue({ $0.takeListeners() }) { wake() }
   }
@@ -257,7 +258,7 @@ extension Agent {
 // MARK: Time
 
 extension Agent: NIOScheduledCallbackHandler {
-  /// Sets the timer to the deadline under the lock. On the loop.
+  /// Sets the timer to the deadline in `AgentCore.armed`. Runs on the loop.
   private func arm() {
     let wait = core.withLockedValue { $0.armed } - clocks.now().monotonic
     timer.value?.cancel()

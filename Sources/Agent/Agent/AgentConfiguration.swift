@@ -21,7 +21,7 @@ package struct AgentConfiguration: Sendable {
   package var keys: KeyRing<ClusterKey>?
   /// The directory in which the node keeps its value; if nil, it keeps the value in memory.
   package var data: String?
-  /// What signs notifies, if there are keys.
+  /// The signer of notifies, if there are keys.
   var signatures: NotifySignatures? { keys.map { NotifySignatures($0, cluster: cluster) } }
   /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.
   package var settings: Settings
@@ -33,13 +33,13 @@ package struct AgentConfiguration: Sendable {
   package var notify: [String] { settings.notifyPeers }
   /// How many bytes to spend on recording recent events for `/trace`; 0 records nothing.
   package var traceMemory = AgentConfiguration.usualTraceMemory
-  /// What clients may cost.
+  /// Limits on what clients may cost.
   package var limits = HTTPLimits()
   /// How long a stop may take.
   package var stopTimes = StopTimes()
 
-  /// Ten minutes of a quiet node, or a second of one that its clients keep as busy as they can. With less, the minute before a
-  /// partition would be gone by the time that somebody asks.
+  /// Enough for ten minutes of a quiet node, or one second of a node under full load. With less, the minute before a
+  /// partition would be gone by the time somebody asks.
   package static let usualTraceMemory = 8 << 20
 
   package init(
@@ -55,17 +55,17 @@ package struct AgentConfiguration: Sendable {
   }
 }
 
-/// The time of each step of a stop. All but the first are limits, which together are the promised five seconds. Tests allow
-/// more, so that they do not fail when the machine is busy.
+/// The time of each step of a stop. All but the first are limits, which together are the promised five seconds. Tests
+/// allow more, so that they do not fail when the machine is busy.
 package struct StopTimes: Sendable {
   /// How long the node keeps serving after `/readyz` has turned to 503. Load balancers need that long to send clients
   /// elsewhere; a node without a load balancer needs none.
   package var lameDuck: Duration = .zero
-  /// For requests in progress. If a client needs longer, it is not waiting for an integer.
+  /// The limit for requests in progress. A client that needs longer is not just waiting for an integer.
   package var drain: Duration = .seconds(2)
-  /// For the announcement: the node takes one second at most, and one more is for a busy machine.
+  /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
   package var leave: Duration = .seconds(2)
-  /// For the last stamp to reach the disk, which takes milliseconds. A disk that hangs does not hold up the stop for
+  /// The limit for the last stamp to reach the disk, which takes milliseconds. A hung disk cannot delay the stop any
   /// longer.
   package var disk: Duration = .seconds(1)
 

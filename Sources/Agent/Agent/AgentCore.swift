@@ -1,8 +1,8 @@
-// The node, and what goes with it under one lock.
+// The node, and the state that shares its lock.
 
 import Gossip
 
-/// What the one lock guards.
+/// Everything that the node's lock guards.
 struct AgentCore {
   /// What is left to do after the lock is released.
   struct Outcome {
@@ -27,16 +27,16 @@ struct AgentCore {
     }
   }
 
-  /// Who gets an answer.
+  /// A client that waits for an answer.
   struct Client: Sendable {
     let answer: @Sendable (Answer) -> Void
     /// Whether the log shows an accepted stamp as written here.
     let isWrite: Bool
   }
 
-  /// Nil before the start.
+  /// The node; nil before the start.
   var node: Node?
-  /// After the end the node handles no more events, but it can still be asked.
+  /// Whether the node has ended. It then handles no more events, but can still be queried.
   var isOver = false
   /// When the timer fires, or will fire once it is set.
   var armed = Instant.distantFuture
@@ -53,8 +53,8 @@ struct AgentCore {
     return (node, past)
   }
 
-  /// Nil before the node exists and after its end. The time is read under the lock, so that the node never sees it go
-  /// backwards.
+  /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
+  /// lock, so that the node never sees it go backwards.
   mutating func handle(_ event: Event, _ clocks: Clocks, moreFollow: Bool = false) -> Outcome? {
     // Do not compare the node with nil here: that copies it, at each event.
     guard !isOver else { return nil }

@@ -1,4 +1,4 @@
-// What was dropped lately, in one line of the log now and then, because a line for each drop would let a stranger flood it.
+// Sums up recent drops in one periodic log line, because a line for each drop would let a stranger flood the log.
 
 package import Gossip
 import Logging
@@ -9,7 +9,7 @@ package struct DropSummary: Equatable, Sendable {
 
   package init(_ counters: Counters = Counters()) { counts = DropReason.allCases.map { counters.dropped($0) } }
 
-  /// One line about what is new, or nil when nothing is.
+  /// One line about the drops since `last`; nil if there were none.
   package func line(since last: DropSummary, over interval: Duration) -> LogLine? {
     let news = zip(DropReason.allCases, zip(counts, last.counts)).filter { $0.1.0 > $0.1.1 }
     guard !news.isEmpty else { return nil }

@@ -1,8 +1,8 @@
 // Turns events that others can cause at any rate into lines of the log, within the limits of `LineLimits`.
 //
 // Any thread may log. The decision takes a short lock, and the text is only made for lines that are written, so a flood
-// costs next to nothing here. A timer is set only while something waits, so that the last value of a burst appears even
-// if nothing happens after it.
+// costs next to nothing here. A timer is set only while an entry is pending, so that the last value of a burst appears
+// even if nothing happens after it.
 
 import Gossip
 import Logging
@@ -36,7 +36,7 @@ final class EventLog: Sendable {
     }
   }
 
-  /// Logs everything that waits. Once a node has ended, there is nothing left to wait for.
+  /// Logs all pending entries. Once a node has ended, there is no reason to hold them back.
   func tellRest() {
     for kind in LineKind.allCases { release(kind) }
   }

@@ -1,14 +1,14 @@
 // Keeps a flood of events from becoming a flood of lines.
 //
 // A client can raise the generation thousands of times a second, and a member can come and go as fast as it likes. So
-// each kind of line has a budget, like a bucket that fills with time. Entries beyond the budget wait, and the last of
-// them becomes one line that counts the others. An isolated event is always logged at once. Rejected: one budget for
-// all lines (a flood of new values would hide a lost write), and a count at fixed intervals, like that of refused
-// datagrams (a single value would be logged late).
+// each kind of line has a budget, a token bucket. Entries beyond the budget wait, and the last of them becomes one line
+// that counts the others. An isolated event is always logged at once. Rejected: one budget for all lines (a flood of
+// new values would hide a lost write), and a count at fixed intervals, like that of dropped datagrams (a single value
+// would be logged late).
 
 package import Gossip
 
-/// What a line of the log can tell.
+/// Something that a log line can report.
 package enum LogEntry: Equatable, Sendable {
   /// What the node reports.
   case report(Report)
@@ -30,7 +30,7 @@ package enum LineKind: Int, CaseIterable, Sendable {
   case alive, suspect, dead, left, replaced, forgotten, elsewhere
   case clocksDiffer, refuted, stalled, addressRefused, addressReached
 
-  /// Nil for a report that needs no limit: only the node itself causes it, and reports it rarely.
+  /// The kind of a report; nil if it needs no rate limit, because only the node itself causes it, and rarely.
   package init?(_ report: Report) {
     switch report {
     case .valueChanged: self = .valueChanged
@@ -64,9 +64,9 @@ package enum LineKind: Int, CaseIterable, Sendable {
 
   /// How many lines may come at once after a quiet time.
   ///
-  /// Five values show a person at work in full. When a partition begins, half of the cluster may die at once, and people
-  /// want to know who; 32 is also the most members that are listed in each line of members. With more, a flood could
-  /// write more lines before it is summed up.
+  /// Five values are enough to show everything that a person writes by hand. When a partition begins, half of the
+  /// cluster may die at once, and people want to know who; 32 is also the most members that are listed in each line of
+  /// members. With more, a flood could write more lines before it is summed up.
   fileprivate var burst: Int64 {
     switch self {
     case .alive, .suspect, .dead, .left, .replaced, .forgotten, .elsewhere: 32
@@ -75,15 +75,16 @@ package enum LineKind: Int, CaseIterable, Sendable {
   }
 }
 
-/// The budget of each kind of line, and what waits for it. Its owner logs what this decides, and sets the timers.
+/// The budget of each kind of line, and the entries that wait for it. The owner logs what this type decides, and sets
+/// the timers.
 package struct LineLimits: Sendable {
   /// What to do with an entry.
   package enum Decision: Equatable, Sendable {
     /// Log it now.
     case log
-    /// It waits. Call `release` at this time.
+    /// The entry waits. Call `release` at this time.
     case wait(until: Instant)
-    /// It is summed up with the entries that wait already.
+    /// The entry is summed up with those that are already waiting.
     case join
   }
 
@@ -93,7 +94,7 @@ package struct LineLimits: Sendable {
     /// The number of entries before the last one.
     package var others: UInt64
 
-    /// Threads may bring new values in the wrong order, and the log must end with the greatest.
+    /// Adds an entry. Threads may deliver new values in the wrong order, and the log must end with the greatest.
     fileprivate mutating func join(_ entry: LogEntry) {
       others += 1
       if let held = last.newValue, let new = entry.newValue, held > new { return }
@@ -107,7 +108,7 @@ package struct LineLimits: Sendable {
     var waiting: Sum?
   }
 
-  /// In the long run there is one line of a kind in this time, and nothing waits longer. A shorter time would fill logs
+  /// In the long run each kind gets one line per interval, and no entry waits longer. A shorter time would fill logs
   /// with values that were replaced long ago; a longer one would keep people waiting for the last value.
   private static let interval: Duration = .seconds(1)
 
@@ -115,8 +116,8 @@ package struct LineLimits: Sendable {
 
   package init() {}
 
-  /// Decides about an entry.
-  /// - Parameter now: the time, which a flood does not need.
+  /// Decides what to do with an entry.
+  /// - Parameter now: the time, which is not read during a flood.
   package mutating func add(_ entry: LogEntry, _ kind: LineKind, at now: @autoclosure () -> Instant) -> Decision {
     if budgets[kind.rawValue].waiting?.join(entry) != nil { return .join }
     let now = now()
@@ -130,7 +131,7 @@ package struct LineLimits: Sendable {
     return .wait(until: free)
   }
 
-  /// Takes what waits, to be logged now; nil if nothing does.
+  /// Removes the waiting entries, to be logged now; nil if there are none.
   package mutating func release(_ kind: LineKind, at now: Instant) -> Sum? {
     guard let sum = budgets[kind.rawValue].waiting else { return nil }
     budgets[kind.rawValue].waiting = nil

@@ -1,4 +1,4 @@
-// Lines of the log about how a node starts. They are apart from `LogLines.swift` because no report is behind them.
+// Log lines about how a node starts. They are separate from `LogLines.swift` because they do not come from reports.
 
 package import Gossip
 import Logging
@@ -11,7 +11,7 @@ extension LogLines {
     "This machine has no address yet at which others could reach it: waiting up to "
       + "\(AdvertisedAddress.networkTime.inWords) for one. Set --advertise (ADVERTISE_ADDR) to start without waiting")
 
-  /// Which ports need neither a key nor a token, and are not on loopback; nil if there are none.
+  /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
   package static func openToAll(datagrams: Address?, http: Address?) -> LogLine? {
     let open = [("UDP", datagrams, "a key (--key-file)"), ("HTTP", http, "a token (--token-file)")].compactMap {
       name, address, remedy in
@@ -25,7 +25,7 @@ extension LogLines {
         + "that you trust")
   }
 
-  /// Which key seals, and how many open.
+  /// Says which key seals datagrams, and how many more can open them.
   package static func sealing(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
     let more = others == 0 ? "" : "; \(others) more open\(others == 1 ? "s" : "") what others send"
@@ -45,7 +45,7 @@ extension LogLines {
         + "interface. If nothing can be sent to others either, no member will hear of this node")
   }
 
-  /// What the node's disk had at the start.
+  /// Says what the node's disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
     let stamp = disk.restored.stamp
     let line = LogLine(.info, "Data: \(disk.path) has \(stamp.value) of generation \(stamp.generation)")

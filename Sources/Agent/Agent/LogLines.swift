@@ -1,6 +1,6 @@
 // Turns the node's reports into lines of the log, with one pure function, so that a table can test every line.
 //
-// Names of members and notifiers are foreign bytes. A name that could be mistaken for something else, or that has a
+// Names of members and notifiers are untrusted bytes. A name that could be mistaken for something else, or that has a
 // newline or a terminal's control characters, is quoted and escaped, so nobody can forge a line, or an entry within
 // one. Rejected: writing the reports only as structured metadata, because the log's first reader is a person at a
 // terminal.
@@ -38,7 +38,7 @@ package struct LogLines: Sendable {
   }
 
   /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.
-  /// - Parameter unresolved: why seeds have no address, by their numbers, as of now.
+  /// - Parameter unresolved: why each seed currently has no address, by seed number.
   package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
     if case .noSeedAnswered(let attempts) = report { return [silenceLine(attempts, unresolved)] }
     if case .summary(let members, let active, let stamp) = report {
@@ -99,8 +99,8 @@ package struct LogLines: Sendable {
   /// The notifier of values written here.
   private static let ourselves = "self"
 
-  /// A notifier must not pass for this node's own writes, neither with the same name nor with one that looks like it: a
-  /// capital I is much like an l, and other scripts have letters like ours.
+  /// A notifier must not pass for this node's own writes, by using the same name or a lookalike: a capital I is much
+  /// like an l, and other scripts have letters like ours.
   private static func notifier(_ name: String) -> String {
     let letters = Array(name.unicodeScalars)
     let isLikeOurs =
@@ -120,12 +120,12 @@ package struct LogLines: Sendable {
     seeds.indices.contains(seed) ? ForeignText.host(seeds[seed]) : "number \(seed)"
   }
 
-  /// Nobody answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
+  /// No seed answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
   private func silenceLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
     let list = seeds.enumerated().map { index, seed in
       ForeignText.host(seed) + (unresolved[index].map { " does not resolve: \(ForeignText.host($0))" } ?? "")
     }
-    // `unum local` serves up to a hundred nodes from there on.
+    // `unum local` serves up to a hundred nodes on the ports from there up.
     let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
       .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
     let hint =
@@ -233,7 +233,7 @@ package struct LogLines: Sendable {
 }
 
 extension LogLines {
-  /// A replay must end in the node's own state.
+  /// The line for a replay that did not end in the node's own state.
   static let replayDiffers = LogLine(
     .error,
     "A replay of this node's last minutes ended in another state than the node. This is a bug in Unum: please report it, with "
@@ -248,7 +248,7 @@ extension LogLines {
 }
 
 extension Duration {
-  /// For people, to a tenth of a second.
+  /// The duration for people to read, to a tenth of a second.
   var inWords: String {
     let tenths = (microseconds + 50_000) / 100_000
     return tenths % 10 == 0 ? "\(tenths / 10) s" : "\(tenths / 10).\(tenths % 10) s"

@@ -1,4 +1,4 @@
-// Where a node's lines go: to the program's log, and to those who watch the node over HTTP.
+// Where a node's lines go: to the program's log, and to clients that watch the node over HTTP.
 
 import Gossip
 import Logging
@@ -10,7 +10,8 @@ struct NodeLog: Sendable {
   let shown: NIOLockedValueBox<PublishedState>
   let clocks: Clocks
 
-  /// - Parameter isNews: false for lines that come at intervals even if nothing happened. They would push out the real news.
+  /// - Parameter isNews: false for lines that are logged periodically even if nothing happened. They would push out the
+  ///   real news.
   func write(_ line: LogLine, isNews: Bool = true) {
     logger.log(level: line.level, "\(line.message)")
     guard isNews else { return }

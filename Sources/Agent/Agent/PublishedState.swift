@@ -14,7 +14,7 @@ struct PublishedState {
   private var retractions: UInt64 = 0
   /// The last lines of the log, oldest first.
   private(set) var lines: [LoggedLine] = []
-  /// Called at the next change, each once.
+  /// Listeners that are each called once, at the next change.
   private var listeners: [@Sendable () -> Void] = []
 
   /// Publishes a stamp that the node held after this number of retractions. This merges, because an older stamp may
@@ -33,7 +33,7 @@ struct PublishedState {
     self.retractions = retractions
   }
 
-  /// Publishes the node's readiness. A stop shows at once, before the node hears of it, and stays.
+  /// Publishes the node's readiness. A stop shows at once, before the node hears of it, and is final.
   mutating func show(_ readiness: ReadinessState) {
     if self.readiness != .leaving { self.readiness = readiness }
   }
@@ -45,12 +45,13 @@ struct PublishedState {
     lines.append(LoggedLine(number: number, time: wall, level: line.level.rawValue, message: line.message))
   }
 
-  /// As many as a page shows. A whole partition of a usual cluster is among them; more would only take memory.
+  /// As many lines as a page shows. That is enough for a whole partition of a typical cluster; more would only take
+  /// memory.
   private static let keptLines = 100
 
   mutating func atNextChange(_ wake: @escaping @Sendable () -> Void) { listeners.append(wake) }
 
-  /// The listeners that wait for a change, which has now happened.
+  /// Removes and returns the listeners that waited for a change.
   mutating func takeListeners() -> [@Sendable () -> Void] {
     guard !listeners.isEmpty else { return [] }
     defer { listeners = [] }

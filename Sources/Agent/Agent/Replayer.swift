@@ -1,7 +1,8 @@
 // Replays a node's last minutes alongside the node, and shows what happened.
 //
-// The node is held up only for as long as it takes to copy it. At the end the replay is compared with the node. So each replay
-// also checks, in production, that a node depends on nothing but its events; trials can only check that in simulation.
+// The node is held up only for as long as it takes to copy it. At the end the replay is compared with the node. So each
+// replay also checks, in production, that a node depends on nothing but its events; trials can only check that in
+// simulation.
 
 import Gossip
 import Logging
@@ -12,13 +13,14 @@ import NIOPosix
 final class Replayer: Sendable {
   private struct State {
     var isRunning = false
-    /// How many ended in the node's state, and how many did not.
+    /// How many replays ended in the node's state, and how many did not.
     var exact: UInt64 = 0
     var different: UInt64 = 0
   }
 
-  /// One for all nodes of the process, made for the first replay. NIO's own pool starts a thread for each processor. On a
-  /// large machine those are more than a service may have (`TasksMax`), and a process that cannot start one ends.
+  /// One thread for all nodes of the process, started for the first replay. NIO's own pool starts a thread for each
+  /// processor. On a large machine that is more than a service may have (`TasksMax`), and a process that cannot start a
+  /// thread dies.
   private static let thread: NIOThreadPool = {
     let thread = NIOThreadPool(numberOfThreads: 1)
     thread.start()
@@ -32,7 +34,7 @@ final class Replayer: Sendable {
 
   init(lines: LogLines, log: NodeLog, clocks: Clocks) { (self.lines, self.log, self.clocks) = (lines, log, clocks) }
 
-  /// Calls back once, on any thread.
+  /// Starts a replay, and calls back once, on any thread.
   /// - Parameter copy: copies the node, and what happened to it before.
   func replay(
     _ wanted: ReplayWanted, of copy: () -> (node: Node, past: Recorder)?,
@@ -69,7 +71,7 @@ final class Replayer: Sendable {
       replay.lines += teller.lines(entry, effects)
     }
     guard let end else { return nil }
-    // A description has every field of every part, even those that somebody adds later.
+    // A description includes every field of every part, even fields that are added later.
     replay.isExact = String(describing: end) == String(describing: node)
     replay.time = clocks.now().monotonic - begin.monotonic
     return replay
@@ -88,7 +90,7 @@ final class Replayer: Sendable {
 
 /// Puts into words what a node received and what it did, as traces and the log do.
 struct ReplayText {
-  /// A line counts only if it mentions one of these; nil if all lines count.
+  /// A line is shown only if it mentions one of these names; nil shows all lines.
   private let names: [String]?
   private let log: LogLines
 
@@ -111,7 +113,7 @@ struct ReplayText {
     }
     switch entry.event {
     case .received(let bytes, _): add("<<", entry.event.inWords + ReplayText.content(bytes))
-    // A timer alone says nothing; what it causes does.
+    // A timer firing is of no interest; its effects are.
     case .timePassed: break
     default: add("<<", entry.event.inWords)
     }
@@ -127,7 +129,7 @@ struct ReplayText {
     return lines
   }
 
-  /// Whether the text has this name as a whole: `n1` is not in `n10`.
+  /// Whether the text contains this name as a whole word: `n1` is not in `n10`.
   private static func mentions(_ name: String, in text: String) -> Bool {
     text.ranges(of: name).contains { range in
       let neighbours = text[..<range.lowerBound].suffix(1) + text[range.upperBound...].prefix(1)

@@ -2,7 +2,7 @@
 //
 // It reads through NIO, many datagrams per wake-up, and writes by `sendto` on the same loop. Rejected: writing through
 // NIO, which closes the whole channel on most send errors (a member gossips an impossible address, a route is gone for
-// a second), which would deafen the node. Here a send error only adds to a counter, and sending never waits: if the
+// a second) and so would leave the node deaf. Here a send error only adds to a counter, and sending never waits: if the
 // socket buffer is full, the datagram is dropped, as the network might do.
 
 package import Gossip
@@ -13,7 +13,8 @@ package import Platform
 
 /// A bound UDP socket, which binds itself again if it ever closes. All its work is on one loop.
 package final class Datagrams: Sendable {
-  /// Called on the loop with each datagram's bytes and source, and whether another one was read with it and follows at once.
+  /// Called on the loop with each datagram's bytes and source, and whether another one was read with it and follows at
+  /// once.
   package typealias Receiver = @Sendable ([UInt8], Address, Bool) -> Void
 
   package let loop: any EventLoop
@@ -48,16 +49,19 @@ package final class Datagrams: Sendable {
     package var rebinds: UInt64 = 0
   }
 
-  /// Slots of one read. Under load, a wake-up then costs one system call for 16 datagrams. With more, one busy node of
-  /// `unum local` could hold up the others on its loop.
+  /// The number of slots per read. Under load, a wake-up then costs one system call for 16 datagrams. With more, one
+  /// busy node of `unum local` could hold up the others on its loop.
   private static let vectorSize = 16
-  /// Bytes of a slot. It is longer than any of our datagrams, so that a truncated one still counts as too long.
+  /// The size of a slot in bytes. A slot is longer than any of our datagrams, so that a truncated one still counts as
+  /// too long.
   private static let slotSize = 2048
-  /// Room for about 2,700 datagrams while the process is not running: the kernel doubles this number, and charges each small
-  /// datagram with 768 bytes. It grants what `net.core.rmem_max` allows, and uses no memory until there are datagrams.
+  /// Room for about 2,700 datagrams while the process is not running: the kernel doubles this number, and charges 768
+  /// bytes for each small datagram. It grants what `net.core.rmem_max` allows, and uses no memory until there are
+  /// datagrams.
   private static let receiveBuffer = 1 << 20
   /// The same for sending. The kernel keeps a datagram to an unused address in our own network for three seconds, and
-  /// charges it to the socket. When the buffer was full of pings to such addresses, a write was lost on its way to members.
+  /// charges it to the socket. When the buffer was full of pings to such addresses, a write was lost on its way to
+  /// members.
   private static let sendBuffer = 1 << 20
   /// The first and the longest wait before binding again: long enough to cost nothing, and short enough that the first
   /// few tries come before others would declare this node dead (0.85 s).
@@ -81,10 +85,10 @@ package final class Datagrams: Sendable {
 
   /// Sends one datagram to this socket itself. If an update of NIO removed our path to the socket, or a firewall lets
   /// nothing out, we would otherwise see only a counter, on a node that thinks it is alone.
-  /// - Returns: why it could not be sent; nil if it was. When it arrives, nobody else sees it.
+  /// - Returns: why it could not be sent; nil if it was. The receiver never sees this datagram.
   package func sendToItself() async -> SystemError? {
     let greeting = (0..<8).map { _ in UInt8.random(in: 0...255) }
-    // A socket for all addresses also has this machine's own; an IPv6 socket takes it in its mapped form.
+    // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
     let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
     let sending = loop.submit { [self] () -> SystemError? in
       guard let transport = state.value.transport else { return .notConnected }
@@ -98,7 +102,7 @@ package final class Datagrams: Sendable {
     return (try? await sending.get()) ?? nil
   }
 
-  /// Whether this is the datagram that we sent to ourselves, which nobody else sees. On the loop.
+  /// Whether this is the datagram that we sent to ourselves, which the receiver must not see. Runs on the loop.
   private func isGreeting(_ bytes: [UInt8]) -> Bool {
     guard let greeting = state.value.greeting, greeting == bytes else { return false }
     state.value.greeting = nil
@@ -124,7 +128,7 @@ package final class Datagrams: Sendable {
     _ = try? await closing.get()
   }
 
-  /// Sends datagrams in order, and counts those that it cannot send. From any thread, best from the loop.
+  /// Sends datagrams in order, and counts those that it cannot send. Call it from any thread, preferably the loop.
   package func send(_ datagrams: [(bytes: [UInt8], to: Address)]) {
     onLoop { [self] in
       guard !state.value.isClosed else { return }
@@ -170,7 +174,7 @@ extension Datagrams {
     return bootstrap.channelOption(ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0)
   }
 
-  /// Starts using a bound channel. On the loop.
+  /// Starts using a bound channel. Runs on the loop.
   private func adopt(_ channel: any Channel) {
     state.value.channel = channel
     guard state.value.receiver != nil else { return }
@@ -188,7 +192,7 @@ extension Datagrams {
     }
   }
 
-  /// The channel is gone. Only `close` closes it on purpose, so otherwise open it again. On the loop.
+  /// The channel is gone. Only `close` closes it on purpose, so in any other case we bind again. Runs on the loop.
   private func closed() {
     state.value.channel = nil
     guard !state.value.isClosed else { return }

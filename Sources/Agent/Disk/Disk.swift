@@ -17,15 +17,15 @@ package final class Disk: Sendable {
     /// How long it took to put stamps there.
     var syncs = TimeHistogram()
     var members: [LastSeen] = []
-    /// We must not write any more, because nobody knows what is left of a page whose sync failed.
+    /// Whether a write or sync failed. We then stop writing, because the state of that page is unknown.
     var hasFailed = false
   }
 
-  /// What the file had at the start.
+  /// What the file held at the start.
   let restored: Write
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
   let wasTorn: Bool
-  /// The members that the last process here knew.
+  /// The members that the previous process knew.
   let lastSeen: [LastSeen]
   let path: String
   private let directory: String
@@ -34,7 +34,7 @@ package final class Disk: Sendable {
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
-  /// Opens the store in this directory, and creates both if there are none.
+  /// Opens the store in this directory, and creates both if they do not exist.
   package init(_ directory: String, cluster: String) throws(DiskError) {
     self.directory = directory
     path = directory + "/value"
@@ -69,8 +69,8 @@ package final class Disk: Sendable {
     }
   }
 
-  /// Opens the file, and writes its newest record again: what a killed process had written may not be on the disk yet,
-  /// and from now on others see it.
+  /// Opens the file, and writes its newest record again: a killed process's last write may not be on the disk yet, and
+  /// others are about to see it.
   private static func open(
     _ path: String, in directory: String, cluster: UInt64
   ) throws(DiskError) -> (StoredFile, StoreFile, wasTorn: Bool) {
@@ -104,7 +104,7 @@ package final class Disk: Sendable {
     return (file, store, wasTorn)
   }
 
-  /// Makes a new store. It gets its name once all of it is on the disk, so that there is never half a store.
+  /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
   private static func create(
     _ path: String, in directory: String, cluster: UInt64
   ) throws(SystemError) -> (StoredFile, StoreFile) {
@@ -131,11 +131,11 @@ extension Disk {
   /// Puts a stamp on the disk in place of the last one. Calls back from the disk's thread, with the error if there was
   /// one; after an error, the disk must not be used any more.
   func store(_ stamp: Stamp, _ lineage: Lineage, completion: @escaping @Sendable (SystemError?) -> Void) {
-    // When the thread ends, other threads run the work that is left, while it may still be busy.
+    // At shutdown, other threads run the remaining work items while this thread may still be busy.
     thread.submit { [self] work in if work == .active { completion(put(stamp, lineage)) } }
   }
 
-  /// On the disk's thread.
+  /// Writes and syncs a stamp. Runs on the disk's thread.
   private func put(_ stamp: Stamp, _ lineage: Lineage) -> SystemError? {
     let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage) }
     let start = SystemClock.sinceBoot
@@ -184,14 +184,14 @@ extension Disk {
 
   // MARK: Members last seen
 
-  /// Stores where members are, so that a node whose seeds are gone finds the others. It does not matter if that fails.
+  /// Stores the members' addresses, so that a node whose seeds are gone can find the others. A failure does not matter.
   func keep(_ members: [LastSeen]) {
     let minute: UInt64 = 60_000_000
     // Rounded, because clocks differ by some microseconds each time.
     let members = members.prefix(Disk.mostMembers).map { member in
       LastSeen(address: member.address, lost: member.lost.map { $0 / minute * minute })
     }
-    // A process that knows nobody does not know better than the one before it.
+    // A process that knows no members must not overwrite the previous process's list.
     let isNew = state.withLockedValue { state in
       defer { state.members = members }
       return state.members != members && !members.isEmpty
@@ -208,7 +208,7 @@ extension Disk {
     }
   }
 
-  /// One member per line: its address, and when it was lost, if it was.
+  /// Reads the stored members, one per line: its address, and when it was lost, if it was.
   private static func members(in directory: String) -> [LastSeen] {
     guard let file = try? StoredFile(directory + "/members", isNew: false) else { return [] }
     defer { file.shut() }

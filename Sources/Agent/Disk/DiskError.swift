@@ -5,9 +5,9 @@ package import Platform
 package enum DiskError: Error, CustomStringConvertible {
   /// Another process is using the directory.
   case inUse(String)
-  /// A call of the system failed for this path.
+  /// A system call failed for this path.
   case failed(String, SystemError)
-  /// The file is there, and nobody can say which value it had. Starting with another one would be a guess.
+  /// The file exists, but its value cannot be recovered. Starting with any other value would be a guess.
   case damaged(String, StoreFile.Damage)
 
   /// Whether the content is to blame, and not the machine.

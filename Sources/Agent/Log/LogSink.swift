@@ -3,7 +3,7 @@
 // The reader of a program's standard error may stop reading: a pager, a full disk, a stuck container engine. Then a
 // write blocks, and a node that logs from its protocol's loop falls silent and is declared dead. So lines go into a
 // bounded queue, which a separate thread writes out. Lines for which the queue has no room, or that could not be
-// written, are counted, and the next line that finds room is preceded by the count. Rejected: swift-log's own stream
+// written, are counted, and the count is logged before the next line that fits. Rejected: swift-log's own stream
 // handler, which writes on the caller's thread, and a non-blocking descriptor, because every other process at the same
 // terminal shares that flag.
 
@@ -94,8 +94,8 @@ package struct LogSink: LogHandler {
 }
 
 extension LogWriter {
-  /// What to put before a line of text: for the journal its priority, which the journal takes off (`man sd-daemon`), for
-  /// others nothing. Without it all lines would be mere information there, and nobody would find the warnings.
+  /// The prefix of a text line: its priority for the journal, which strips it (`man sd-daemon`), and nothing otherwise.
+  /// Without it the journal would file every line as info, and nobody would find the warnings.
   package func mark(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
 }
 

@@ -1,7 +1,7 @@
 // The queue between the code that logs and a descriptor that may block, or fail.
 //
-// Lines that the descriptor did not take are counted like those for which the queue had no room, because a gap that
-// nobody knows of is worse than a gap. Rejected: writing them again later (a disk stays full for hours, and then old lines
+// Lines that the descriptor did not take are counted like those for which the queue had no room, because a silent gap
+// is worse than a reported one. Rejected: writing them again later (a disk stays full for hours, and then old lines
 // would take the place of new ones).
 
 import Gossip
@@ -20,7 +20,7 @@ package final class LogWriter: Sendable {
 
   private struct Line {
     var text: String
-    /// What this line reports. If the line gets lost too, we must report that again.
+    /// The loss that this line reports. If the line gets lost too, we must report that again.
     var told: Loss?
   }
 
@@ -30,10 +30,10 @@ package final class LogWriter: Sendable {
     var bytes = 0
     var isWriting = false
     var dropped: UInt64 = 0
-    /// Those that no line has reported yet, by reason.
+    /// Losses that no line has reported yet, by reason.
     var untold: [Loss] = []
-    /// Whether the last line in the file has no end, because the disk was full in the middle of it. The next one must not
-    /// continue it.
+    /// Whether the last line in the file is unterminated, because the disk filled up in the middle of it. The next one
+    /// must not continue it.
     var isTorn = false
 
     /// Accounts for lines of which only this many bytes were written, including the end of a torn line before them.
@@ -68,8 +68,8 @@ package final class LogWriter: Sendable {
   private let state = NIOLockedValueBox(State())
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
-  /// The most bytes that may wait: some 8,000 lines, five hours of a quiet node. More would say more about hours
-  /// that nobody watched, and cost that much memory.
+  /// The most bytes that may wait: some 8,000 lines, five hours of a quiet node. A larger queue would only keep more of
+  /// the hours that nobody watched, and cost memory.
   private static let standardCapacity = 1 << 20
 
   /// Standard error, for the whole program.
@@ -122,12 +122,12 @@ package final class LogWriter: Sendable {
     }
   }
 
-  /// Waits until everything written before this call is out, but no longer than this: a stuck reader must not hold up a
-  /// program that wants to end.
-  /// - Returns: whether everything is out.
+  /// Waits until all lines queued before this call are written, but no longer than the limit: a stuck reader must not
+  /// keep the program from exiting.
+  /// - Returns: whether everything was written.
   @discardableResult
   package func flush(within limit: Duration) -> Bool {
-    // The thread does one thing after another, so this comes after everything in the queue.
+    // The thread runs its jobs in order, so this one comes after everything in the queue.
     let isOut = ConditionLock(value: false)
     thread.submit { _ in
       isOut.lock()
@@ -141,7 +141,7 @@ package final class LogWriter: Sendable {
   /// Ends the thread after its current write, for writers that do not live as long as the program.
   package func close() { thread.shutdownGracefully { _ in } }
 
-  /// On the writing thread.
+  /// Writes out the queue. Runs on the writing thread.
   private func drain() {
     while let (batch, isTorn) = takeBatch() {
       let text = (isTorn ? "\n" : "") + batch.map(\.text).joined()

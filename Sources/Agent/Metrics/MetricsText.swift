@@ -152,7 +152,7 @@ package enum MetricsText {
       text += list.isEmpty ? "\(name)\(suffix) \(value)\n" : "\(name)\(suffix){\(list)} \(value)\n"
     }
 
-    /// The series of a histogram: how many times were within each bound, their sum, and their number.
+    /// The series of a histogram: how many durations fell within each bound, their sum, and their number.
     mutating func histogram(_ labels: [(String, String)], _ histogram: TimeHistogram) {
       var total: UInt64 = 0
       for (range, bound) in TimeHistogram.bounds.enumerated() {

@@ -1,6 +1,6 @@
-// Tells peers the value over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&lineage=<hashes>`.
+// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&lineage=<hashes>`.
 //
-// This is the slow safety net next to the datagrams, and all that the original program understands. Each peer has at
+// This is the slow safety net beside the datagrams, and all that the original program understands. Each peer has at
 // most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it. Rejected:
 // a client library, which would bring ten megabytes and minutes of building for one kind of request.
 
@@ -20,7 +20,7 @@ package final class Notifier: Sendable {
     case refused = "refused"
     /// There was no connection, no answer in time, or nonsense.
     case failed = "failed"
-    /// It was not tried, because too many were in flight.
+    /// The post was not tried, because too many were in flight.
     case dropped = "dropped"
   }
 
@@ -28,7 +28,7 @@ package final class Notifier: Sendable {
   package struct Times: Sendable {
     /// A peer in the same network accepts a connection in milliseconds; a lost SYN is sent again after a second.
     package var connect: TimeAmount = .milliseconds(1500)
-    /// For the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
+    /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
     package var answer: TimeAmount = .seconds(2)
     /// A kept connection is closed after this time, before the 60 s after which servers close idle ones themselves.
     package var idle: TimeAmount = .seconds(10)
@@ -65,11 +65,11 @@ package final class Notifier: Sendable {
   }
 
   private struct Peer {
-    /// Where to reach it now.
+    /// The peer's current address or host.
     var place: Place
     /// Whether a request is in flight.
     var isBusy = false
-    /// The place has changed since that request began.
+    /// Whether the place has changed since that request began.
     var hasMoved = false
     /// What to send next.
     var next: Notify?
@@ -83,12 +83,12 @@ package final class Notifier: Sendable {
     case host(HostPort)
   }
 
-  /// Connections to keep for the next time. In a small cluster, the two random members of every two seconds are soon
-  /// the same again. In a large one a kept connection is seldom used, and a hundred nodes in one process must stay
-  /// within the usual limit of 1,024 open files.
+  /// How many idle connections to keep. In a small cluster, the two random members of each round soon repeat. In a
+  /// large one a kept connection is seldom used, and a hundred nodes in one process must stay within the usual limit of
+  /// 1,024 open files.
   private static let keptConnections = 4
-  /// The most posts to members in flight. Two start every two seconds, and each takes four at most, so far more than that
-  /// would be a bug of ours.
+  /// The most posts to members in flight. Two start every two seconds, and each takes four seconds at most, so far more
+  /// than that would be a bug of ours.
   private static let maximumBusy = 64
 
   /// - Parameters:
@@ -109,7 +109,7 @@ package final class Notifier: Sendable {
     state = .makeBoxSendingValue(State(signatures: signatures), eventLoop: loop)
   }
 
-  /// Posts the stamp, now or after the peer's current request. From any thread.
+  /// Posts the stamp, now or after the peer's current request. Any thread may call it.
   package func post(_ stamp: Stamp, _ lineage: Lineage = .unknown, to target: NotifyTarget) {
     let notify = Notify(stamp: stamp, lineage: lineage)
     loop.execute { [self] in
@@ -122,7 +122,7 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Keeps the connections to these members, and only these, for as long as they last. From any thread.
+  /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
   package func watch(_ members: [Address]) {
     loop.execute { [self] in
       let others = state.value.watched
@@ -132,7 +132,7 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Signs all further posts like this.
+  /// Signs all further posts with these keys.
   func sign(with signatures: NotifySignatures?) { loop.execute { [self] in state.value.signatures = signatures } }
   /// The number of posts with this outcome.
   package func count(of outcome: Outcome) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
@@ -145,8 +145,7 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Closes all connections for good. A connection in the middle of a request closes after the answer, or once that is
-  /// overdue.
+  /// Closes all connections for good. A connection in the middle of a request closes after the answer, or its timeout.
   package func close() async {
     let closing = loop.submit { [self] in
       state.value.isClosed = true
@@ -193,8 +192,8 @@ extension Notifier {
     if let kept { deliver(kept, notify, key, isFresh: false) } else { connect(notify, key, place) }
   }
 
-  /// There are as many extra peers as were configured. They and members never delay each other: a name server
-  /// that hangs keeps a peer busy for half a minute.
+  /// Only members count towards the limit, so extra peers never delay them: a hung name server keeps a peer busy for
+  /// half a minute. The configuration bounds the number of extra peers.
   private func mayBegin(_ key: Key) -> Bool {
     guard case .member = key else { return true }
     let busy = state.value.peers.count { key, peer in
@@ -218,7 +217,7 @@ extension Notifier {
         switch result {
         case .success(let connection):
           guard !state.value.isClosed else { return connection.close() }
-          // Once for each connection, because it keeps every callback until it closes.
+          // Register once per connection, because it keeps every callback until it closes.
           connection.whenClosed { [weak self] in self?.forgetIfGone(key) }
           deliver(connection, notify, key, isFresh: true)
         case .failure(let error): conclude(key, NotifyConnection.isRefusal(error) ? .refused : .failed, nil)
@@ -238,10 +237,10 @@ extension Notifier {
         if status == 401, case .member(let member) = key { report(.notifyDelivered(member)) }
       case .failure(let error):
         connection.close()
-        // If the answer came too late, it was us who ended it.
+        // After a timeout, we closed the connection ourselves.
         if !isFresh, (error as? NotifyFailure) != .tooLate { reportEnd(key) }
-        // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a notify
-        // twice does no harm, so try a new connection.
+        // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
+        // notify twice does no harm, so try a new connection.
         guard !isFresh, !state.value.isClosed, let place = state.value.peers[key]?.place else {
           return conclude(key, .failed, nil)
         }
@@ -259,7 +258,7 @@ extension Notifier {
     peer.isBusy = false
     let next = peer.next
     peer.next = nil
-    // A connection to where the member was leads nowhere, or to somebody else.
+    // A connection to the member's old address leads nowhere, or to somebody else.
     if peer.hasMoved { connection?.close() }
     peer.connection = connection.flatMap { $0.isOpen && !peer.hasMoved ? $0 : nil }
     peer.hasMoved = false

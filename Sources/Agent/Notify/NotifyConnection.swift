@@ -1,7 +1,7 @@
 // One connection to a peer's HTTP port: a request, its answer, and the next request.
 //
 // It reads an answer to its end, within limits, before it uses the connection again. If an answer breaks a limit, or
-// comes unasked, the connection ends.
+// arrives without a request, the connection ends.
 
 import Gossip
 import NIOCore
@@ -113,7 +113,8 @@ final class NotifyHandler: ChannelInboundHandler {
   /// Whether the next request may go out on the same connection.
   private(set) var isReusable = true
 
-  /// The answer to a notify is empty. An error page with a sentence is accepted too, so that the connection survives it.
+  /// The answer to a notify is empty. An error page with a sentence is accepted too, so that the connection survives
+  /// it.
   private static let maximumBody = 16 << 10
 
   func expect(_ promise: EventLoopPromise<UInt>) {
@@ -138,7 +139,7 @@ final class NotifyHandler: ChannelInboundHandler {
       if bodySize > NotifyHandler.maximumBody { end(context, NotifyFailure.tooLong) }
     case .end:
       guard let head else { return end(context, NotifyFailure.unasked) }
-      // Take it before the connection closes, which would otherwise fail the request.
+      // Take the promise before the connection closes, which would otherwise fail the request.
       let promise = self.promise
       self.promise = nil
       if !head.isKeepAlive {

@@ -1,22 +1,22 @@
-// Checks whether something listens at a member's HTTP port. If nothing does, and the machine runs, its kernel says so within a
-// round trip.
+// Checks whether something listens at a member's HTTP port. If nothing does, and the machine is up, its kernel says so
+// within a round trip.
 
 import Gossip
 import NIOCore
 import NIOPosix
 
-/// Tries ports.
+/// Probes ports.
 enum PortDialer {
-  /// Succeeds with whether the port accepted a connection, which is closed at once, and fails if nobody answers.
+  /// Returns whether the port accepted a connection, and closes that at once. The future fails if nothing answers.
   ///
-  /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we try several times
-  /// ourselves.
+  /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we try several
+  /// times ourselves.
   static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
     attempt(address, for: times[...], on: loop)
   }
 
-  /// How long each try waits. At 20 % loss each way, all six short ones fail only in one case of five hundred; the others are
-  /// for distant members.
+  /// How long each try waits. At 20 % loss each way, all six short ones fail only once in five hundred times; the
+  /// others are for distant members.
   private static let times: [TimeAmount] = [30, 30, 30, 30, 30, 30, 150, 600].map { .milliseconds($0) }
 
   private static func attempt(

@@ -1,4 +1,5 @@
-// Keys as text (RFC 4648, section 4). Rejected: Foundation, which has this, and would make the program several times as large.
+// Keys as text (RFC 4648, section 4). Rejected: Foundation, which has this, and would make the program several times as
+// large.
 
 /// Base64 with padding.
 package enum Base64 {
@@ -19,7 +20,8 @@ package enum Base64 {
     return String(decoding: text, as: UTF8.self)
   }
 
-  /// Nil for anything that `text` would not have written. So each key has one text, and one that lost its last character is no key.
+  /// Decodes a text; nil for anything that `text` would not have written. So each key has exactly one text, and a text
+  /// that lost its last character is rejected.
   package static func bytes(_ text: some Collection<UInt8>) -> [UInt8]? {
     guard text.count.isMultiple(of: 4) else { return nil }
     var bytes: [UInt8] = []

@@ -5,7 +5,7 @@ package import Gossip
 
 /// A secret of 32 bytes that all members share.
 package struct ClusterKey: SealKey {
-  /// In bytes: what AES-256 and HMAC-SHA-256 take.
+  /// The size of a key in bytes, as AES-256 and HMAC-SHA-256 need it.
   package static let size = 32
 
   private let secret: SymmetricKey
@@ -19,7 +19,7 @@ package struct ClusterKey: SealKey {
     id = unsafe KeyID(name.withUnsafeBytes { unsafe $0.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } })
   }
 
-  /// The bytes of a new one, from the system's randomness.
+  /// The bytes of a new key, from the system's random generator.
   package static func random() -> [UInt8] {
     var system = SystemRandomNumberGenerator()
     return (0..<size).map { _ in UInt8.random(in: 0...255, using: &system) }
@@ -36,7 +36,8 @@ package struct ClusterKey: SealKey {
 }
 
 extension ClusterKey {
-  /// What the derivation is for does not name the version of the wire format, because nodes of two versions share a cluster.
+  /// The purpose string does not include the version of the wire format, because nodes of two versions can share a
+  /// cluster.
   package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
     let salt = boot.high.bigEndianBytes + boot.low.bigEndianBytes
     return GCMKey(key: derived(for: "unum datagram 1", cluster: cluster, salt: salt))
@@ -45,8 +46,8 @@ extension ClusterKey {
 
 /// The key of one process.
 ///
-/// Rejected: calling the BoringSSL inside swift-crypto, which would save another microsecond or more for each datagram. It is not
-/// part of the package's interface, and is missing on macOS.
+/// Rejected: calling the BoringSSL inside swift-crypto, which would save another microsecond or more for each datagram.
+/// It is not part of the package's interface, and is missing on macOS.
 private struct GCMKey: ProcessKey {
   let key: SymmetricKey
 
@@ -54,7 +55,7 @@ private struct GCMKey: ProcessKey {
     guard let nonce = try? AES.GCM.Nonce(data: datagram.suffix(SealedDatagram.nonceSize)),
       let combined = try? AES.GCM.seal(body, using: key, nonce: nonce, authenticating: datagram).combined
     else { return false }
-    // This begins with the nonce.
+    // `combined` begins with the nonce.
     datagram.removeLast(SealedDatagram.nonceSize)
     datagram += combined
     return true

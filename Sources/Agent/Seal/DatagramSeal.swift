@@ -1,4 +1,5 @@
-// The seal of a running node, which several threads use: the protocol's loop for datagrams, and others for what people ask.
+// The seal of a running node, which several threads use: the protocol's loop for datagrams, and other threads for
+// status requests.
 
 package import Gossip
 import NIOConcurrencyHelpers
@@ -17,15 +18,16 @@ package final class DatagramSeal: Sendable {
     seal = NIOLockedValueBox(keys.map { Seal($0, cluster: Hash.of(cluster), boot: boot) })
   }
 
-  /// From now on these keys count. A node that started without any cannot get some.
+  /// Switches to these keys. A node that started without keys cannot get any.
   func change(_ keys: KeyRing<ClusterKey>) { seal.withLockedValue { $0?.use(keys) } }
 
-  /// The datagrams as they go out.
+  /// The datagrams, sealed for sending.
   package func sealed(_ datagrams: [(bytes: [UInt8], to: Address)]) -> [(bytes: [UInt8], to: Address)] {
     seal.withLockedValue { seal in
       guard seal != nil else { return datagrams }
       var system = SystemRandomNumberGenerator()
-      // One salt for all is safe: counters differ, and a clone of this process would repeat these nonces only for the same bytes.
+      // One salt for the whole batch is safe: counters differ, and a clone of this process would repeat these nonces
+      // only for the same bytes.
       let salt: UInt32 = system.next()
       return datagrams.compactMap { bytes, target in
         seal?.seal(bytes, salt: salt).map { ($0, target) }
@@ -33,7 +35,7 @@ package final class DatagramSeal: Sendable {
     }
   }
 
-  /// What came, as the protocol reads it, or why it is refused.
+  /// A received datagram as the protocol reads it, or the reason to drop it.
   package func opened(_ bytes: [UInt8], from source: Address) -> Result<[UInt8], DecodeError> {
     seal.withLockedValue { seal in
       guard seal != nil else { return .success(bytes) }
@@ -48,17 +50,17 @@ package final class DatagramSeal: Sendable {
     }
   }
 
-  /// The node has handled this datagram, and it was an answer to a request of the node.
+  /// Notes that this datagram, which the node has handled, answered one of the node's requests.
   func prove(_ bytes: [UInt8]) { seal.withLockedValue { $0?.prove(bytes, at: DatagramSeal.now) } }
 
   private static var now: Instant { Instant(microseconds: SystemClock.sinceBoot) }
 
-  /// Notes with which key each member sealed its last datagram, and with which this node does.
+  /// Adds the key that sealed each member's last datagram, and the key that this node seals with.
   func addKeys(to members: inout [MemberView]) { seal.withLockedValue { $0?.keysInUse }?.add(to: &members) }
 
-  /// This machine's addresses, without ports, in whose name nothing comes from the network: the system drops such packets for
-  /// loopback and for IPv4. It takes them for other IPv6 addresses. So a node that finds only itself there, or behind a gateway,
-  /// waits three seconds before it is ready.
+  /// This machine's addresses that cannot be spoofed from the network, without ports. The kernel drops spoofed packets
+  /// for loopback and IPv4 addresses, but accepts them for other IPv6 addresses. So a node that finds only itself
+  /// there, or behind a gateway, waits three seconds before it is ready.
   private static func findOwnHosts() -> Set<Address> {
     let devices = (try? System.enumerateDevices()) ?? []
     let all = devices.compactMap { $0.address.flatMap { Address($0) }?.with(port: 0) }

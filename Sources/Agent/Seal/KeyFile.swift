@@ -1,4 +1,4 @@
-// The text of a file of keys: one a line, in base64.
+// The text of a file of keys: one per line, in base64.
 
 package import Gossip
 
@@ -7,8 +7,8 @@ package enum KeyFile {
   private static let form = "write one key in each line, as unum keygen prints it"
 
   /// The keys in the text, in order.
-  /// - Parameter mode: what applies unless a line has another mode. Such a line is how a running cluster gets its first key
-  ///   without a restart, because options cannot change.
+  /// - Parameter mode: the mode to use unless a line names another. Such a line is how a running cluster gets its first
+  ///   key without a restart, because options cannot change.
   package static func ring(in text: [UInt8], mode: SealMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
     var keys: [ClusterKey] = []
     var mode = mode

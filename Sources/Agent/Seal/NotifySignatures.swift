@@ -1,19 +1,19 @@
 // How members show that a notify over HTTP is theirs.
 //
-// A signature says nothing about the time. Whoever records a notify can send it again, but merging a stamp twice changes nothing,
-// and a cluster that starts over with its first value needs a new key (see `SECURITY.md`). Rejected: a time in the signature,
-// because nodes whose clocks differ by days work together.
+// A signature has no timestamp. Anybody who records a notify can send it again, but merging a stamp twice changes
+// nothing, and a cluster that starts over with its first value needs a new key (see `SECURITY.md`). Rejected: a time in
+// the signature, because nodes whose clocks differ by days work together.
 
 import Crypto
 package import Gossip
 
 /// Signs notifies, and checks those of others.
 package struct NotifySignatures: Equatable, Sendable {
-  /// The field of a request that carries one.
+  /// The request header that carries a signature.
   package static let field = "Unum-Signature"
 
   private let keys: [SymmetricKey]
-  /// Whether to refuse notifies without one.
+  /// Whether to refuse notifies without a signature.
   package let areRequired: Bool
 
   package init(_ ring: KeyRing<ClusterKey>, cluster: String) {

@@ -11,8 +11,8 @@ package protocol Backend: AnyObject, Sendable {
   /// Whether `/readyz` says yes, and if not, why.
   var readiness: ReadinessState { get }
 
-  /// Writes a value. It calls `completion` exactly once, on any thread: usually at once, but later just after the
-  /// node's start or with a disk.
+  /// Writes a value. It calls `completion` exactly once, on any thread: usually at once, but later if the node has just
+  /// started or has a disk.
   func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void)
 
   /// Calls back once enough members hold this stamp, or after this time, or soon after the client has gone.
@@ -24,21 +24,21 @@ package protocol Backend: AnyObject, Sendable {
   func notify(
     _ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void)
 
-  /// Calls `wake` once, on any thread, after the next change of the published stamp or of the members, or the next line of the
-  /// log. To hear of the one after that, call again.
+  /// Calls `wake` once, on any thread, after the next change of the published stamp or of the members, or the next line
+  /// of the log. To hear of the one after that, call again.
   func atNextChange(_ wake: @escaping @Sendable () -> Void)
 
   /// The node's whole public state. It takes time in proportion to the members, so it is not for the hot path.
   func status() -> StatusSnapshot
 
-  /// The last lines of the node's log, oldest first, without those that come at intervals.
+  /// The last lines of the node's log, oldest first, without the periodic ones.
   func recentLines() -> [LoggedLine]
 
   /// Replays the node's recent past, and calls back with what happened, on any thread.
   func replay(_ wanted: ReplayWanted, completion: @escaping @Sendable (ReplayAnswer) -> Void)
 
-  /// Counters that the shell keeps in addition to those of the core, with names and help texts for `/metrics`. The HTTP server
-  /// adds its own, which are not among these.
+  /// Counters that the shell keeps in addition to those of the core, with names and help texts for `/metrics`. The HTTP
+  /// server adds its own, which are not among these.
   func shellMetrics() -> [ShellMetric]
 }
 
@@ -52,7 +52,7 @@ package struct ShellMetric: Sendable {
   /// Counter or gauge.
   package var isCounter: Bool
   package var value: Double
-  /// In place of the value, for what people want percentiles of.
+  /// Replaces the value, for figures whose percentiles matter.
   package var histogram: TimeHistogram?
 
   package init(name: String, help: String, labels: [(String, String)] = [], isCounter: Bool = true, value: Double) {

@@ -1,7 +1,7 @@
 // The two clocks of this machine, read together for each event.
 //
-// The boot-time clock runs on while the process or the whole machine is stopped, so that a node that slept through a
-// night sees a stall, and not a silent cluster.
+// The boot-time clock keeps running while the process or the whole machine is stopped, so that a node that slept
+// through a night sees a stall, and not a silent cluster.
 
 package import Gossip
 import Platform

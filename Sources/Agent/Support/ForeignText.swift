@@ -1,21 +1,21 @@
-// Text that others chose, made safe to show.
+// Untrusted text, made safe to show.
 //
 // A member's name, a notifier and a request's target are bytes from strangers. If we showed them as they are, a line
 // break would forge a line of the log, an escape sequence would repaint the terminal, and a quote would end a JSON
 // string. Each place that shows such text escapes it for its destination. Nothing is rejected for its spelling, so that
 // people can trace what they see.
 
-/// Ways to show text that somebody else chose.
+/// Ways to show untrusted text.
 package enum ForeignText {
-  /// The most bytes of a foreign text that a sentence repeats. The sentence names the mistake and need not carry all of
-  /// it.
+  /// The most bytes of a foreign text that a message quotes. The message only has to identify the mistake, so it need
+  /// not quote everything.
   package static let shown = 64
 
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
   private static let hostName = 253
 
-  /// For a line of text. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of more than
-  /// `limit` bytes ends in `…`.
+  /// Escapes a text for a plain line. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of
+  /// more than `limit` bytes ends in `…`.
   package static func visible(_ text: String, limit: Int = shown) -> String {
     let cut = prefix(text, bytes: limit)
     var result = ""
@@ -41,10 +41,10 @@ package enum ForeignText {
     return isPlain ? host(name) : quoted(name)
   }
 
-  /// A name in quotes, which end where it ends.
+  /// A name in quotes, with any quotes inside it escaped.
   static func quoted(_ name: String) -> String {
     var result = "\""
-    // Scalars, because an invisible mark behind a quote makes them one character, which is no quote.
+    // Iterate over scalars: a quote followed by an invisible mark is one character, which does not equal a quote.
     for scalar in host(name).unicodeScalars {
       if scalar == "\"" { result += "\\" }
       result.unicodeScalars.append(scalar)
@@ -55,7 +55,7 @@ package enum ForeignText {
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
   package static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
 
-  /// For a JSON string, with its quotes (RFC 8259, section 7).
+  /// The text as a JSON string, with its quotes (RFC 8259, section 7).
   package static func json(_ text: String) -> String {
     var result = "\""
     for scalar in text.unicodeScalars {
@@ -71,7 +71,7 @@ package enum ForeignText {
     return result + "\""
   }
 
-  /// For the value of a label in Prometheus' text format, without its quotes.
+  /// The text as the value of a label in Prometheus' text format, without its quotes.
   package static func label(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {
@@ -99,8 +99,8 @@ package enum ForeignText {
   }
 
   /// Whether a scalar is visible and changes nothing around it. Format characters can reverse text, and unassigned ones
-  /// may do so tomorrow. Tables of Unicode are slow, and nearly all that we show is ASCII: without the first line, an idle node
-  /// would spend a twentieth of its time here, on its own log.
+  /// may do so tomorrow. Unicode tables are slow, and nearly all that we show is ASCII: without the first line, an idle
+  /// node would spend a twentieth of its time here, on its own log.
   private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
     if scalar.isASCII { return (" "..."~").contains(scalar) }
     return switch scalar.properties.generalCategory {
@@ -109,8 +109,8 @@ package enum ForeignText {
     }
   }
 
-  /// Characters that need no quotes: letters, digits, and those of host names and addresses. Some letters of Hangul
-  /// look like spaces.
+  /// Characters that need no quotes: letters, digits, and those of host names and addresses. Some Hangul letters look
+  /// like spaces.
   private static func isWord(_ scalar: Unicode.Scalar) -> Bool {
     (scalar.properties.isAlphabetic && !scalar.properties.isDefaultIgnorableCodePoint)
       || ("0"..."9").contains(scalar) || ".-_:/@+[]".unicodeScalars.contains(scalar)

@@ -1,4 +1,4 @@
-// Converts text and NIO's addresses to the core's two words and a port, and back.
+// Converts between text, NIO's addresses and the core's form (two 64-bit words and a port).
 
 package import Gossip
 package import NIOCore
@@ -27,7 +27,7 @@ extension Address {
   /// Whether a socket bound to it takes both families: `::`.
   package var isDualStack: Bool { high == 0 && low == 0 }
 
-  /// What a socket bound to it can send to.
+  /// The address families that a socket bound to it can send to.
   package var reach: Settings.Reach { isIPv4 ? .ipv4 : isDualStack ? .both : .ipv6 }
 }
 

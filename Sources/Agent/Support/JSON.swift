@@ -1,4 +1,4 @@
-// Writes the little JSON that is needed here. Nothing reads any.
+// Writes the little JSON that the agent needs. Nothing here parses JSON.
 //
 // Members keep their order, so that answers are the same bytes each time. Rejected: Codable, whose encoder is in
 // Foundation and reorders keys.

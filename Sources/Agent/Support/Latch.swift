@@ -1,9 +1,9 @@
-// A latch that opens once: all that "wait until it is over" needs.
+// A latch that opens once, which is all it takes to wait until something is over.
 
 import NIOConcurrencyHelpers
 
-/// Waits for one event. Opening is idempotent and may happen on any thread; once it is open, waiting returns at once. It
-/// ignores cancellation: even then, a node must stop properly.
+/// Waits for one event. Opening is idempotent and may happen on any thread; once it is open, waiting returns at once.
+/// It ignores cancellation: even then, a node must stop properly.
 package struct Latch: Sendable {
   private struct State {
     var isOpen = false

@@ -1,5 +1,5 @@
-// A lineage as 32 hexadecimal digits, as notifies over HTTP carry it (`?lineage=`). Rejected: base64, which is ten characters
-// shorter and needs escaping in a URL.
+// A lineage as 32 hexadecimal digits, as notifies over HTTP carry it (`?lineage=`). Rejected: base64, which is ten
+// characters shorter and needs escaping in a URL.
 
 package import Gossip
 
@@ -12,7 +12,7 @@ extension Lineage {
     }.joined()
   }
 
-  /// Nil for anything but 32 hexadecimal digits.
+  /// Parses a lineage; nil for anything but 32 hexadecimal digits.
   package init?(text: String) {
     // `UInt64` alone would take a sign.
     guard text.utf8.count == 32, text.utf8.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit }),

@@ -1,4 +1,4 @@
-// Turns a name into all of its addresses, v4 and v6. It asks again each time, away from the event loops.
+// Turns a name into all of its addresses, v4 and v6. It asks afresh each time, off the event loops.
 //
 // Rejected: NIO's own resolver, which gives one address of each family (a seed name in a compose file or of a headless
 // service stands for all of its members), and caching answers, because nodes seldom ask for a seed, and seeds move.
@@ -27,8 +27,8 @@ package final class NameResolver: Sendable {
     var unresolved: [Int: String] = [:]
   }
 
-  /// The most addresses of one name: as many as an answer over TCP, of 64 KB, can hold. The node chooses which of them to
-  /// contact and when, so that the order of the name server does not matter.
+  /// The most addresses of one name: as many as an answer over TCP, of 64 KB, can hold. The node chooses which of them
+  /// to contact and when, so that the name server's ordering does not matter.
   private static let maximumAddresses = 4096
 
   /// - Parameters:
@@ -66,7 +66,8 @@ package final class NameResolver: Sendable {
     }
   }
 
-  /// Always from the loop, and never from within `resolve`, because the caller may be in the middle of something.
+  /// Calls the receiver, always from the loop and never from within `resolve`, because the caller may be in the middle
+  /// of something.
   private func deliver(_ seed: Int, _ result: Result<[Address], LookupFailure>) {
     loop.execute { [self] in
       switch result.flatMap(usable) {
@@ -111,8 +112,9 @@ extension NameResolver {
     }
   }
 
-  /// Our own threads. NIO has only as many as cores, and if two names hung there, every other name would wait half a
-  /// minute for them. Eight threads cost nothing until the first look-up; names that hang usually hang together.
+  /// Our own threads for look-ups. NIO has only as many as cores, and if two names hung there, every other name would
+  /// wait half a minute for them. Eight threads cost nothing until the first look-up; names that hang usually hang
+  /// together.
   private static let threads: NIOThreadPool = {
     let threads = NIOThreadPool(numberOfThreads: 8)
     threads.start()

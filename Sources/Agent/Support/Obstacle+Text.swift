@@ -3,7 +3,7 @@
 package import Gossip
 
 extension Obstacle {
-  /// A sentence without its full stop.
+  /// The obstacle as a sentence, without a full stop.
   package var inWords: String {
     switch why {
     case .version(let version):

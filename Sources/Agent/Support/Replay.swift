@@ -1,6 +1,6 @@
 // What a node did lately, for `/trace`.
 
-/// Which part of the past somebody wants to see.
+/// The part of the past that a client wants to see.
 package struct ReplayWanted: Equatable, Sendable {
   package var last: Duration
   /// A member's name or address; everything if nil.
@@ -11,11 +11,11 @@ package struct ReplayWanted: Equatable, Sendable {
 
 /// A replay of the recent past.
 package struct Replay: Equatable, Sendable {
-  /// Something that came, went or was decided.
+  /// Something that the node received, sent or decided.
   package struct Line: Equatable, Sendable {
     /// Microseconds since 1970.
     package var time: UInt64
-    /// `<<` for what came, `>>` for what went out; empty for what the node decided.
+    /// `<<` for input, `>>` for output; empty for the node's decisions.
     package var mark: String
     package var text: String
   }
@@ -24,7 +24,7 @@ package struct Replay: Equatable, Sendable {
   /// How many events were run again, and how long that took.
   package var events = 0
   package var time = Duration.zero
-  /// Whether it ended in the very state that the node had.
+  /// Whether the replay ended in exactly the node's state.
   package var isExact = true
 
   package init() {}
@@ -33,7 +33,7 @@ package struct Replay: Equatable, Sendable {
 /// The answer to a request for a replay.
 package enum ReplayAnswer: Equatable, Sendable {
   case done(Replay)
-  /// Another one is running.
+  /// Another replay is running.
   case busy
   /// This node records nothing.
   case off

@@ -1,4 +1,4 @@
-// Files in which operators write secrets, a few words a line.
+// Files in which operators write secrets, a few words per line.
 
 /// What is wrong with such a file. It never repeats a secret, because errors end up in logs.
 package struct SecretProblem: Error, Equatable, Sendable {
@@ -10,9 +10,9 @@ package struct SecretProblem: Error, Equatable, Sendable {
 
 /// The lines of such a file.
 enum SecretText {
-  /// The words of each line, with its number. Empty lines and lines that begin with `#` say nothing.
+  /// The words of each line, with its number. Empty lines and lines that begin with `#` are skipped.
   static func lines(in text: [UInt8]) -> [(number: Int, words: [ArraySlice<UInt8>])] {
-    // Some editors begin a file with this mark.
+    // Some editors begin a file with a byte order mark.
     let text = text.starts(with: [0xEF, 0xBB, 0xBF]) ? text.dropFirst(3) : text[...]
     return text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated().compactMap {
       index, line in

@@ -1,4 +1,4 @@
-// The path to the descriptor under a channel, for system calls that NIO does not make, or makes at too high a price.
+// Access to the descriptor under a channel, for system calls that NIO does not make, or makes at too high a price.
 //
 // Rejected: keeping the descriptor, which belongs to another file once the channel is closed; and asking the pipeline
 // each time (`withUnsafeTransportIfAvailable`), which looks up a conformance by its generic arguments at run time. That

@@ -1,4 +1,5 @@
-// A stamp as clients write it: `<generation>.<value>`. An ETag is the same in quotes, so a client can hand back what it got.
+// A stamp as clients write it: `<generation>.<value>`. An ETag is the same in quotes, so a client can hand back what it
+// got.
 
 package import Gossip
 

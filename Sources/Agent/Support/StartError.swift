@@ -4,7 +4,7 @@ package import Gossip
 import NIOCore
 import Platform
 
-/// A failed start, for a reason that only the machine could show.
+/// A failed start, for a reason that only shows on the actual machine.
 package enum StartError: Error, Equatable, CustomStringConvertible {
   /// A socket of a node.
   package enum Socket: Equatable, Sendable {
@@ -65,7 +65,7 @@ package enum StartError: Error, Equatable, CustomStringConvertible {
 
   private static let advertise = "--advertise (ADVERTISE_ADDR)"
 
-  /// Runs code that binds a socket, and names its failure.
+  /// Runs code that binds a socket, and turns its failure into a `StartError`.
   static func catching<Bound: Sendable>(
     _ socket: Socket, _ address: Address, _ bind: () async throws -> Bound
   ) async throws -> Bound {

@@ -34,8 +34,8 @@ enum Timestamp {
     let weekday: Int
     let clock: String
 
-    /// Years begin in March here, so that the leap day comes last and the lengths of months are linear: 153 days in five of
-    /// them.
+    /// Years begin in March here, so that the leap day comes last and the lengths of months are linear: 153 days in
+    /// five of them.
     init(_ microseconds: UInt64) {
       let (days, second) = Int64(microseconds / 1_000_000).quotientAndRemainder(dividingBy: 86_400)
       let shifted = days + 719_468

@@ -1,8 +1,8 @@
-// How a client that goes away takes back what it asked for.
+// How a departing client withdraws its request.
 
 import NIOConcurrencyHelpers
 
-/// Takes back one request. Every method may be called on any thread.
+/// Withdraws one request. Every method may be called on any thread.
 package final class Withdrawal: Sendable {
   private enum State {
     case open((@Sendable () -> Void)?)
