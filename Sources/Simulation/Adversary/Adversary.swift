@@ -13,7 +13,7 @@ struct Adversary {
     var bytes: [UInt8]
     /// Where it seems to come from.
     var source: Address
-    /// What it claims about a member, if others may believe it and hold that now.
+    /// What it claims about a member, if nodes may believe the claim and hold it from now on.
     var claim: Claim?
   }
 
@@ -26,8 +26,8 @@ struct Adversary {
 
   private var generator: Generator
 
-  /// - Parameter seed: of the run. The concern keeps its old name, because another one would draw other lies for every
-  ///   seed.
+  /// - Parameter seed: the run's seed. The concern stays "strangers", because another name would change the lies of
+  ///   every seed.
   init(seed: UInt64) { generator = Generator(seed: seed, for: "strangers") }
 
   // MARK: Noise and lies
@@ -77,11 +77,11 @@ struct Adversary {
     }
   }
 
-  /// A member's lie: nodes believe it, until the one that it is about answers it.
+  /// A member's lie: nodes believe it until the member that it is about refutes it.
   ///
   /// It says that a host is suspect, dead or gone, or alive when it is not, at an incarnation that the host never had;
-  /// or that somebody is running where nobody ever was. Joining is open, so nothing keeps such members out, but no lie
-  /// may last.
+  /// or that a member runs at an address that no host ever had. Joining is open, so nothing keeps such members out, but
+  /// no lie may last.
   ///
   /// - Parameter cookie: marks the liar's datagrams to the host.
   mutating func forgery(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
@@ -106,7 +106,7 @@ struct Adversary {
     return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source, claim: claim)
   }
 
-  /// A member mentions a dozen others where nobody is.
+  /// A member mentions a dozen others that do not exist.
   private mutating func ghosts(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
     let source = targets.address(of: liar)
     var sender = Message.Sender(
@@ -184,7 +184,8 @@ struct Adversary {
 
   // MARK: Addresses
 
-  /// 100.64.0.0/10, where no host is: the addresses that floods come from, by number. The last one only gets claimed.
+  /// 100.64.0.0/10, where no host is: the addresses that floods come from, by number. The last one is only ever
+  /// claimed, never a source.
   private static func floodAddress(_ number: Int) -> Address {
     Address(ipv4: 0x6440_0000 | UInt32(number), port: DefaultPort.gossip)
   }

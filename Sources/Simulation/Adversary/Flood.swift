@@ -1,10 +1,10 @@
 // A flood: the adversary sends a node thousands of datagrams a second, so that it has no time for anybody else.
 //
-// Each is well-formed and of the right cluster, or it would cost the node no more than a checksum. None says anything
-// that a node could believe: a flood costs attention, and lies are something else (`Adversary`). Rejected: bursts of
-// many datagrams at one instant, which a socket's buffer would cut.
+// Each datagram is well-formed and of the right cluster, or it would cost the node no more than a checksum. None says
+// anything that a node could believe: a flood costs attention, and lies are something else (`Adversary`). Rejected:
+// bursts of many datagrams at one instant, most of which a socket's buffer would drop.
 
-/// What floods a node.
+/// The description of a flood.
 package struct Flood: Equatable, Sendable {
   /// Where the datagrams come from, as far as the node can see.
   package enum Source: Equatable, Sendable {
@@ -16,18 +16,18 @@ package struct Flood: Equatable, Sendable {
     case many
     /// The IP address of this host, at any port but its own.
     case neighbour(of: Int)
-    /// This host, at its very address.
+    /// This host's exact address.
     case impostor(of: Int)
     /// Any of the hosts.
     case anyHost
   }
 
   package enum Content: Equatable, Sendable {
-    /// What costs the sender least: gossip, pings, acks and joins of some 70 bytes.
+    /// The cheapest datagrams for the sender: gossip, pings, acks and joins of some 70 bytes.
     case short
     /// What a newcomer sends: joins of full length.
     case introductions
-    /// All of it, and pulls.
+    /// All of these, and pulls.
     case anything
   }
 

@@ -20,7 +20,7 @@ struct Floods {
 
   mutating func end(_ id: FaultID) { list.removeAll { $0.id == id } }
 
-  /// Counts the next datagram of a flood, and says whom it is for and how many came before; nil when the flood has
+  /// Counts the next datagram of a flood, and returns its target and how many came before; nil when the flood has
   /// ended.
   mutating func next(_ id: FaultID) -> (host: Int, flood: Flood, sent: Int)? {
     guard let index = list.firstIndex(where: { $0.id == id }) else { return nil }

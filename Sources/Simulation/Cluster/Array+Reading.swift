@@ -1,5 +1,6 @@
-// Passing `nodes[host]` to a function copies the node and retains each of its arrays, which took a tenth of a trial's time. The
-// compiler leaves an element in place only if the caller may change it. Rejected: `nodes.span[host]`, which copies too.
+// Passing `nodes[host]` to a function copies the node and retains each of its arrays, which took a tenth of a trial's
+// time. The compiler leaves an element in place only if the caller may change it. Rejected: `nodes.span[host]`, which
+// copies too.
 
 extension Array {
   /// Calls `body` with the element at this index, without copying it. It changes nothing.

@@ -42,7 +42,7 @@ extension Cluster {
     return number
   }
 
-  /// The next process of a host begins with these keys, though the one before had none. Trials only replace keys.
+  /// Gives these keys to a host's next process, even if the previous one had none. Trials only replace keys.
   package mutating func equip(_ host: Int, with keys: KeyRing<SimulatedKey>) { hosts[host].keys = keys }
 
   /// Adds this many hosts that know the first one by name, and starts them all at once.
@@ -97,10 +97,10 @@ extension Cluster {
     mappings.end(id)
   }
 
-  /// Does this when its time comes.
+  /// Performs an action at this time.
   package mutating func schedule(_ action: Action, at time: Instant) { queue.add(.action(action), at: time) }
 
-  /// Does this now.
+  /// Performs an action now.
   package mutating func perform(_ action: Action) {
     let isDone = makesSense(action)
     trace.note(action, at: time, isDone: isDone)
@@ -221,7 +221,7 @@ extension Cluster {
   mutating func end(_ host: Int) {
     guard hosts[host].activity != .down else { return }
     hosts[host].activity = .down
-    // A proxy keeps its connections, whatever becomes of the process behind it.
+    // A proxy keeps its connections, whatever happens to the process behind it.
     let ended = connections.endAll(of: host, isBehindProxy: hosts[host].isBehindProxy, at: time)
     if !hosts[host].isGone { end(ended) }
     // Sometimes only the process is killed, and not the machine.

@@ -1,5 +1,5 @@
-// Does what nodes ask for: datagrams go through the network, notifies over HTTP, names to the name server, and stamps to
-// the disk, as `Agent/Disk` does it with a real one.
+// Does what nodes ask for: datagrams go through the network, notifies over HTTP, names to the name server, and stamps
+// to the disk, as `Agent/Disk` does it with a real one.
 
 internal import Gossip
 
@@ -54,7 +54,7 @@ extension Cluster {
     queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
   }
 
-  /// The process reads it, or finds it in the socket when it goes on.
+  /// The process reads the datagram; a paused one finds it in its socket when it resumes.
   mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
     switch hosts[host].activity {
     case .running: take(bytes, from: from, on: host)
@@ -77,7 +77,7 @@ extension Cluster {
     if nodes[host].heardAnswer { hosts[host].seal?.prove(bytes, at: time) }
   }
 
-  /// What the process tells its node about it.
+  /// The event that the process gives its node for this datagram.
   private mutating func opened(_ bytes: [UInt8], from source: Address, on host: Int) -> Event {
     let isFromHere = source == hosts[host].address
     do throws(DecodeError) {
@@ -91,7 +91,7 @@ extension Cluster {
     }
   }
 
-  /// A datagram was refused. Before that, the node was like this.
+  /// Checks that a dropped datagram changed nothing. `before` is the node's state before the drop.
   mutating func check(_ before: SealCheck, of host: Int, after reason: DropReason) {
     guard SealCheck(of: nodes[host]).hasLearnt(since: before) else { return }
     breaks(.sealsHold, host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
@@ -99,7 +99,7 @@ extension Cluster {
 
   // MARK: HTTP
 
-  /// A notify over TCP, which sends lost packets again. So faults only delay it, and only a cut keeps it away.
+  /// A notify over TCP, which retransmits lost packets. So only a cut stops it; other faults delay it.
   private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
     let process = hosts[host].process
     let trip = network.delay() + network.delay()
@@ -108,7 +108,7 @@ extension Cluster {
     switch hosts[peer].activity {
     // The proxy says that it cannot reach the process. That is neither a refusal nor a delivery.
     case _ where hosts[peer].isBehindProxy && (hosts[peer].refusesHTTP || hosts[peer].activity == .down): break
-    // This comes before `paused`: the kernel answers for a port on which nothing listens, and it runs.
+    // This comes before `paused`: the kernel, which keeps running, answers for a port on which nothing listens.
     case _ where hosts[peer].refusesHTTP, .down:
       queue.add(.event(.connectionRefused(member), host: host, process: process), at: time + trip)
     case .running:
@@ -129,7 +129,7 @@ extension Cluster {
     return peer
   }
 
-  /// Checks whether a port accepts connections. That is repeated soon when a packet gets lost (see `PortDialer`).
+  /// Checks whether a port accepts connections. The attempt is soon repeated if a packet gets lost (see `PortDialer`).
   private mutating func dial(_ http: Address, from host: Int, of member: Address) {
     guard let peer = httpPeer(at: http, of: host) else { return }
     var wait = network.delay() + network.delay()
@@ -148,7 +148,7 @@ extension Cluster {
     case .forget(let host): _ = connections.reset(to: host, at: time)
     case .setIdleTimeout(let host, let limit): connections.setIdleTimeout(to: host, limit, at: time)
     case .proxy(let host, let isThere):
-      // What was open ends, as the port now leads elsewhere.
+      // Open connections end, because the port now leads elsewhere.
       end(connections.reset(to: host, at: time))
       hosts[host].isBehindProxy = isThere
     default: break
@@ -197,8 +197,9 @@ extension Cluster {
     invariants.note(synced: .initial, on: host)
   }
 
-  /// What a new process finds on its disk. It writes that again before it uses it, or makes a file if there is none.
-  /// - Returns: nil if it cannot, and then it ends.
+  /// What a new process finds on its disk. The process rewrites that record before using it, or creates a file if there
+  /// is none.
+  /// - Returns: nil if that fails; the process then ends.
   mutating func openStore(on host: Int) -> Write? {
     guard let disk = hosts[host].disk else { return .initial }
     hosts[host].disk?.repair()

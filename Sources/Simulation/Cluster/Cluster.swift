@@ -4,8 +4,8 @@
 // a quiet hour of five nodes takes a second. Everything that varies comes from one seed, through one generator for each
 // concern; the same seed is the same run, to the last byte.
 //
-// Rejected: real nodes on real threads with an injected clock (no replay, and no faster than real time), and a model of the
-// protocol (it proves things about the model).
+// Rejected: real nodes on real threads with an injected clock (no replay, and no faster than real time), and a model of
+// the protocol (it proves things about the model).
 
 package import Gossip
 
@@ -20,10 +20,10 @@ package struct Cluster {
   package internal(set) var membershipLog = MembershipLog()
   /// A planted bug.
   package var mutation: Mutation?
-  /// When which stamp reached which host; nil while nobody measures it.
+  /// When each stamp reached each host; nil unless it is being measured.
   var publications: [Publication]?
   var invariants = Invariants()
-  /// What the hosts' processes saw; nil if nobody runs it again.
+  /// What the hosts' processes saw; nil if it will not be replayed.
   var replays: Replays?
 
   /// The node of each host; if the host is down, the last one that ran.
@@ -39,7 +39,7 @@ package struct Cluster {
   /// The host that has each address; nil when it moved away.
   var owners: [Int?] = []
   var arrivals: [Network.Arrival] = []
-  /// When the last of all datagrams and notifies that were sent so far arrives.
+  /// When the last of the datagrams and notifies sent so far will arrive.
   package internal(set) var lastArrival = Instant(microseconds: 0)
   var seedGenerator: Generator
   var latenessGenerator: Generator
@@ -69,7 +69,7 @@ package struct Cluster {
       let wake = wakeUps.first
       let wakeTime = wake?.time ?? .distantFuture
       guard min(queue.next, wakeTime) <= end else { break }
-      // At any one instant, what arrived comes first: an event loop reads its sockets before it looks at timers.
+      // At any one instant, arrivals come first: an event loop reads its sockets before it looks at timers.
       if queue.next <= wakeTime {
         time = max(time, queue.next)
         if let event = queue.take() { take(event) }
@@ -99,24 +99,24 @@ package struct Cluster {
     }
   }
 
-  /// Something for a process that may have ended or stopped meanwhile.
+  /// Delivers an event to a process that may have ended or paused meanwhile.
   mutating func bring(_ event: Event, to host: Int, process: Int) {
     guard hosts[host].process == process else { return }
     switch hosts[host].activity {
     case .running: handle(event, on: host)
-    // It waits in a pipe or a socket until the process continues; asking again then is close enough.
+    // A real event would wait in a pipe or a socket until the process resumes; polling is close enough.
     case .paused: queue.add(.event(event, host: host, process: process), at: time + Cluster.askAgain)
     case .down: break
     }
   }
 
-  /// How often we check whether a stopped process can take what waits for it, besides datagrams.
+  /// How often we check whether a paused process can take its waiting events, other than datagrams.
   private static let askAgain: Duration = .milliseconds(50)
 
   // MARK: Steps
 
   /// One event for one node: handles it, checks the rules, records it and carries out its effects.
-  /// - Parameter moreFollow: whether the next event for this node comes at once, and it knows that.
+  /// - Parameter moreFollow: whether the next event for this node follows at once, and the node is told so.
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) {
     guard violation == nil else { return }
     let now = readClock(of: host)
@@ -190,7 +190,7 @@ package struct Cluster {
   /// Timers of real event loops come up to 0.1 ms late.
   private static let timerLateness = 100
 
-  /// Names a request of a client.
+  /// A new ID for a client's request.
   mutating func nextRequest() -> RequestID {
     requests += 1
     return RequestID(requests)
@@ -198,7 +198,7 @@ package struct Cluster {
 
   // MARK: Agreement
 
-  /// What still differs from one agreeing cluster, and on which host; nil when nothing does (see `Agreement`).
+  /// What still keeps the cluster from agreeing, and on which host; nil if it agrees (see `Agreement`).
   func disagreement() -> (host: Int, finding: Findings.Finding)? {
     let views = running.map { host in
       NodeView(
@@ -256,10 +256,9 @@ package struct Cluster {
   /// Everything that all hosts sent.
   package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
 
-  /// Until when an accusation may be an echo of the faults: a probe whose pings all went out under them fails when they
-  /// are over, at the worst local health and after slow round trips half a minute later. We ask each node for that
-  /// time, because one bound for all of them would excuse half a minute of every trial. The accused gets a second more
-  /// to refute.
+  /// Until when an accusation may be an echo of the faults: a probe whose pings all went out during the faults fails
+  /// after them, up to half a minute later with the worst local health and slow round trips. We ask each node, because
+  /// one bound for all would excuse half a minute of every trial. The accused gets a second more to refute.
   var lastEcho: Instant {
     let ends = running.compactMap { host in nodes[host].probeEnd.map { hosts[host].clock.trueTime(of: $0) } }
     return max(ends.max() ?? time, time) + .seconds(1)
@@ -267,8 +266,8 @@ package struct Cluster {
 
   // MARK: What is kept
 
-  /// How many writes of a host's process were lost, at least and at most, if all hold what it holds; nil when a hash names
-  /// two stamps, as one in 65,535 does: then the process may be wrong.
+  /// The least and most writes that a host's process lost, if all nodes hold its stamp. Nil if two stamps share a hash,
+  /// as one pair in 65,535 does: then the process may be wrong.
   package func losses(of host: Int) -> ClosedRange<Int>? { invariants.losses(of: host) }
 
   /// What running nodes say about their writes: how many were lost, and how many may have been (unknown or contested).
@@ -280,7 +279,7 @@ package struct Cluster {
 
   // MARK: Rules
 
-  /// A rule is broken, and counts unless it is left out.
+  /// Records a broken rule, unless the rule is ignored.
   mutating func breaks(_ rule: Violation.Rule, _ host: Int, _ detail: String) {
     violation = violation ?? invariants.violation(rule, host, detail, at: time)
   }

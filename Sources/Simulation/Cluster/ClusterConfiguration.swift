@@ -1,4 +1,4 @@
-// What a cluster is before its first moment, in one place.
+// The initial state of a cluster, in one place.
 
 package import Gossip
 
@@ -6,7 +6,7 @@ package import Gossip
 package struct ClusterConfiguration: Sendable {
   package var seed: UInt64
   package var conditions = Conditions.lan
-  /// Of every host; but the names of its seeds come from `seeds`.
+  /// The settings of every host; only the names of its seeds come from `seeds`.
   package var settings = Settings()
   /// For each host, the hosts that each of its seeds' names stands for.
   package var seeds: [[[Int]]]
@@ -14,7 +14,7 @@ package struct ClusterConfiguration: Sendable {
   package var disks: [Int] = []
   /// How far the clock of each host is ahead; no entry means that it is right.
   package var clockOffsets: [Duration] = []
-  /// What all hosts seal with.
+  /// The keys that all hosts seal with.
   package var keys: KeyRing<SimulatedKey>?
   /// Whether `ReplayCheck` can run the processes again. It takes memory for each host.
   package var isRecorded = false

@@ -1,8 +1,8 @@
 // What is yet to happen in a simulation, earliest first. Each entry is queued once and taken once; deadlines, which
 // move all the time, are in `WakeUps`.
 //
-// Rejected: a queue of anything. Debug builds, which tests use, compile each file by itself and would look its type up at each
-// step, which took a fifth of a trial's time.
+// Rejected: a generic queue. Debug builds, which tests use, compile each file by itself and would look its type up at
+// each step, which took a fifth of a trial's time.
 
 internal import Gossip
 

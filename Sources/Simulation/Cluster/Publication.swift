@@ -2,7 +2,7 @@
 
 internal import Gossip
 
-/// A process took over a stamp.
+/// A process adopted a stamp.
 struct Publication {
   var time: Instant
   var host: Int

@@ -5,7 +5,7 @@ internal import Gossip
 extension Experiment {
   // MARK: The value
 
-  /// From a write on one node to all nodes holding it, this many times.
+  /// The time from a write on one node until all nodes hold it, measured this many times.
   package func writes(_ times: Int) throws(Violation) -> Distribution {
     try repeated(times, every: 1000..<2000) { cluster, host, number in
       let start = cluster.time
@@ -25,7 +25,7 @@ extension Experiment {
   }
 
   /// Writes on one node after the other, each on top of the one before, with this gap, and counts how many were
-  /// reported as lost. None was.
+  /// reported as lost. None really is.
   package func falseLosses(of writes: Int, apart gap: Duration) throws(Violation) -> Int {
     try measure { cluster in
       let time = cluster.time

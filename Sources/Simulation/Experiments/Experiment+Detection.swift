@@ -3,15 +3,15 @@
 internal import Gossip
 
 extension Experiment {
-  /// What ends.
+  /// The thing that ends.
   package enum End: Sendable {
     /// A process. Its machine closes its connections and refuses new ones.
     case process
-    /// A machine, or the way to it. Nobody says anything.
+    /// A machine, or the path to it. Its peers get no signal.
     case machine
   }
 
-  /// From the end of a process or a machine to its death in everybody's list, this many times.
+  /// The time from the end of a process or a machine until all nodes list it as dead, measured this many times.
   package func ends(of end: End, _ times: Int) throws(Violation) -> Distribution {
     try repeated(times, every: 5000..<7000) { cluster, host, _ in
       let found = detection(of: host, end, in: &cluster, within: Experiment.timeLimit)
@@ -23,7 +23,7 @@ extension Experiment {
     }
   }
 
-  /// A process was stopped for some time, and its machine vanishes some time later: how long all others take to know it.
+  /// Pauses a process, and lets its machine vanish some time later. Returns how long all others take to notice.
   package func crashAfter(stopOf stop: Duration, quietFor quiet: Duration) throws(Violation) -> Duration? {
     try measure { cluster in
       cluster.perform(.pause(1))
@@ -35,7 +35,8 @@ extension Experiment {
     }
   }
 
-  /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if they did not within the bound.
+  /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if they did not within the
+  /// bound.
   private func detection(
     of host: Int, _ end: End, in cluster: inout Cluster, within bound: Duration
   ) -> Duration? {
@@ -65,13 +66,14 @@ extension Experiment {
     }
   }
 
-  /// What a stop of one process does.
+  /// The effects of pausing one process.
   package struct StopOutcome: Sendable {
     /// How many of the others marked it dead.
     package var calledDead = 0
     /// From the end of the stop until all agree again.
     package var back = Duration.zero
-    /// How often others, who never stopped, were marked suspect or dead from the stop until a quarter minute after.
+    /// How often the other members, which never stopped, were marked suspect or dead, from the stop until 15 s after
+    /// it.
     package var othersSuspected = 0
     package var othersCalledDead = 0
 

@@ -1,8 +1,9 @@
 // One runner for everything that we measure. It builds a cluster, lets it come up, and hands it over. If a rule was
 // broken meanwhile, it throws that rule, because the figures of such a run would mean nothing.
 //
-// The measurements are next to it: detection, the value, and how a cluster joins and heals. `Scenario` plays a longer
-// story on the same runner. A trial asks whether a cluster survives, not how fast it is, and has a runner of its own.
+// The measurements are in its extensions: detection, the value, and how a cluster joins and heals. `Scenario` plays a
+// longer story on the same runner. A trial asks whether a cluster survives, not how fast it is, and has a runner of its
+// own.
 
 package import Gossip
 
@@ -72,7 +73,7 @@ package struct Experiment: Sendable {
     }
   }
 
-  /// What draws hosts and moments.
+  /// The generator that draws hosts and moments.
   var generator: Generator { Generator(seed: configuration.seed, for: "measurement") }
 
   /// The longest wait for a cluster to settle before it is measured.

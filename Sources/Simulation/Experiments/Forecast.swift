@@ -4,7 +4,7 @@ internal import Gossip
 
 /// The result of a scenario.
 package struct Forecast: Sendable {
-  /// One write: when each node that ran held it, in order, counted from the write.
+  /// One write: when each running node got it, in order, counted from the write.
   package struct Spread: Sendable {
     package var arrivals: [Duration]
     /// All nodes held it before the wait was over.
@@ -30,7 +30,7 @@ package struct Forecast: Sendable {
   package var losses: [Loss] = []
   /// How often a node marked a running one suspect, and dead, in the second and third acts …
   package var falseAlarms = FalseAlarms()
-  /// … which together were as long as this, for all nodes added up.
+  /// … and the length of those acts, summed over all nodes.
   package var nodeTime = Duration.zero
   /// What a node sent in a second of the second act, including the traffic about killed processes.
   package var perSecond = Traffic.Rate()

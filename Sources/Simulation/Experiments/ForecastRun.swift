@@ -4,11 +4,11 @@
 // Then it runs for the given time while some of its processes are killed and nobody writes: that measures detection,
 // false alarms and what idling costs. Finally clients write, one write after the other: that measures how fast a write
 // spreads and what it costs. Rejected: all at once (a write's packets would hide what idling costs), and a cluster for
-// each figure (bringing up a hundred nodes costs as much as half a minute of their life).
+// each figure (bringing up a hundred nodes costs as much as running them for half a minute).
 
 internal import Gossip
 
-/// A scenario as it is played. It happens once: a copy would only be the same cluster twice.
+/// A scenario being played. It cannot be copied, because a copy would only repeat the same cluster.
 struct ForecastRun: ~Copyable {
   private let scenario: Scenario
   private var cluster: Cluster
@@ -18,12 +18,12 @@ struct ForecastRun: ~Copyable {
   /// False alarms before the second act.
   private var alarmsBefore = FalseAlarms()
 
-  /// Round trips are measured, and rumours of joining or dying have ended by then.
+  /// The time after which round trips have been measured, and rumours of joins and deaths have ended.
   static let warmUp: Duration = .seconds(5)
-  /// Between the end of a write and the next: more than the 0.12 s after which the pushes of one write are paid for
-  /// (`Settings.pushRate`), and drawn from half to one and a half so that writes meet probes at all their phases.
+  /// The pause between two writes. It exceeds the 0.12 s in which the rate limit recovers from one write's pushes
+  /// (`Settings.pushRate`). Each pause is 0.5 to 1.5 times this, so that writes meet probes in all their phases.
   static let writeSpacing: Duration = .milliseconds(400)
-  /// Anything slower counts as never. Probes and pulls mend within seconds whatever they can.
+  /// Anything slower counts as never. Probes and pulls repair whatever they can within seconds.
   private static let timeLimit: Duration = .seconds(30)
   /// How often the log is read, in virtual time. Joining and detection are exact all the same.
   private static let look: Duration = .milliseconds(20)
@@ -54,7 +54,7 @@ struct ForecastRun: ~Copyable {
     progress(share)
   }
 
-  /// Nobody writes; some are killed, at moments spread over the time and unrelated to any period.
+  /// Nobody writes; some processes are killed, at moments spread over the time and unrelated to any period.
   mutating func live(_ progress: (Double) -> Void) throws(Violation) {
     let start = cluster.time
     watch.begin(at: start)
@@ -84,7 +84,7 @@ struct ForecastRun: ~Copyable {
     try pass(ForecastRun.timeLimit) { $0.knowsDead(killed) }
   }
 
-  /// Clients write, each on a random node that runs, one after the other.
+  /// Clients write, each on a random running node, one after the other.
   fileprivate mutating func write(_ progress: (Double) -> Void) throws(Violation) {
     guard scenario.writes > 0 else { return }
     if let rate = scenario.writeRate { return try stream(perSecond: rate) }
@@ -95,7 +95,7 @@ struct ForecastRun: ~Copyable {
     for number in 0..<scenario.writes {
       let wait = ForecastRun.writeSpacing.microseconds
       try pass(.microseconds(wait / 2 + Int64(generator.below(Int(wait)))))
-      // No two values are the same, and none is the first.
+      // No two values are the same, and none is the initial value.
       forecast.spreads.append(
         try spread(of: Int64(1000 + number), from: running[generator.below(running.count)], running))
       progress(first + (1 - first) * Double(number + 1) / Double(scenario.writes))
@@ -168,8 +168,7 @@ struct ForecastRun: ~Copyable {
     let stamp = cluster.stamp(of: node)
     var isComplete = false
     while !isComplete && cluster.time - start < ForecastRun.timeLimit {
-      // The time of a few datagrams. That is short compared with a write, so the pause before the next one stays as
-      // drawn.
+      // A few datagram delays. That is short compared with a write, so the pause before the next one stays as drawn.
       cluster.run(for: .milliseconds(2))
       try cluster.check()
       isComplete = running.allSatisfy { cluster.stamp(of: $0) >= stamp }
@@ -190,7 +189,7 @@ struct ForecastRun: ~Copyable {
 }
 
 extension Scenario {
-  /// Plays all of it.
+  /// Plays the whole scenario.
   ///
   /// - Parameter progress: gets the share that is done, now and then.
   /// - Throws: the rule of the protocol that was broken; figures of such a run would mean nothing.

@@ -4,7 +4,7 @@ internal import Gossip
 
 /// How the views of each member changed over the time that is drawn.
 package struct ForecastTimeline: Sendable {
-  /// From one moment on, this many of the others considered this member …
+  /// From this moment on, this many other nodes listed the member as suspect, and as dead.
   package struct Point: Equatable, Sendable {
     /// Counted from the beginning of what is drawn.
     package var time: Duration
@@ -24,7 +24,7 @@ package struct ForecastTimeline: Sendable {
 
   package init() {}
 
-  /// How much others doubted a member: the seconds of each of them, added up.
+  /// How much others doubted a member: the seconds for which each did, added up.
   package func doubt(of row: Row) -> Double {
     row.points.indices.reduce(0.0) { sum, index in
       let point = row.points[index]

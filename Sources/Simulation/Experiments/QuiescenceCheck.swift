@@ -1,7 +1,7 @@
 // Quiescence: after the faults, on a quiet network that has settled, everything works and nobody is accused.
 //
-// Everything here must hold at once, not within a bound, so it is the strictest part of a trial: each node takes a
-// write and is heard, and one of them says goodbye.
+// Everything here must hold at once, not within a bound, so it is the strictest part of a trial: each node accepts a
+// write that reaches all others, and one of them says goodbye.
 
 internal import Gossip
 
@@ -25,7 +25,7 @@ package enum QuiescenceCheck {
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
-      // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next.
+      // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next one.
       guard status.retractions == 0, let real = cluster.losses(of: host) else { continue }
       let (told, unknown) = (Int(status.lostWrites), Int(status.unknownWrites) + status.contestedWrites)
       if told > real.upperBound || status.restoredWrites > 0 {
@@ -52,8 +52,8 @@ package enum QuiescenceCheck {
     }
   }
 
-  /// Every node comes to see all others as current. A node that got the push by chance shows it at once. The others do
-  /// at their next probe, as prober or target, which comes to each pair within two rounds of the list.
+  /// Every node eventually sees all others as current. A node that got the push by chance shows it at once. The others
+  /// do at their next probe, as prober or target, which comes to each pair within two rounds of the list.
   private static func checkAwareness(_ cluster: inout Cluster) {
     let running = cluster.running
     let period = running.map { cluster.hosts[$0].settings.period }.max() ?? .zero
@@ -83,7 +83,7 @@ package enum QuiescenceCheck {
   /// How often we check whether all are aware of each other.
   private static let look: Duration = .milliseconds(100)
 
-  /// When a node leaves a quiet cluster, all hear of it. If a node goes without a word, others find it dead instead, and
+  /// When a node leaves a quiet cluster, all hear of it. If a node leaves silently, others find it dead instead, and
   /// somebody gets an alarm.
   private static func checkGoodbye(_ cluster: inout Cluster) {
     guard let leaver = cluster.running.last, cluster.running.count > 1 else { return }
@@ -102,7 +102,7 @@ package enum QuiescenceCheck {
         || news.contains { $0.observer == host && $0.to == .dead }
     }
     // Rumours end after a bounded number of packets, so one goodbye in some thousand misses somebody, who finds it dead
-    // instead. It is a fault when most miss it.
+    // instead. It is a bug only if most nodes miss it.
     guard let first = missed.first, 2 * missed.count > cluster.running.count else { return }
     cluster.breaks(
       .goodbyeIsHeard, first, "and \(missed.count - 1) more did not hear that n\(leaver) left, or found it dead before")

@@ -1,8 +1,8 @@
 // Many trials with every kind of fault, added up: how many held, what they met, how long they took to settle.
 //
 // Trials know nothing about each other, so they may run on as many threads as there are. The sum does not depend on
-// their order. Rejected: stopping at the first trial that breaks a rule. One seed says that there is a fault; the share
-// of seeds says how rare it is.
+// their order. Rejected: stopping at the first trial that breaks a rule. One seed shows that there is a bug; the share
+// of seeds shows how rare it is.
 
 internal import Gossip
 
@@ -27,7 +27,7 @@ package struct Sweep: Sendable {
   package private(set) var settling = Distribution()
   /// Events that nodes handled, each followed by a check of the rules.
   package private(set) var steps = 0
-  /// Of everything that happened in all of them, in whatever order they ran.
+  /// A hash of everything that happened in all trials, whatever order they ran in.
   package private(set) var hash: UInt64 = 0
 
   package init() {}
@@ -45,7 +45,7 @@ package struct Sweep: Sendable {
       trial.isIntroduced = trial.hosts > 3 && shape.chance(0.5)
     }
     if shape.chance(0.3) { trial.disks = (0..<trial.hosts).filter { _ in shape.chance(0.5) } }
-    // These begin to seal when their keys first change.
+    // These clusters begin to seal when their keys first change.
     if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
     trial.sharesName = shape.chance(0.15)
     trial.hasWrongClocks = shape.chance(0.15)
@@ -55,20 +55,20 @@ package struct Sweep: Sendable {
   /// The sizes that seeds choose among.
   package static let sizes = 3...20
 
-  /// How many hosts the seed has: three to seven, or eight to twenty with every sixteenth seed; all sizes in a range are
-  /// equally likely.
+  /// How many hosts the seed has: three to seven, or eight to twenty with every sixteenth seed; all sizes in a range
+  /// are equally likely.
   ///
-  /// Most faults of a protocol show among few nodes. Other faults need many nodes (goodbyes that not all hear, helpers
-  /// and confirmations to choose from, pages of several buckets), and some trials show them as well as all would. A
-  /// cluster of twenty takes thirteen times as long as one of five: large clusters in each sixteenth trial make a sweep
-  /// a third longer, and in each eighth would double that.
+  /// Most protocol bugs show up with few nodes. Others need many (goodbyes that some nodes miss, helpers and
+  /// confirmations to choose from, pages of several buckets), but a few large trials are enough to find them. A cluster
+  /// of twenty takes thirteen times as long as one of five: a large cluster in every sixteenth trial makes a sweep a
+  /// third longer, and one in every eighth would double that cost.
   package static func hosts(of seed: UInt64) -> Int {
     seed.isMultiple(of: 16) ? 8 + Int(seed / 16 % 13) : 3 + Int(seed % 5)
   }
 
   /// How these trials settled too slowly, in words; nil if they did not, or if there are too few to say so.
   ///
-  /// - Parameter faults: how long each trial had faults: after more of them there is more to mend.
+  /// - Parameter faults: how long each trial had faults: longer faults leave more to repair.
   package func slowness(after faults: Duration) -> String? {
     guard settling.count >= Sweep.enough else { return nil }
     let ofLong = settling.count < Sweep.many ? Sweep.pace : Sweep.paceOfMany
@@ -78,10 +78,10 @@ package struct Sweep: Sendable {
     return ninetyNine > pace.most ? "99 % \(Distribution.short(ninetyNine)) s, above \(pace.most)" : nil
   }
 
-  /// With fewer trials, the 99th percentile is chance.
+  /// With fewer trials, the 99th percentile is mostly noise.
   private static let enough = 200
   /// The greatest median and the greatest 99th percentile of settling in seconds, after faults of 10 s and of a minute.
-  /// In 200 trials the median was 0.10 to 0.15 s (the second and third look) after short faults and 0.85 s after long
+  /// In 200 trials the median was 0.10 to 0.15 s (the second or third check) after short faults and 0.85 s after long
   /// ones, and the 99th percentile 2.3 to 3.2 s and 18 s. Settling that is twice as slow exceeds these bounds, and
   /// another draw of the same faults does not.
   private static let paceAfterShortFaults = (median: 0.25, most: 4.5)
@@ -90,7 +90,7 @@ package struct Sweep: Sendable {
   private static let paceOfMany = (median: 1.3, most: 16.0)
   private static let many = 1_000
 
-  /// Runs one more and counts it.
+  /// Runs one more trial and counts it.
   package mutating func run(_ trial: Trial) { count(trial, trial.run()) }
 
   /// Counts the outcome of a trial.
@@ -108,7 +108,7 @@ package struct Sweep: Sendable {
     if let violation = outcome.violation { broken.append(Broken(seed: trial.seed, violation: violation)) }
   }
 
-  /// Adds the account of other trials.
+  /// Adds the totals of other trials.
   package mutating func add(_ other: Sweep) {
     trials += other.trials
     steps += other.steps

@@ -1,20 +1,20 @@
-// What hours do to a cluster, in a minute: nodes forget the dead, a node that sleeps longer than others remember it
-// joins again, and one that stayed away for as long returns as a stranger.
+// What hours do to a cluster, in a minute: nodes forget the dead, a node rejoins after sleeping until the others forgot
+// it, and one that stayed away for as long returns as a stranger.
 //
 // A trial whose settings let nodes forget within seconds goes through this after its faults. Rejected: real hours in
-// each trial (a quiet hour of five nodes takes as long as fifteen trials), and leaving it to chance under faults, where
-// the next fault hides what a forgotten member cannot do.
+// each trial (a quiet hour of five nodes takes as long as fifteen trials), and leaving it to chance during the faults,
+// where the next fault hides what a forgotten member cannot do.
 
 internal import Gossip
 
-/// The rules of what is forgotten.
+/// The rules about forgetting.
 enum TombstoneCheck {
-  /// Lets all the time for forgetting pass, twice: once while some hosts are away, and once while some are asleep. Then
-  /// these return.
+  /// Lets the tombstone lifetime pass twice: once while some hosts are away, and once while some are asleep. Then those
+  /// hosts return.
   static func run(on cluster: inout Cluster, returning: Range<Int>, within bound: Duration, seed: UInt64) {
     guard cluster.violation == nil else { return }
     let lifetime = cluster.hosts.map(\.settings.tombstoneLifetime).max() ?? .zero
-    // Each node looks for members to forget now and then, and death itself takes its time.
+    // Each node looks for members to forget now and then, and declaring a death takes time too.
     let enough = lifetime + Node.forgetInterval * 2 + dying
     cluster.run(for: enough)
     let keeper = cluster.running.first { host in
@@ -31,7 +31,7 @@ enum TombstoneCheck {
     checkSleep(of: enough, within: bound, Generator(seed: seed, for: "sleep"), &cluster)
   }
 
-  /// Some or all sleep for this long, and one of the others dies meanwhile.
+  /// Some or all nodes sleep for this long, and one of the others dies meanwhile.
   private static func checkSleep(
     of enough: Duration, within bound: Duration, _ generator: Generator, _ cluster: inout Cluster
   ) {
@@ -42,8 +42,8 @@ enum TombstoneCheck {
     let victim = cluster.running.last
     if let victim { cluster.perform(.crash(victim)) }
     cluster.run(for: enough)
-    // If only one node is awake, it doubts itself because nobody answers, and may need longer than `dying` to find the
-    // death.
+    // If only one node is awake, it doubts itself because nobody answers, and may need longer than `dying` to detect
+    // the death.
     if let victim, isListed(victim, on: cluster) { cluster.run(for: enough) }
     let morning = cluster.time
     for host in asleep { cluster.perform(.resume(host)) }

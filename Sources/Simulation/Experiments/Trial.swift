@@ -14,18 +14,18 @@ package struct Trial: Sendable {
   package var drawsRates = false
   /// The hosts that have a disk.
   package var disks: [Int] = []
-  /// What the hosts seal with, until keys rotate.
+  /// The keys that the hosts seal with, until they rotate.
   package var keys: KeyRing<SimulatedKey>?
   /// How many of the first hosts have no seeds; the seeds of the others name them.
   package var seedless = 0
-  /// Whether one name that stands for all hosts is the only seed of each, as in Kubernetes.
+  /// Whether every host's only seed is one name that resolves to all hosts, as in Kubernetes.
   package var sharesName = false
-  /// Whether each clock is wrong by up to 300 days. With the day or two by which faults turn it, that is less than the year that nodes
-  /// tolerate. `released` is 0, or it would correct clocks that are behind.
+  /// Whether each clock is wrong by up to 300 days. Even with the day or two that faults add, that is less than the
+  /// year that nodes tolerate. `released` is 0, or it would correct clocks that are behind.
   package var hasWrongClocks = false {
     didSet { if hasWrongClocks { settings.released = 0 } }
   }
-  /// Only the last host has seeds, which are all the others. It brings them together and leaves for ever before the
+  /// Whether only the last host has seeds, namely all the others. It introduces them and leaves for good before the
   /// first fault, so nothing but their address books holds them together. A restarted process would know nobody, so we
   /// leave out kinds of fault that end processes.
   package var isIntroduced = false {
@@ -113,7 +113,7 @@ extension Trial {
     return (0..<hosts).map { _ in .seconds((generator.below(601) - 300) * 86_400) }
   }
 
-  /// If forgetting takes less than this, a trial waits for it.
+  /// If the tombstone lifetime is shorter than this, a trial waits for it.
   private static let soon: Duration = .seconds(60)
 
   /// The first three know each other, and the others know one of them: that is how people write seeds. And some people
@@ -125,7 +125,7 @@ extension Trial {
     return host < 3 ? (0..<min(3, hosts)).map { [$0] } : [[host % 3]]
   }
 
-  /// The hosts that faults happen to.
+  /// The number of hosts that faults happen to.
   private var staying: Int { isIntroduced ? hosts - 1 : hosts }
 
   /// Whether a host must run after the faults: the only seed of another host, or, if several hosts have no seeds, the
@@ -137,10 +137,10 @@ extension Trial {
 }
 
 extension Settings {
-  /// How long a cluster may take to come together after all faults have ended. It is the sum of what can stand in the
-  /// way, one after the other: the longest pause between pulls or refutations, twenty entries of the address book in
-  /// the wrong order, and two rounds of probes at the worst local health. In 300 runs with every kind of fault the
-  /// median was 0.4 s and the longest 16 s. A smaller bound would call rare bad luck a fault.
+  /// How long a cluster may take to come together after all faults have ended. It is the sum of everything that can
+  /// delay it, one after the other: the longest pause between pulls or refutations, twenty entries of the address book
+  /// in the wrong order, and two rounds of probes at the worst local health. In 300 runs with every kind of fault the
+  /// median was 0.4 s and the longest 16 s. A smaller bound would report rare bad luck as a bug.
   fileprivate func settlingTime(hosts: Int) -> Duration {
     pullBackoff + contactInterval * (longGoneAfter < .seconds(60) ? 200 : 20) + period * (1 + maximumLocalHealth) * 2
       * hosts

@@ -12,7 +12,7 @@ package struct WriteStream: Sendable {
   /// How many of them were replaced by a write that did not know of them: all accepted writes, minus the rise of the
   /// generation.
   package var lost = 0
-  /// Writes that nodes count as lost, and those that may be lost without their being able to know.
+  /// Writes that nodes count as lost, and those whose fate they cannot know.
   package var told = 0
   package var unknown = 0
   /// From a write to all nodes holding it or a newer one, in milliseconds.
@@ -27,7 +27,7 @@ package struct WriteStream: Sendable {
   /// The share of writes that were lost.
   package var lostShare: Double { Double(lost) / Double(max(1, accepted)) }
 
-  /// Anything slower counts as never: probes and pulls mend within seconds whatever they can.
+  /// Anything slower counts as never: probes and pulls repair whatever they can within seconds.
   private static let timeLimit: Duration = .seconds(5)
 
   /// Writes on nodes of a cluster that is quiet, and waits for the last write to arrive.
@@ -78,7 +78,7 @@ package struct WriteStream: Sendable {
     var last = [Instant?](repeating: made[0].time, count: made.count)
     for host in running {
       let own = publications.filter { $0.host == host }
-      // When the host took over each write's stamp or a greater one, in the order of stamps.
+      // When the host adopted each write's stamp or a greater one, in the order of stamps.
       let order = made.indices.sorted { made[$0].stamp < made[$1].stamp }
       var next = 0
       for write in order {

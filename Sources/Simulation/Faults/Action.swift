@@ -3,7 +3,7 @@
 package import Gossip
 
 /// Something done to a cluster from outside. If an action makes no sense when its time comes (a crash of a host that is
-/// down), it is skipped, so that any part of a schedule is a schedule.
+/// down), it is skipped, so that any part of a schedule is still a valid schedule.
 package enum Action: Equatable, Sendable {
   /// A process starts on a host that is down.
   case start(Int)
@@ -25,15 +25,15 @@ package enum Action: Equatable, Sendable {
   case notify(Int, ahead: UInt64, Int64)
   /// The same with a generation this far below the highest that the host accepts from outside, or above it.
   case notifyNearCeiling(Int, below: Int64, Int64)
-  /// The host's machine vanishes with its process, and says nothing to anybody.
+  /// The host's machine vanishes with its process, without sending anything.
   case vanish(Int)
   /// Something on the way, such as a firewall, resets the connections to the host.
   case reset(Int)
-  /// A firewall forgets the connections to the host: whoever has one hears no more of it.
+  /// A firewall forgets the connections to the host: their other ends are never told.
   case forget(Int)
   /// From now on something on the way to the host forgets connections that were idle for this long; nil ends that.
   case setIdleTimeout(Int, Duration?)
-  /// From now on a proxy serves the host's HTTP port, which accepts connections whether the process runs or not; or no longer.
+  /// A proxy starts or stops serving the host's HTTP port. It accepts connections whether or not the process runs.
   case proxy(Int, Bool)
   /// The wall clock is set forward or back.
   case turnClock(Int, by: Duration)
@@ -50,7 +50,7 @@ package enum Action: Equatable, Sendable {
   case fillDisk(Int, Bool)
   /// The host has these keys from now on, and its process learns of them; for a host that has some.
   case rekey(Int, KeyRing<SimulatedKey>)
-  /// From now on the host's datagrams come from another address than the one where it is reached.
+  /// From now on the host's datagrams come from an address other than the one where it is reached.
   case map(FaultID, Int, Mapping)
   /// The host's next process advertises this host's address, or its own again; for a host that is down.
   case advertise(Int, as: Int?)
@@ -64,13 +64,13 @@ package enum Action: Equatable, Sendable {
   case name(Naming)
   /// Names do not resolve.
   case loseNames(FaultID)
-  /// Names stand for other addresses than they should.
+  /// Names resolve to the wrong addresses.
   case misname(FaultID, NameLie)
   /// The adversary floods a host.
   case flood(FaultID, Int, Flood)
   /// Ends an impairment, conditions, the loss of names, lies about them, a flood or a mapping.
   case end(FaultID)
-  /// The adversary sends the host bytes: at random, or a well-formed lie.
+  /// The adversary sends the host bytes: random ones, or a well-formed lie.
   case noise(Int)
   case lie(Int)
   /// The same with a lie that seems to come from another host's address.

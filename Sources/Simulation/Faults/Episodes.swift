@@ -8,9 +8,9 @@ struct Episodes {
   /// When all faults have ended.
   let end: Instant
   var generator: Generator
-  /// In no order of time.
+  /// The planned actions, not sorted by time.
   private(set) var planned: [(time: Instant, action: Action)] = []
-  /// How many were drawn.
+  /// How many episodes were drawn.
   private(set) var count = 0
   private let kind: Int
   private let start: Instant
@@ -28,8 +28,8 @@ struct Episodes {
     gapPercent = drawsRate ? 25 + Int64(rate.below(176)) : 100
   }
 
-  /// Draws episodes one after another: a gap and a length, each from zero to twice the mean in seconds, the gap as the
-  /// rate says.
+  /// Draws episodes one after another. Each has a gap and a length between zero and twice the given mean, in seconds;
+  /// the rate scales the gap.
   mutating func plan(every gap: Int64, lasting length: Int64, _ plan: (inout Episodes, Instant, Instant) -> Void) {
     var time = start
     while true {

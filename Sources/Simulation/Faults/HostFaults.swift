@@ -74,7 +74,8 @@ enum HostFaults {
     }
   }
 
-  /// Ports that refuse: for a while, or for as long as their process lives, even in the quiet after the faults.
+  /// Ports that refuse connections: for a while, or for as long as their process lives, even in the quiet after the
+  /// faults.
   private static func planRefusals(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
       let host = episodes.generator.below(episodes.hosts)
@@ -89,7 +90,7 @@ enum HostFaults {
       let host = episodes.generator.below(episodes.hosts)
       if kind == .fullDisk {
         episodes.add(.fillDisk(host, true), at: begin)
-        // In half of the cases somebody tries that too early.
+        // In half of the cases somebody restarts it too early.
         if episodes.generator.chance(0.5) {
           episodes.add(.crash(host), at: begin)
           episodes.add(.start(host), at: begin)
@@ -103,8 +104,8 @@ enum HostFaults {
     }
   }
 
-  /// Keys that change in three steps, as operators change them, each at its own time on each host. The first time, a cluster that
-  /// has a key begins to seal with it; then it gets new ones.
+  /// Keys that change in three steps, as operators change them, each at its own time on each host. The first time, a
+  /// cluster that has a key begins to seal with it; then it gets new ones.
   private static func planRotations(_ episodes: inout Episodes) {
     var key = SimulatedKey.first
     var isFirst = true

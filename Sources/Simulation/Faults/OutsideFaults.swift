@@ -36,8 +36,8 @@ enum OutsideFaults {
       let id = episodes.nextID()
       switch kind {
       case .oddNames:
-        // This does not end: how a name server lists addresses is no fault. A server that leaves some out may list them
-        // later, and one that always lists all may list any number that nobody has.
+        // This does not end: how a name server lists addresses is no fault. A server that omits some addresses may list
+        // them later, and one that always lists them all may add any number of unused ones.
         let order: Naming.Order = episodes.generator.chance(0.5) ? .shuffled : .rotated
         let strays = episodes.generator.below(41)
         let naming =
@@ -55,7 +55,7 @@ enum OutsideFaults {
     let gap: Int64 =
       switch kind {
       case .noise, .lies: 1
-      // After the first one every generation is near the ceiling, so it should come late in most runs.
+      // After the first high notify every generation is near the ceiling, so that one should come late in most runs.
       case .highNotifies: 60
       default: 3
       }

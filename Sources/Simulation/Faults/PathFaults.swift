@@ -25,7 +25,7 @@ enum PathFaults {
     }
   }
 
-  /// A link that goes and comes back again and again, each time for a tenth of a second to two.
+  /// A link that keeps going down and up, each time for 0.1 to 2 s.
   private static func planFlapping(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let cut = impairments(of: .partialPartition, &episodes)
@@ -40,8 +40,8 @@ enum PathFaults {
     }
   }
 
-  /// Paths that silently lose large datagrams. Those that do so when the faults end continue: some networks are like
-  /// that, and nothing may wait for that to end.
+  /// Paths that silently lose large datagrams. Any that are active when the faults end stay that way: some networks are
+  /// like that, and the cluster must cope.
   private static func planSmallPaths(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
       let id = episodes.nextID()
@@ -52,7 +52,7 @@ enum PathFaults {
 
   /// Everywhere, or between some hosts and the others.
   private static func smallPaths(_ episodes: inout Episodes) -> [Impairment] {
-    // Every path lets through what a node falls back to, sealed.
+    // Every path lets through the size that a node falls back to, plus its seal.
     let least = Wire.modestPlainSize + Wire.sealSize
     let size = least + episodes.generator.below(1201 - least)
     var all = Array(0..<episodes.hosts)
@@ -77,7 +77,7 @@ enum PathFaults {
       let groups = (0..<3).map { group in all.indices.filter { $0 % 3 == group }.map { all[$0] } }
       return Impairment.partition(groups)
     case .partialPartition:
-      // Two lose each other while both reach everyone else.
+      // Two hosts lose each other while both reach everyone else.
       return Impairment.partition([[all[0]], [all[min(1, episodes.hosts - 1)]]])
     case .lossyLink: return [Impairment(from: some, to: others, loss: Double(10 + episodes.generator.below(80)) / 100)]
     case .outage: return Impairment.partition(all.map { [$0] })

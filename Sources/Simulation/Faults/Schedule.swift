@@ -7,7 +7,7 @@ package import Gossip
 
 /// What will be done to a cluster, and when.
 package struct Schedule: Sendable {
-  /// In no order of time.
+  /// The planned actions, not sorted by time.
   package private(set) var planned: [(time: Instant, action: Action)] = []
   /// When all faults have ended.
   package let end: Instant
@@ -36,7 +36,7 @@ package struct Schedule: Sendable {
     }
     var generator = Generator(seed: seed, for: "end")
     for host in 0..<hosts {
-      // The draw comes before the question, so that we draw for each host but the first.
+      // Draw before asking `isWantedInTheEnd`, so that we draw for every host but the first.
       let stays = host > 0 && generator.chance(0.1) && !isWantedInTheEnd(host)
       mend(host, staysAway: stays)
     }
@@ -66,7 +66,7 @@ package struct Schedule: Sendable {
     planned.append((end, .resume(host)))
     guard !staysAway else { return }
     planned.append((end, .start(host)))
-    // Once more for a process that is just leaving then, which takes a second at most.
+    // Start again in case the process was in the middle of leaving, which takes a second at most.
     planned.append((lastStart, .start(host)))
   }
 }

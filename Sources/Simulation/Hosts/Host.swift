@@ -6,7 +6,7 @@ package import Gossip
 package struct Host: Sendable {
   /// What the process is doing.
   package enum Activity: Equatable, Sendable {
-    /// There is none. Can move to: running.
+    /// There is no process. Can move to: running.
     case down
     /// Can move to: down, paused.
     case running
@@ -15,7 +15,7 @@ package struct Host: Sendable {
   }
 
   package internal(set) var activity = Activity.down
-  /// Which of the addresses it has (see `Host.address`).
+  /// The slot of its address (see `Host.address`).
   package internal(set) var slot: Int
   /// Counts the processes that ran here, so that nothing meant for one reaches the next.
   package internal(set) var process = 0
@@ -28,9 +28,9 @@ package struct Host: Sendable {
   package var settings: Settings
   /// Everything on it happens late, by up to this much.
   var lateness = Duration.zero
-  /// What its processes keep; nil if they keep nothing.
+  /// The disk where its processes store the value; nil if there is none.
   var disk: SimulatedDisk?
-  /// How its process continues writing there.
+  /// The state of the file that its process writes there.
   var store: StoreFile?
   /// Its HTTP port refuses connections, while datagrams pass.
   var refusesHTTP = false
@@ -50,7 +50,7 @@ package struct Host: Sendable {
   var deadline = Instant.distantFuture
   /// Datagrams in the socket of a paused process.
   var socket: [(bytes: [UInt8], from: Address)] = []
-  /// When it took over the stamp that it published last.
+  /// When it adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)
   /// What its processes sent.
   package internal(set) var sent = Traffic()
@@ -82,7 +82,7 @@ package struct Host: Sendable {
 
   package var address: Address { Host.address(inSlot: slot) }
 
-  /// The default of the kernel, 208 KiB, charged with 768 bytes for each small datagram.
+  /// The kernel's default buffer of 208 KiB, at 768 bytes for each small datagram.
   static let socketCapacity = 277
   private static let firstAddress: UInt32 = 0x0A00_0001
   private static let addresses = 1 << 20

@@ -7,7 +7,7 @@ internal import Gossip
 package struct HostClock: Sendable {
   /// What the monotonic clock shows at the true zero: machines were switched on at different times.
   private let origin: Int64
-  /// How much too fast both clocks run, in millionths; a cheap quartz is off by less than 100.
+  /// How fast both clocks drift, in parts per million; a cheap crystal is off by less than 100.
   package private(set) var drift: Int64 = 0
   /// How far the wall clock is ahead of the truth, in microseconds; negative is behind.
   private var offset: Int64 = 0

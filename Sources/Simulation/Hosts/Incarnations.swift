@@ -1,12 +1,12 @@
-// Which incarnations there are: the truth with which we compare what nodes think of each other.
+// The incarnations that really exist: the truth with which we compare what nodes think of each other.
 
 internal import Gossip
 
-/// The highest incarnation that anybody gave each address: its process, or a liar who could be believed.
+/// The highest incarnation that anybody gave each address: its process, or a credible liar.
 struct Incarnations {
   private var bySlot: [UInt64] = []
 
-  /// 0 when nobody gave it any.
+  /// The highest incarnation of an address; 0 if it never had one.
   func highest(of address: Address) -> UInt64 {
     Host.slot(of: address).flatMap { $0 < bySlot.count ? bySlot[$0] : nil } ?? 0
   }

@@ -1,18 +1,18 @@
-// What a machine's disk has of its node's file, and what is left after a power cut.
+// What a machine's disk holds of its node's file, and what is left after a power cut.
 //
-// Of everything written but not synced, each eight bytes are either there or not: disks promise no more. The same goes
-// for the name of a new file, until its directory is synced. Now and then a bit is lost as well. The file and its
-// recovery are the real ones (`StoreFile`).
+// Each eight bytes of unsynced data either survive or do not: disks promise no more. The same goes for the name of a
+// new file, until its directory is synced. Now and then a bit is lost as well. The file and its recovery are the real
+// ones (`StoreFile`).
 
 internal import Gossip
 
 /// What a process asks of its disk.
 package enum DiskCall: Equatable, Sendable {
-  /// Writes into the file. If there is none, it gets a new one.
+  /// Writes into the file, and creates it if there is none.
   case write([UInt8], at: Int)
-  /// Brings what was written to the disk.
+  /// Flushes written data to the disk.
   case sync
-  /// Brings the name of a new file to the disk.
+  /// Flushes the name of a new file to the disk.
   case syncDirectory
 }
 
@@ -24,8 +24,8 @@ struct SimulatedDisk: Sendable {
     case sound
     /// The next sync fails. Can move to: forgetful, sound.
     case failing
-    /// A sync failed. The kernel treats those pages as written, so later syncs succeed although nothing reached the disk. Can
-    /// move to: sound.
+    /// A sync failed. The kernel treats those pages as written, so later syncs succeed although nothing reached the
+    /// disk. Can move to: sound.
     case forgetful
   }
 
@@ -36,7 +36,8 @@ struct SimulatedDisk: Sendable {
   /// Whether the file's name survives.
   private var isNamed = false
   private var health = Health.sound
-  /// Nothing can be written, not even over what is there: some file systems write that elsewhere first.
+  /// Whether the disk is full. Even overwriting fails then, because some file systems write the new data elsewhere
+  /// first.
   var isFull = false
 
   /// What a process reads: the kernel has everything written, even by a process that was killed.
@@ -49,7 +50,7 @@ struct SimulatedDisk: Sendable {
   /// From now on syncs fail, or do nothing.
   mutating func fail() { health = .failing }
 
-  /// Syncs do what they say again.
+  /// Syncs work again.
   mutating func repair() { health = .sound }
 
   /// - Returns: why it failed, if it did.
@@ -76,7 +77,7 @@ struct SimulatedDisk: Sendable {
     guard var left = file else { return }
     if generator.chance(0.2), !left.isEmpty { left[generator.below(left.count)] ^= 1 << UInt8(generator.below(8)) }
     for (offset, bytes) in written {
-      // Often all of it was there, or nothing.
+      // Often all of the write survives, or none of it.
       let share = Double(generator.below(5)) / 4
       for start in stride(from: 0, to: bytes.count, by: 8) where generator.chance(share) {
         SimulatedDisk.put(bytes[start..<start + 8], at: offset + start, into: &left)

@@ -1,5 +1,5 @@
-// The seals of simulated nodes. They are the real ones (`Gossip/Seal`), with a cipher that keeps a secret from simulated nodes
-// only: trials are about who has which key when, and not about cryptography.
+// The seals of simulated nodes. They are the real ones (`Gossip/Seal`), with a toy cipher that only fools simulated
+// nodes: trials are about who has which key when, and not about cryptography.
 
 package import Gossip
 
@@ -7,7 +7,7 @@ package import Gossip
 package struct SimulatedKey: SealKey {
   package let number: UInt64
 
-  /// What trials start with.
+  /// The key that trials start with.
   package static let first = SimulatedKey(1)
 
   package init(_ number: UInt64) { self.number = number }
@@ -35,7 +35,7 @@ private struct ToyCipher: ProcessKey {
     return datagram.suffix(SealedDatagram.tagSize).elementsEqual(tag(hidden, datagram[..<SealedDatagram.bodyOffset]))
   }
 
-  /// Whoever takes a sealed body for a plain one shall not understand it.
+  /// Scrambles a body, so that a node that mistakes it for a plain one cannot understand it.
   private func masked(_ body: ArraySlice<UInt8>) -> [UInt8] { body.map { $0 ^ 0xA5 } }
 
   private func tag(_ hidden: ArraySlice<UInt8>, _ header: ArraySlice<UInt8>) -> [UInt8] {

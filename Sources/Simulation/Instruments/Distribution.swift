@@ -1,6 +1,6 @@
 // Many measurements of one thing, for people.
 
-/// Measured values, in seconds unless the place says otherwise.
+/// Measured values, in seconds unless stated otherwise.
 package struct Distribution: Sendable, CustomStringConvertible {
   /// In the order in which they were added.
   package private(set) var values: [Double] = []
@@ -30,7 +30,7 @@ package struct Distribution: Sendable, CustomStringConvertible {
       + "most \(Distribution.short(greatest)) (n = \(count))"
   }
 
-  /// To a thousandth, or below a tenth to a hundred-thousandth. No exponent.
+  /// Rounds to three decimals, or to five below 0.1. No exponent.
   package static func short(_ value: Double) -> String {
     let scale = abs(value) < 0.1 ? 100_000.0 : 1000
     return String((value * scale).rounded() / scale)

@@ -1,12 +1,12 @@
 // How often values occur, in a few rows that fit a terminal.
 //
-// Rows of equal width on a round number, from the smallest value to the 95th percentile, and one row for all that is
-// above: the few stragglers of a lossy network would otherwise press everything else into one row. Rejected: rows of
-// growing width (the shape, which is why people look at a histogram, would depend on the width).
+// Rows of one round width run from the smallest value to the 95th percentile, and one more holds the rest: the few
+// stragglers of a lossy network would otherwise squeeze everything else into one row. Rejected: rows of growing width
+// (the shape, which is why people look at a histogram, would depend on the width).
 
 /// Counts of values in rows.
 package struct Histogram: Equatable, Sendable {
-  /// This many values from here on, up to the next row or, in the last one, without end.
+  /// The number of values from `from` up to the next row; the last row has no upper end.
   package struct Row: Equatable, Sendable {
     package var from: Double
     package var count: Int
@@ -16,12 +16,13 @@ package struct Histogram: Equatable, Sendable {
   /// The width of each row but the last.
   package private(set) var width = 0.0
 
-  /// - Parameter most: rows at most, the open one included. Ten show a shape and leave a screen for the rest.
+  /// - Parameter most: the most rows, including the open one. Ten show the shape and leave room on the screen for the
+  ///   rest.
   package init(_ values: [Double], most: Int = 10) {
     let sorted = values.sorted()
     guard let least = sorted.first, let greatest = sorted.last, most >= 3 else { return }
     let top = sorted[min(sorted.count - 1, sorted.count * 95 / 100)]
-    // Two rows less: where the first begins is rounded down, and the last is open.
+    // Two rows fewer, because the start of the first is rounded down, and the last is open.
     width = Histogram.round(above: max(top - least, greatest * 0.001, 0.001) / Double(most - 2))
     let first = (least / width).rounded(.down)
     let closed = min(most - 1, Int((top / width).rounded(.down) - first) + 1)

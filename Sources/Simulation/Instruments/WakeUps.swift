@@ -5,7 +5,7 @@
 
 internal import Gossip
 
-/// When to wake each host. A host knows its place in the heap, so moving it takes no search.
+/// When to wake each host. We track each host's place in the heap, so moving it takes no search.
 struct WakeUps {
   private var times: [Int64] = []
   private var heap: [Int] = []

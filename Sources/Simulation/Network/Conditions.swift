@@ -3,20 +3,20 @@
 
 internal import Gossip
 
-/// How the network treats every datagram. Probabilities are of one datagram.
+/// How the network treats every datagram. Probabilities are per datagram.
 package struct Conditions: Equatable, Sendable {
-  /// Lost, each by itself.
+  /// Lost, independently of others.
   package var loss = 0.0
   /// A burst begins in which everything to one host is lost, as when a queue overflows.
   package var burst = 0.0
   package var burstLength: Duration = .milliseconds(50)
-  /// The least one-way delay, and the most that chance adds to it.
+  /// The minimum one-way delay, and the most random jitter that is added to it.
   package var delay: Duration = .microseconds(300)
   package var jitter: Duration = .microseconds(700)
   /// Held up for longer: at least `tailDelay`, and k times that with probability 1/k (a Pareto tail).
   package var tail = 0.0
   package var tailDelay: Duration = .milliseconds(20)
-  /// Comes twice, the second with a delay of its own.
+  /// Arrives twice; the copy has its own delay.
   package var duplication = 0.0
   /// Overtaken: waits up to `reorderDelay` more.
   package var reordering = 0.0
@@ -25,7 +25,7 @@ package struct Conditions: Equatable, Sendable {
   package var corruption = 0.0
   /// The end is cut off.
   package var truncation = 0.0
-  /// An old datagram comes once more.
+  /// An old datagram arrives again.
   package var replay = 0.0
 
   /// A quiet local network: 0.3 to 1 ms one way, nothing lost.

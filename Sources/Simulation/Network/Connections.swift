@@ -1,5 +1,5 @@
-// TCP connections, as far as a node needs them to notice that a process ended: those that processes keep to members that they
-// watch.
+// TCP connections, as far as a node needs them to notice that a process ended: the ones that a process keeps to the
+// members it watches.
 
 internal import Gossip
 
@@ -38,7 +38,7 @@ struct Connections {
   }
 
   /// A host's process ended, or its machine with it.
-  /// - Returns: the connections of others to it.
+  /// - Returns: other hosts' connections to it.
   mutating func endAll(of host: Int, isBehindProxy: Bool, at now: Instant) -> [Connection] {
     watched[host] = nil
     list.removeAll { $0.from.host == host }

@@ -9,6 +9,6 @@ package struct HostSet: Equatable, Sendable {
 
   package func includes(_ host: Int) -> Bool { host < isMember.count && isMember[host] }
 
-  /// Their numbers, the least first.
+  /// Their numbers, in ascending order.
   var hosts: [Int] { isMember.indices.filter { isMember[$0] } }
 }

@@ -8,7 +8,7 @@ package struct Impairment: Equatable, Sendable {
   /// Only datagrams with more bytes than this are lost, headers not counted, as on paths that drop fragments silently.
   /// TCP finds out by itself what size passes.
   package var above = 0
-  /// Only datagrams are lost, and HTTP passes, as through a firewall that knows only TCP.
+  /// Only datagrams are lost, and HTTP passes, as through a firewall that allows only TCP.
   package var sparesHTTP: Bool
 
   package init(from: [Int], to: [Int], loss: Double = 1, sparesHTTP: Bool = false) {

@@ -1,8 +1,9 @@
 // A made-up later version of the wire format: what its nodes would send to nodes of ours.
 //
 // Clusters are upgraded node by node, so this version must live with the next, which does not exist yet. So we take a
-// datagram of ours and add whatever a later version may add: a higher highest version, flags, a kind, and bytes behind
-// the body, each record and the records. A node that ignores all of it behaves as if nobody had been upgraded.
+// datagram of ours and add whatever a later version may add: a higher highest version, flags, a kind, and extra bytes
+// after the body, after each record and after the last record. A node that ignores all of it behaves as if nobody had
+// been upgraded.
 //
 // Rejected: a second encoder, which would have to follow every change of the first.
 
@@ -11,7 +12,7 @@ internal import Gossip
 /// The made-up version. Its nodes are our nodes, whose datagrams pass through here.
 package enum LaterVersion {
   package static let number = Wire.version + 1
-  /// How it writes `gossip`. A node that does not know a kind takes it for that.
+  /// The kind number that this version uses for `gossip`. A node treats an unknown kind as `gossip`.
   package static let kind: UInt8 = 77
 
   /// A datagram of ours as a node of the made-up version would send it. It has the same size if it was padded, and is
@@ -33,8 +34,8 @@ package enum LaterVersion {
     return result + bigEndian(Checksum.crc32c(result[...]))
   }
 
-  /// Adds bytes behind the records, each record and the body: from the end to the beginning, so that what is still to grow
-  /// stays where it is.
+  /// Adds bytes after the records, each record and the body. It works backwards, so that the parts still to grow do not
+  /// move.
   private static func grow(_ bytes: inout [UInt8], _ message: Message) {
     var position = bytes.count
     bytes += filler(moreAtEnd)
@@ -44,7 +45,7 @@ package enum LaterVersion {
       // A record begins with its size.
       bytes[position] += UInt8(moreOfRecord)
     }
-    // The body stands between its size, which follows the sender's address, and the number of records.
+    // The body sits between its size, which follows the sender's address, and the number of records.
     let size = Wire.addressOffset + Wire.size(of: message.sender.address)
     let body = size + 2..<position - 1
     bytes.insert(contentsOf: filler(moreOfBody), at: body.upperBound)

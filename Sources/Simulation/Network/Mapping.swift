@@ -1,5 +1,5 @@
 /// Where the datagrams of a host behind a gateway come from. Datagrams to that address reach the host, and so do those
-/// to its own.
+/// to its own address.
 package enum Mapping: Equatable, Sendable, CaseIterable {
   /// The host's own IP address at another port.
   case port

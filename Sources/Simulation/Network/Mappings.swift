@@ -1,4 +1,4 @@
-// Hosts behind a port mapping: their datagrams come from another address than the one where others reach them.
+// Hosts behind a port mapping: their datagrams come from an address other than the one where others reach them.
 
 internal import Gossip
 
@@ -40,7 +40,7 @@ struct Mappings {
 
   private static let port: UInt16 = 40_000
 
-  /// 203.0.113.0/24, which is nobody's.
+  /// 203.0.113.0/24, which is reserved for documentation.
   private static func gateway(of host: Int, port: UInt16) -> Address {
     Address(ipv4: 0xCB00_7100 + UInt32(host), port: port)
   }

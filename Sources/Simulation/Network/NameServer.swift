@@ -1,8 +1,8 @@
 // The name server that all hosts ask: what it lists for a name, in which order, and whether that is true.
 //
-// A name stands for hosts, and the answer lists their addresses at the time of the question. The server chooses the
-// order, how many it leaves out, and which addresses it lists that nobody has. None of this may matter to nodes for
-// long. Rejected: a server for each host. If a host should hear something else, we put other hosts behind its seeds.
+// A name stands for hosts, and the answer lists their addresses at the time of the query. The server chooses the order,
+// how many it leaves out, and which addresses it lists that nobody has. None of this may matter to nodes for long.
+// Rejected: a server for each host. If a host should hear something else, we put other hosts behind its seeds.
 
 internal import Gossip
 
@@ -31,8 +31,8 @@ struct NameServer {
   /// The answer for a name that stands for these addresses; nil when there is none.
   mutating func resolve(_ addresses: [Address]) -> [Address]? {
     guard silent.isEmpty else { return nil }
-    // Others ask it as well. If only our nodes asked, a node that asks once a second, in step with the others, might
-    // see the same part of the list for ever.
+    // Other clients query the server too. If only our nodes asked, a node that asks once a second, in step with the
+    // others, might see the same part of the list for ever.
     lookUps += 1 + generator.below(3)
     var listed = (0..<naming.strays).map { NameServer.stray($0) }
     switch lies.last?.lie {

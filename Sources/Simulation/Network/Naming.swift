@@ -12,7 +12,7 @@ package struct Naming: Equatable, Sendable {
   }
 
   package var order: Order
-  /// The most addresses of an answer; nil is no limit.
+  /// The most addresses in an answer; nil means no limit.
   package var most: Int?
   /// Addresses that nobody has, listed before the others.
   package var strays: Int

@@ -61,7 +61,7 @@ struct Network {
   /// Whether nothing at all passes from one host to the other, not over HTTP either.
   func isCut(from: Int, to: Int) -> Bool { share(lostFrom: from, to: to) { !$0.sparesHTTP } >= 1 }
 
-  /// Whether nothing at all is lost from one host to the other by an impairment.
+  /// Whether no impairment loses anything from one host to the other.
   func isOpen(from: Int, to: Int) -> Bool { share(lostFrom: from, to: to) { _ in true } == 0 }
 
   /// Whether only cuts lose datagrams, and all others arrive within a few milliseconds, or some tens when overtaken.
@@ -149,6 +149,6 @@ struct Network {
     }
   }
 
-  /// Datagrams of the past that are kept: from the cluster's first seconds to the present.
+  /// How many past datagrams are kept. They range from the cluster's first seconds to the present.
   private static let kept = 512
 }

@@ -12,7 +12,7 @@ struct Accusations {
 
   private var made: Set<Key> = []
 
-  /// This accuser, or a liar in its name who could be believed, accuses a member.
+  /// This accuser, or a liar in its name that nodes could believe, accuses a member.
   mutating func note(_ accuser: Address, of accused: Address, at incarnation: UInt64) {
     made.insert(Key(accuser: accuser, accused: accused, incarnation: incarnation))
   }

@@ -16,8 +16,8 @@ struct NodeView {
 
 /// The rules of one agreeing cluster.
 enum Agreement {
-  /// What still differs, the gravest first: a node that knows nobody agrees with nobody. It takes time in proportion to
-  /// the square of the hosts, so call it now and then, not at each step.
+  /// What still differs, the most serious first: a node that knows nobody agrees with nobody. It takes time in
+  /// proportion to the square of the hosts, so call it now and then, not at each step.
   ///
   /// - Returns: the first rule that does not hold yet, and the host on which it does not hold.
   static func difference(

@@ -21,7 +21,7 @@ struct AnswerRules {
       let asked = outstanding.remove(at: index)
       guard case .accepted(let stamp) = answer else { continue }
       guard let value = asked.value else {
-        // Somebody outside said so, and the node took it over.
+        // Somebody outside sent this stamp, and the node adopted it.
         if case .notified(let notified, _, _, request) = step.event { history.brought(notified) }
         continue
       }

@@ -4,7 +4,7 @@
 // To see an accusation we must decode the datagram, which costs ten times as much as a look at its header. So we decode
 // only datagrams of a process that suspects somebody. No other process sends accusations, except when it marks a member
 // dead, which it reports. If a process accuses without a suspicion, we find that when somebody passes it on. A
-// refutation needs no such rule: only its author can make one, as `incarnationsAreOwn` sees.
+// refutation needs no such rule: only its author can make one, which `incarnationsAreOwn` checks.
 
 internal import Gossip
 
@@ -41,7 +41,7 @@ struct AuthorshipRule {
     _ record: Record, by accuser: Address, _ ourselves: Address, _ accusations: inout Accusations,
     _ findings: inout Findings
   ) {
-    // A process that names itself accuses: its own probe of a member already suspect has failed too.
+    // A process that names itself is an accuser: its own probe of an already suspect member has failed too.
     if accuser == ourselves { return accusations.note(ourselves, of: record.address, at: record.incarnation) }
     guard !accusations.wereMade(by: accuser, of: record.address, at: record.incarnation) else { return }
     findings.broken(

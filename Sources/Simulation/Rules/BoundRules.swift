@@ -1,4 +1,4 @@
-// Work has an end: a node that has woken up is no longer due, and no event has too many effects.
+// Work is bounded: a node that has woken up is no longer due, and no event has too many effects.
 
 internal import Gossip
 
@@ -18,15 +18,16 @@ struct BoundRules {
     findings.broken(.effectsAreBounded, "\(step.effects.count) effects of one event")
   }
 
-  /// The bytes of the datagram that came, divided by the size of the smallest record.
+  /// The bytes of the datagram that arrived, divided by the size of the smallest record.
   private static func recordsReceived(in event: Event) -> Int {
     if case .received(let bytes, _) = event { bytes.count / 19 } else { 0 }
   }
 
   /// If parts of a node are due together, they may take turns; a loop would go on for ever.
   private static let mostWakesInVain = 16
-  /// A node reports a change and pushes it to a few members, or a write to all. Beyond that, work is in proportion to members (suspects to
-  /// ping, or tombstones to forget) or to what came (each record of a page is at most one change, and takes 19 bytes).
-  /// After a flood and a stop many verifications are due at once, and one event continues 32 of them.
+  /// A node reports a change and pushes it to a few members, or a write to all. Beyond that, work is in proportion to
+  /// members (suspects to ping, or tombstones to forget) or to the input (each record of a page is at most one change,
+  /// and takes 19 bytes). After a flood and a stall many verifications are due at once, and one event continues 32 of
+  /// them.
   private static let effectsOfOneEvent = 64
 }

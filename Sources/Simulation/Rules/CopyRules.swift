@@ -12,9 +12,10 @@ internal import Gossip
 /// The rules of what one process shows of the others' copies.
 struct CopyRules {
   private let cluster: UInt64
-  /// It advertises another's address. A process may say what it likes about itself only if the address is its own.
+  /// Whether the process advertises another's address. It may say what it likes about itself only if the address is its
+  /// own.
   private let isImpostor: Bool
-  /// Which life of all it is, and the incarnation that it has.
+  /// The process's number in `Lives`, and its incarnation.
   private let life: Int
   private var incarnation: UInt64 = 0
   private var changed = Instant(microseconds: 0)
@@ -28,7 +29,7 @@ struct CopyRules {
     self.isImpostor = isImpostor
   }
 
-  /// A process that just started, or gave itself another incarnation.
+  /// Notes the incarnation of a process that has just started or raised it.
   mutating func noteLife(of node: Node, _ lives: inout Lives) {
     guard !isImpostor, let own = node.claim(about: node.identity.address), own.incarnation != incarnation else {
       return
@@ -43,7 +44,7 @@ struct CopyRules {
     for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
     noteCopy(step.stamp, at: step.time, &lives)
     turn = (turn + 1) % max(node.memberCount, 1)
-    // Wherever it comes from: a member may be behind a port mapping.
+    // The source address does not matter: a member may be behind a port mapping.
     if case .received(let bytes, _) = step.event, let sender = Peek(bytes)?.sender, Host.slot(of: sender) != nil {
       heard[sender] = step.time
       // A datagram from a sender that is not listed changes nothing that the node shows.
@@ -58,7 +59,7 @@ struct CopyRules {
     if lives.holds(life, stamp) { changed = time }
   }
 
-  /// What the node shows about one member, at any time.
+  /// Checks what the node shows about one member.
   private func checkCopy(_ shown: ShownCopy, _ step: Step, _ node: Node, _ lives: Lives, _ findings: inout Findings) {
     guard shown.address != node.identity.address else { return }
     // An incarnation that a liar gave it belongs to nobody.
@@ -69,7 +70,7 @@ struct CopyRules {
     checkClass(shown, holding: step.stamp, &findings)
   }
 
-  /// Everything that the node shows to people.
+  /// Checks everything that the node shows to people.
   func check(_ view: StatusSnapshot, _ findings: inout Findings) {
     for member in view.members where !member.isSelf {
       let shown = ShownCopy(
@@ -78,7 +79,7 @@ struct CopyRules {
     }
   }
 
-  /// In which class one member is shown.
+  /// Checks the class in which one member is shown.
   private func checkClass(_ shown: ShownCopy, holding stamp: Stamp, _ findings: inout Findings) {
     guard let what = misplaced(shown, holding: stamp) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(what)")
@@ -100,12 +101,12 @@ struct CopyRules {
     }
   }
 
-  /// A datagram of an active member just came, with its cookie, so the member counts as heard.
+  /// A datagram of an active member just arrived, with its cookie, so the member counts as heard.
   private func checkHeard(
     _ shown: ShownCopy, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout Findings
   ) {
     guard shown.convergence == .unheard, shown.stamp != nil,
-      // Two microseconds of true time may be one of a clock that runs slow.
+      // Two microseconds of true time may be just one on a slow clock.
       step.time - changed > .microseconds(2),
       let message = try? Wire.decode(bytes, cluster: cluster),
       message.sender.incarnation == shown.incarnation, node.recognizes(message.sender.cookie, of: shown.address)

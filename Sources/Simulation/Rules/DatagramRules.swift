@@ -1,21 +1,22 @@
-// What a process sends: no datagram that is too long or goes nowhere, and no stranger draws more than it sent, no
-// matter to what address.
+// What a process sends: no datagram is too long or goes nowhere, and no stranger triggers more bytes than it sent, to
+// whatever address.
 
 internal import Gossip
 
 /// The rules of the datagrams of one process.
 struct DatagramRules {
-  /// The bytes that strangers sent in the last ten seconds and that no datagram to a stranger has used up, oldest first.
+  /// The bytes that strangers sent in the last ten seconds and that no datagram to a stranger has used up, oldest
+  /// first.
   private var credit: [(bytes: Int, at: Duration)] = []
-  /// How long the process has run. It does not count while it was stopped: after that it still pings addresses that were
-  /// claimed before.
+  /// How long the process has run. Time spent paused does not count, because afterwards the process still pings
+  /// addresses that were claimed before.
   private var ran = Duration.zero
   private var last = Instant(microseconds: 0)
   /// How long a datagram may pay for another. The pings of an address that somebody claims end within three seconds.
   private static let memory = Duration.seconds(10)
 
   mutating func check(_ step: Step, _ findings: inout Findings) {
-    // A process that runs has something to do each second.
+    // A running process has something to do every second.
     ran += min(step.time - last, .seconds(1))
     last = step.time
     credit.removeFirst(credit.prefix { ran - $0.at > DatagramRules.memory }.count)
@@ -44,8 +45,8 @@ struct DatagramRules {
     }
   }
 
-  /// Takes what a datagram costs from what came before it.
-  /// - Returns: the bytes for which nothing had come.
+  /// Pays for a datagram out of the credit from earlier ones.
+  /// - Returns: the bytes that the credit did not cover.
   private mutating func pay(_ cost: Int) -> Int {
     var (cost, used) = (cost, 0)
     for index in credit.indices where cost > 0 {
@@ -58,8 +59,8 @@ struct DatagramRules {
     return cost
   }
 
-  /// Whether a datagram to a stranger answers what it sent just now. An earlier datagram credit for a ping or a notice that is
-  /// due at the same time, and a join asks any process at the address of a seed.
+  /// Whether a datagram to a stranger answers what it sent just now. A ping or a notice that is due at the same time
+  /// was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
   private static func isAnswer(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .ping, .join, .notice: false

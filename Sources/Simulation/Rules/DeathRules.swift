@@ -7,7 +7,7 @@ struct DeathRules {
   /// A member that the process suspects.
   private struct Suspect {
     var address: Address
-    /// Pings of the process to it since then or since its last answer, and those of the probe that failed before.
+    /// The process's pings to it since the suspicion began or it last answered, plus those of the failed probe.
     var pings: Int
     /// The nonces of the latest pings, and when they were sent.
     var nonces: [(nonce: UInt64, at: Instant)] = []
@@ -15,7 +15,7 @@ struct DeathRules {
 
   private let pingsBeforeDeath: Int
   private var suspects: [Suspect] = []
-  /// Members whose ports refused this process when it tried them last.
+  /// Members whose ports refused this process at its last attempt.
   private var refused: Set<Address> = []
 
   init(pingsBeforeDeath: Int = 0) { self.pingsBeforeDeath = pingsBeforeDeath }
@@ -42,7 +42,7 @@ struct DeathRules {
         if Host.slot(of: address).map({ $0 >= slots }) ?? true {
           findings.broken(.membersExist, "no process ever had \(address)")
         }
-        // What refused before was the port of an earlier process.
+        // An earlier refusal came from the port of an earlier process.
         if to == .alive { refused.remove(address) }
         let pings = suspects.first { $0.address == address }?.pings ?? 0
         suspects.removeAll { $0.address == address }
@@ -62,14 +62,15 @@ struct DeathRules {
     }
   }
 
-  /// A suspect that answers one of our pings has to miss all the others anew. Each ping has one answer; networks duplicate.
+  /// An answer from a suspect resets its count of missed pings. Only one answer per ping counts, because networks
+  /// duplicate datagrams.
   private mutating func noteAnswer(_ bytes: [UInt8], at now: Instant) {
     guard let peek = Peek(bytes), peek.kind == .ack,
       let index = suspects.firstIndex(where: { $0.address == peek.sender }),
       let message = try? Wire.decode(bytes, cluster: DeathRules.cluster),
       let ping = suspects[index].nonces.firstIndex(where: { $0.nonce == message.nonce })
     else { return }
-    // A node forgets its requests after five seconds. An answer about then may count or not.
+    // A node forgets its requests after five seconds. An answer around that time may or may not count.
     let isInTime = now - suspects[index].nonces.remove(at: ping).at < .seconds(4)
     if isInTime { suspects[index].pings = 0 }
   }

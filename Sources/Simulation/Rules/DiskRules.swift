@@ -1,8 +1,9 @@
-// A node with a disk promises that a write which it answered survives. So nobody may see the write before the disk has it.
+// A node with a disk promises that a write which it answered survives. So nobody may see the write before the disk has
+// it.
 
 internal import Gossip
 
-/// The rules of what one machine's disk has. It outlives the machine's processes.
+/// The rules about one machine's disk, which outlives the machine's processes.
 struct DiskRules: Sendable {
   /// The last stamp that the disk has for certain; nil without a disk.
   private(set) var synced: Stamp?
@@ -27,7 +28,7 @@ struct DiskRules: Sendable {
         answered = max(answered, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
       case .publish(let stamp):
-        // The node shows what others bring at once, because they have it.
+        // The node shows other nodes' stamps at once, because those nodes have them.
         switch step.event {
         case .setRequested, .timePassed, .stored:
           if stamp > synced { findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)") }
@@ -38,7 +39,7 @@ struct DiskRules: Sendable {
         if let stamp = Peek(bytes)?.stamp, stamp > synced, stamp > step.stamp {
           findings.broken(.writesAreStored, "sends \(stamp), and the disk has \(synced)")
         }
-      // No clock allowed what was given up.
+      // The node gave up a stamp that no clock allowed.
       case .retract(let stamp): answered = min(answered, stamp)
       case .notify, .watch, .dial, .answer, .resolve, .readiness, .report, .left, .store: break
       }

@@ -1,6 +1,6 @@
 // What rules find. All rules get one collector and go on checking, so that a rule that is left out hides no other.
 
-/// Collects what is broken; the first counts.
+/// Collects broken rules; only the first counts.
 struct Findings {
   /// A broken rule, and how it was broken.
   typealias Finding = (rule: Violation.Rule, detail: String)

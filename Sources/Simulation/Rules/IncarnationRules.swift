@@ -1,6 +1,7 @@
-// What a node believes: it lists no member at an incarnation that nobody gave it, and an active member's own word counts.
+// What a node believes: it lists no member at an incarnation that nobody gave it, and an active member's own word
+// counts.
 //
-// Looking costs a search in the member list, so that it can be done after every step. The truth, known here and to no
+// A check costs only one search in the member list, so it can run after every step. The truth, known here and to no
 // node, is which incarnation each process really gave itself, and what liars claimed.
 
 internal import Gossip
@@ -57,7 +58,8 @@ struct IncarnationRules {
       word.incarnation == message.sender.incarnation
     else { return }
     let after = node.claim(about: before.address)
-    // A node that slept for longer than others remember forgets everybody as it wakes up, and then hears a stranger.
+    // A node that slept for longer than the tombstone lifetime forgets everybody as it wakes up, and then hears a
+    // stranger.
     if after == nil, slept(step) { return }
     if let after, after.incarnation > word.incarnation { return }
     if let after, after.incarnation == word.incarnation, after.state == .alive { return }

@@ -1,5 +1,5 @@
 // What must hold after each step of every node, whatever the network does. The rules look from outside, at what goes
-// into a node and what comes out of it, so that a fault of the node cannot hide itself.
+// into a node and what comes out of it, so that a bug in the node cannot hide.
 //
 // Each rule, or group of rules about one thing, is a type with its own state. It knows no other rule. Here they get
 // what they need: the step, the node, and the truths that several of them share (`WriteHistory`, `Incarnations`,
@@ -9,12 +9,13 @@
 
 internal import Gossip
 
-/// All rules of each step.
+/// All rules that are checked at each step.
 struct Invariants {
   /// The rules that watch one process.
   private struct Process {
     var settings = Settings()
-    /// It advertises another's address. A process may say what it likes about itself only if the address is its own.
+    /// Whether the process advertises another's address. It may say what it likes about itself only if the address is
+    /// its own.
     var isImpostor = false
     var answers = AnswerRules()
     var stamps: StampRules
@@ -81,7 +82,7 @@ struct Invariants {
   /// The host's process knows these members from its first moment.
   mutating func acquaint(_ host: Int, with members: [Address]) { processes[host].reached.acquaint(with: members) }
 
-  /// Something was done from outside that may be in the way.
+  /// Notes an outside action that may have blocked or cleared a path.
   mutating func note(_ now: Surroundings, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
     reach.note(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
   }

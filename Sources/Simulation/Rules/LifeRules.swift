@@ -11,7 +11,7 @@ struct LifeRules {
     if step.event == .leaveRequested { isAskedToLeave = true }
     for effect in step.effects {
       switch effect {
-      // It found out later that others may know the value.
+      // The node found out later that others may know the value.
       case .readiness(.heldBack): isReady = false
       case .report(.ready):
         if isReady { findings.broken(.lifeIsOrdered, "ready twice") }

@@ -10,11 +10,12 @@ struct Lives {
   }
 
   private var ofClaims: [Key: [Int]] = [:]
-  /// What a liar with a member's cookie called itself. The member's next process may take the same incarnation.
+  /// The incarnations that a liar with a member's cookie claimed for itself. The member's next process may take the
+  /// same one.
   private var ofLiars: Set<Key> = []
   /// Members in whose name a liar claimed to know of no write.
   private var misquoted: Set<Key> = []
-  /// The stamps of each process in their order, from the first on.
+  /// The stamps of each process, oldest first.
   private var stamps: [[Stamp]] = []
 
   /// A process starts with this stamp. Returns its number.
@@ -45,10 +46,10 @@ struct Lives {
     misquoted.insert(Key(address: address, incarnation: incarnation))
   }
 
-  /// Whether the process of this incarnation ever held this stamp; nil when nobody had the incarnation, or a liar too, and when a
-  /// liar claimed this stamp for it.
-  /// There may be two: a process whose clock was turned back outbids what others think of the one before it, which may
-  /// have outbid more, elsewhere. Nobody can tell these two apart.
+  /// Whether the process of this incarnation ever held this stamp; nil if no process had the incarnation, if a liar had
+  /// it too, or if a liar claimed this stamp for it. Two processes may share an incarnation: one whose clock was turned
+  /// back outbids what others remember of its predecessor, which may have reached that number elsewhere. Nobody can
+  /// tell the two apart.
   func held(_ address: Address, _ incarnation: UInt64, _ stamp: Stamp) -> Bool? {
     let key = Key(address: address, incarnation: incarnation)
     guard !ofLiars.contains(key), let lives = ofClaims[key], stamp != .initial || !misquoted.contains(key) else {

@@ -2,14 +2,14 @@
 
 internal import Gossip
 
-/// Since when pairs of hosts reach each other.
+/// Since when each pair of hosts has been able to reach each other.
 struct Paths {
   /// By pairs of hosts; the distant future while something is in the way.
   private var since: [[Instant]] = []
-  /// Since when names stand for what they should.
+  /// Since when names have resolved correctly.
   private(set) var namesSince = Instant(microseconds: 0)
 
-  /// As many as a trial can have. Each action from outside looks at all pairs, which a thousand hosts would do a
+  /// As many hosts as a trial can have. Each action from outside looks at all pairs, which a thousand hosts would do a
   /// thousand times as they start.
   static let mostHosts = 50
 

@@ -2,9 +2,9 @@
 
 internal import Gossip
 
-/// What one process must have told the others, and which of them.
+/// What one process must have told the others, and which members it must have told.
 struct Reach {
-  /// A stamp that it took over.
+  /// A stamp that the process adopted.
   struct Held {
     var since: Instant
     var stamp: Stamp
@@ -28,7 +28,7 @@ struct Reach {
 
   func lists(_ address: Address, since time: Instant) -> Bool { listed[address].map { $0 < time } ?? false }
 
-  /// What it held at that time; nil when it did not run yet.
+  /// What it held at that time; nil if it was not running yet.
   func held(at time: Instant) -> Held? { history.last { $0.since <= time } }
 
   mutating func note(_ step: Step, own address: Address, tombstoneLifetime: Duration) {
@@ -50,6 +50,6 @@ struct Reach {
     }
   }
 
-  /// More than arrive while a stamp travels.
+  /// More stamps than can arrive while one spreads.
   private static let kept = 256
 }

@@ -1,22 +1,23 @@
 // No write ignores what members within reach hold: a client's write goes on top of what every member has held for
-// longer than a stamp travels.
+// longer than a stamp takes to spread.
 //
-// The protocol promises no more than that stamps spread, so the rule says when that is certain. Since before one host
-// took its stamp over, nothing was in the way between it and the other, and each listed the other: then it pushed the
-// stamp to the other or, where it lists more members than it pushes to, to its neighbours in the ring, and these to
-// theirs. And a process asked its seed as it started, if the seed was running, could be reached and is what its name
-// stands for. If a node took over a stamp under faults, its pushes may be in vain, and only the next probe finds the
-// stamp, which may take a minute at the worst local health. We cannot hold writes to that, and another rule says that
-// all agree in the end.
+// The protocol only promises that stamps spread, so the rule says when that is certain. Suppose that the path between
+// two hosts was clear, and each listed the other, since before one of them adopted its stamp. Then that host pushed the
+// stamp to the other or, if it lists more members than it pushes to, to its neighbours in the ring, which pushed it to
+// theirs. Also, a starting process asked its seed, provided that the seed was running and reachable and its name
+// resolved correctly. But if a node adopted a stamp during faults, its pushes may be lost, and only the next probe
+// finds the stamp, which may take a minute at the worst local health. We cannot hold writes to that; another rule says
+// that all nodes agree in the end.
 //
-// Rejected: the same of every write, ready or not (a partition's sides write behind each other, and say so later).
+// Rejected: demanding the same of every write, ready or not (the sides of a partition write behind each other's backs,
+// and report it later).
 
 internal import Gossip
 
 /// The rule about what a client's write goes on top of.
 struct ReachRule {
   private var paths = Paths()
-  /// Of each host's process.
+  /// One for each host's process.
   private var reaches: [Reach] = []
 
   mutating func addHost() { reaches.append(Reach()) }
@@ -28,7 +29,7 @@ struct ReachRule {
     paths.note(now, network, isQuiet: isQuiet, namesAreTrue: namesAreTrue)
   }
 
-  /// A process accepted a client's write: what it wrote on top of is what others held, as far as that is certain.
+  /// If the process accepted a client's write, checks that the write went on top of what others certainly held.
   mutating func check(_ step: Step, _ node: Node, _ now: Surroundings, _ findings: inout Findings) {
     if now.hosts.count <= Paths.mostHosts, now.isWell(step.host), let base = base(of: step) {
       checkWrite(step, on: base, now, &findings)
@@ -38,7 +39,7 @@ struct ReachRule {
   }
 
   private func checkWrite(_ step: Step, on base: UInt64, _ now: Surroundings, _ findings: inout Findings) {
-    // It does not take what its clock does not allow.
+    // A node does not accept a generation that its clock does not allow.
     let ceiling = Ceiling(wall: step.wall, released: now.hosts[step.host].settings.released).forMembers
     for other in now.hosts.indices where other != step.host && now.isWell(other) {
       guard let stamp = certain(for: step.host, from: other, above: base, now), base < stamp.generation,
@@ -49,15 +50,15 @@ struct ReachRule {
     }
   }
 
-  /// What a host must have learnt of another's stamp by now; nil when that is not certain, or when the other held nothing
-  /// above this generation: nearly always, and then there is no need to look at all paths.
+  /// What a host must have learnt of another's stamp by now; nil when that is not certain, or when the other held
+  /// nothing above this generation. That is nearly always so, and then there is no need to look at all paths.
   private func certain(for host: Int, from other: Int, above base: UInt64, _ now: Surroundings) -> Stamp? {
     let latest = now.time - ReachRule.spreading
     let clear = paths.since(host, other)
     guard clear <= latest else { return nil }
     let (ours, theirs) = (reaches[host], reaches[other])
     guard let held = theirs.held(at: latest), base < held.stamp.generation else { return nil }
-    // It asked its seeds as it started.
+    // A process asks its seeds when it starts.
     let isSeed = now.hosts[host].seeds.contains { $0.contains(other) }
     let hasAsked = isSeed && clear <= ours.started && paths.namesSince <= ours.started
     let asked = hasAsked ? theirs.held(at: ours.started)?.stamp : nil
@@ -90,7 +91,7 @@ struct ReachRule {
     }
     if case .notified = step.event { return nil }
     if step.event == .stored { return nil }
-    // What is published with the answer is what was written, whatever is answered.
+    // The stamp published with the answer is the one that was written, whatever the answer says.
     var written: Stamp?
     for effect in step.effects {
       switch effect {
@@ -102,7 +103,7 @@ struct ReachRule {
     return nil
   }
 
-  /// How long a stamp takes to all members within reach: ten hops, each with the delay of a quiet network and overtaken
-  /// once.
+  /// How long a stamp takes to reach all members within reach: ten hops, each with the delay of a quiet network and
+  /// overtaken once.
   private static let spreading: Duration = .milliseconds(400)
 }

@@ -1,7 +1,7 @@
 // Compares what a client hears about the copies of its write with what processes and their disks really had.
 //
 // A member that is counted may have crashed a moment ago, or come back at another address while the old one is still
-// listed. So we count every process that ever held as much, and not every host.
+// listed. So we count every process that ever held this stamp or a later one, and not every host.
 
 internal import Gossip
 

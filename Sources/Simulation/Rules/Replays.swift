@@ -1,7 +1,7 @@
 // Whether a node depends on nothing but its events.
 //
-// Everything that repeats a run relies on that: a trial's seed, and `/trace`, which shows what a node in production did. If a
-// node read a clock by itself, or depended on the order of a hash table, no other rule would notice.
+// Everything that repeats a run relies on that: a trial's seed, and `/trace`, which shows what a node in production
+// did. If a node read a clock by itself, or depended on the order of a hash table, no other rule would notice.
 
 internal import Gossip
 
@@ -9,7 +9,7 @@ internal import Gossip
 struct Replays {
   private var past: [Recorder] = []
 
-  /// Bytes for each host. A minute of a quiet node takes a tenth of them; of a flooded one, only some seconds fit.
+  /// Bytes for each host. A minute of a quiet node takes a tenth of them; for a flooded node, only a few seconds fit.
   private static let memory = 1 << 20
 
   /// A process of the host starts, and begins a new record.

@@ -1,4 +1,4 @@
-// Whether a node learnt something from a datagram that its seal refused.
+// Whether a node learnt something from a datagram that its seal rejected.
 
 internal import Gossip
 
@@ -6,7 +6,8 @@ internal import Gossip
 struct SealCheck {
   private let stamp: Stamp
   private let members: Int
-  /// Its own doing: clients' writes that waited, and stamps that it gave up because of its clock. Both may be due at any event.
+  /// Changes that the node causes itself: clients' writes that waited, and stamps that it gave up because of its clock.
+  /// Both may be due at any event.
   private let own: [UInt64]
 
   init(of node: Node) {

@@ -11,7 +11,7 @@ struct StampRules {
   private var lost: Set<Stamp> = []
   /// What the writes that wait for the disk were made on top of, by generation.
   private var grounds: [UInt64: Stamp] = [:]
-  /// Generations whose write was made in one step with the one before, which is its ground.
+  /// Generations whose write was made in one step with the one before, and on top of it.
   private var chained: Set<UInt64> = []
   /// What the next write is made on top of.
   private var latest: Stamp
@@ -21,7 +21,7 @@ struct StampRules {
   /// - Parameter stamp: what the process begins with.
   init(_ stamp: Stamp = .initial) { (published, latest) = (stamp, stamp) }
 
-  /// - Parameter released: the setting from which the node's clock ceiling comes.
+  /// - Parameter released: the setting from which the node derives its ceiling.
   mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
     noteGround(step)
     var before = published
@@ -61,7 +61,8 @@ struct StampRules {
     if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }
   }
 
-  /// Notes what a write that nobody sees yet was made on top of. If a step has several, they are made on top of each other.
+  /// Notes what a write that nobody sees yet was made on top of. If a step has several, they are made on top of each
+  /// other.
   private mutating func noteGround(_ step: Step) {
     defer { latest = step.latest }
     guard step.latest != step.stamp, step.latest != latest else { return }
@@ -72,8 +73,8 @@ struct StampRules {
     }
   }
 
-  /// - Parameter isLatest: whether no write of the process waits for the disk. One that does was made on top of those before it,
-  ///   and keeps them from being lost.
+  /// - Parameter isLatest: whether no write of the process waits for the disk. A waiting write was made on top of the
+  ///   earlier ones, and keeps them from being lost.
   private func checkPublished(
     _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout Findings
   ) {
@@ -96,7 +97,7 @@ struct StampRules {
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// How many of the accepted writes were lost if this led to the last stamp: at least, and at most.
+  /// The least and the most accepted writes that were lost, if this path led to the last stamp.
   func losses(_ way: WriteHistory.Way) -> ClosedRange<Int> {
     let fates = accepted.map { way.passes($0) }
     return fates.count { $0 == false }...fates.count { $0 != true }

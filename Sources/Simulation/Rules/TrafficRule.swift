@@ -7,7 +7,7 @@ struct TrafficRule {
   private let settings: Settings
   private var since = Instant(microseconds: 0)
   private var sent = 0
-  /// Datagrams that came and want an answer.
+  /// Received datagrams that call for an answer.
   private var requests = 0
   /// When a client last began to wait for copies, which it does for less than a second.
   private var awaited: Instant?
@@ -30,7 +30,7 @@ struct TrafficRule {
     findings.broken(.trafficIsBounded, "\(sent) datagrams in a second, \(requests) requests")
   }
 
-  /// The pings of a second and their burst (`CopyWaits`).
+  /// One second's worth of pings, plus their burst (`CopyWaits`).
   private static let forCopies = 656
 
   /// The quick pings to a member whose port refuses: before and after it is accused.
@@ -44,9 +44,9 @@ struct TrafficRule {
   }
 
   /// The sum of everything that limits a node: pushes and single answers, each with its burst; verifying pings that
-  /// answer no request; the addresses of seeds, for which a node has a second of its own after its start; a probe a
-  /// period with all its tries; pings of every other member as a suspect; and goodbyes, joins and pulls, which are
-  /// some tens.
+  /// answer no request; the addresses of seeds, for which a node has a second of its own after its start; one probe per
+  /// period with all its retries; pings of every other member as a suspect; and goodbyes, joins and pulls, which add a
+  /// few dozen.
   private func limit(members: Int) -> Int {
     func times(_ interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
     let probe = settings.directPings.count + settings.indirectPings.count * settings.helpers

@@ -1,14 +1,14 @@
 // The rules that a cluster must keep, and the report of a broken one.
 //
 // Each rule says one thing, so that its name in a report is half of the diagnosis, and so that we can plant a bug for
-// each that no other rule finds (`PlantedBugTests`). Rejected: one rule "the cluster agrees", which every fault of the
+// each that no other rule finds (`PlantedBugTests`). Rejected: one rule "the cluster agrees", which every bug in the
 // protocol breaks sooner or later, and which does not say where to look.
 
 package import Gossip
 
 /// A rule that was broken, when and by whom.
 package struct Violation: Equatable, Sendable, CustomStringConvertible {
-  /// The rules of each step, of the end of all faults, and of the quiet after it.
+  /// The rules for each step, for the end of the faults, and for the quiet after that.
   package enum Rule: String, CaseIterable, Sendable {
     // After each step, whatever the network does.
 
@@ -24,7 +24,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case answersAreTrue
     /// When another value takes the generation of a write, the node that accepted the write reports it as contested.
     case lossIsTold
-    /// No write is reported as contested by one that was made on top of it, and none twice without being restored.
+    /// No write is reported as contested by a write that was made on top of it, or reported twice without being
+    /// restored in between.
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
@@ -36,12 +37,12 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case writesAreOnTop
     /// No datagram is longer than its kind may be, or goes where none can arrive.
     case datagramSize
-    /// A stranger gets no more bytes than it sent, and makes nodes send no more to anybody else.
+    /// A stranger gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
     case noAmplification
     /// An address that has never answered a process gets no notify from it and hardly any datagrams, no matter who
     /// mentions the address.
     case reachedBeforeUsed
-    /// No process sends more datagrams in a second than its limits and the requests that came allow.
+    /// No process sends more datagrams in a second than its limits and incoming requests allow.
     case trafficIsBounded
     /// Deadlines move on: after a node has run its timers nothing is due, except for a few parts that take turns.
     case deadlineMovesOn
@@ -53,7 +54,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case incarnationsAreOwn
     /// No accusation names an accuser that did not make it.
     case accusationsAreOwn
-    /// A node that hears an active member's own newer word lists it as alive: no lie about a member survives its answer.
+    /// A node that hears an active member's own newer word lists it as alive: no lie about a member survives its
+    /// refutation.
     case ownWordCounts
     /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough.
     case deathIsProven
@@ -62,7 +64,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case copiesAreShownTruly
     /// No client hears of more copies of its write than there are, in memory or on disks.
     case receiptsAreTrue
-    /// What a seal refuses changes no value, and makes nobody a member. A node that requires seals takes nothing without one.
+    /// A datagram that a seal rejects changes no value and adds no member. A node that requires seals accepts nothing
+    /// without one.
     case sealsHold
     /// No node says twice that it is ready, or leaves without being asked.
     case lifeIsOrdered
@@ -79,9 +82,10 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case oneValue
     /// No process counts more of its writes as lost than were lost, and none takes a loss back.
     case lossesAreReal
-    /// Each write that was lost is counted by the process that accepted it, if not as lost, then as contested or unknown.
+    /// Each write that was lost is counted by the process that accepted it, if not as lost, then as contested or
+    /// unknown.
     case lossesAreCounted
-    /// No node lists an active member as suspect, dead or left.
+    /// No node lists a running member as suspect, dead or left.
     case aliveIsAlive
     /// No node lists a process that is not running as alive or suspect.
     case deadIsDead
@@ -90,16 +94,16 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
 
     // And then, in quiet.
 
-    /// Nodes forget a member that has gone in time, and the memory of a node that slept does not bring it back.
+    /// Nodes forget a departed member in time, and a node that slept does not bring it back.
     case deadAreForgotten
 
     /// Any node accepts a write, and the write stays.
     case writable
     /// Every node learns that every other holds what it holds.
     case allAreCurrent
-    /// All keep agreeing, and nobody is accused.
+    /// All nodes keep agreeing, and nobody is accused.
     case quiescent
-    /// Most know that a node has left before anybody finds it dead.
+    /// Most nodes know that a node has left before anybody finds it dead.
     case goodbyeIsHeard
     /// Replaying what a process saw in its last minute ends in the same node.
     case replaysAreExact

@@ -1,7 +1,8 @@
 // Nobody writes behind the cluster's back. A new process neither vouches for the value nor writes on top of it before
 // it has heard a process that vouches, or has waited for one in vain. By induction, the stamp that it starts from is
-// one that the cluster held. While a seed has not answered, the wait for it is longer: that seed may know the value, and
-// two newcomers must not start each other without it. The rule reads the headers of datagrams, on their way in and out.
+// one that the cluster held. While a seed has not answered, the wait for it is longer: that seed may know the value,
+// and two newcomers must not make each other ready without it. The rule reads the headers of datagrams, on their way in
+// and out.
 
 internal import Gossip
 
@@ -12,17 +13,17 @@ struct VouchingRule {
   private let seedTimeout: Duration
   /// The addresses that each seed had last; nil before it was looked up.
   private var seeds: [[Address]?]
-  /// The sources and senders of what came in, and the process's own address.
+  /// The sources and senders of received datagrams, and the process's own address.
   private var heard: Set<Address>
-  /// A datagram of a process that vouches came in, or the wait is over. What the adversary says about itself does not
-  /// count.
+  /// Whether a datagram arrived from a process that vouches, or the wait is over. What the adversary says about itself
+  /// does not count.
   private var mayVouch = false
 
   /// - Parameters:
   ///   - address: what the process advertises.
   ///   - started: when it began.
-  ///   - seeds: how many it has. Zero if it advertises another's address: behind a port mapping, the rule cannot see that it
-  ///     met itself at one.
+  ///   - seeds: how many it has. Zero if it advertises another's address: behind a port mapping, the rule cannot see
+  ///     that the process met itself at a seed's address.
   init(
     of address: Address? = nil, from started: Instant = Instant(microseconds: 0), seeds: Int = 0,
     _ settings: Settings = Settings()

@@ -1,12 +1,12 @@
 // What really happened to each write: the truth with which we compare a node's account of lost writes.
 //
-// A node sees hashes of the last few stamps. The simulation sees everything: a node writes on top of what it held. So the
-// history of the value is a tree, and a write is lost when it is not on the path from the first stamp to the last.
+// A node sees hashes of the last few stamps. The simulation sees everything: a node writes on top of what it held. So
+// the history of the value is a tree, and a write is lost when it is not on the path from the first stamp to the last.
 //
-// In two cases even the truth does not say whether a write was kept. Somebody outside brought a stamp: nobody knows
-// what it was written on top of. And two nodes wrote one value in one generation on top of different ones: both of
-// those led to the same stamp. So there are writes that were kept for certain, writes that were lost for certain, and
-// others.
+// In two cases even the truth does not say whether a write was kept. If somebody outside brought a stamp, nobody knows
+// what it was written on top of. And if two nodes wrote the same value in the same generation on top of different
+// stamps, both of those led to the same stamp. So there are writes that were kept for certain, writes that were lost
+// for certain, and others.
 
 internal import Gossip
 
@@ -47,12 +47,12 @@ struct WriteHistory {
     }
   }
 
-  /// The way to a stamp, back to this generation.
+  /// The path to a stamp, back to this generation.
   func way(to stamp: Stamp, from generation: UInt64 = 0) -> Way {
     var way = Way(stamps: [stamp.generation: [stamp]], begin: generation)
     var (earlier, current): (UInt64, Set<Stamp>) = (stamp.generation, [stamp])
     while earlier > generation {
-      // A stamp of unknown origin ends the way.
+      // A stamp of unknown origin ends the path.
       guard current.allSatisfy({ !brought.contains($0) && parents[$0] != nil }) else {
         way.begin = earlier
         return way
@@ -64,7 +64,7 @@ struct WriteHistory {
     return way
   }
 
-  /// Whether one was certainly written on top of the other, directly or by way of others.
+  /// Whether one stamp was certainly written on top of the other, directly or by way of others.
   func isWritten(_ stamp: Stamp, onTopOf other: Stamp) -> Bool {
     stamp.generation > other.generation && way(to: stamp, from: other.generation).passes(other) == true
   }

@@ -119,7 +119,7 @@ extension HostSet {
 }
 
 extension Conditions {
-  /// What is worse than without them.
+  /// The faults of these conditions, in words.
   fileprivate var inWords: String {
     var words: [String] = []
     if loss > 0 { words.append("\(loss.inPercent) is lost") }

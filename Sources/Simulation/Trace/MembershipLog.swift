@@ -8,7 +8,7 @@ package struct MembershipLog: Sendable {
   /// One change of one member in one node's list.
   package struct Change: Equatable, Sendable {
     package var time: Instant
-    /// Whose list.
+    /// The host whose list changed.
     package var observer: Int
     package var address: Address
     package var from: MemberStatus?
@@ -25,8 +25,8 @@ package struct MembershipLog: Sendable {
   /// Members marked dead whose process had ended.
   package private(set) var trueDeaths = 0
 
-  /// Takes in one change. The change says whether the member ran: handing the cluster in, of which this log is a part,
-  /// would copy all changes so far for each new one.
+  /// Takes in one change. The change says whether the member was running, because passing in the cluster, which
+  /// contains this log, would copy all changes so far for each new one.
   mutating func note(_ change: Change) {
     changes.append(change)
     switch (change.to, change.wasRunning) {

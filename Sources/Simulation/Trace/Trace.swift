@@ -1,5 +1,5 @@
 // What a run leaves behind: a hash of everything that happened, which two runs of one seed must share, and, on request,
-// lines for people. To read a run that failed, run it again; so no run pays for lines that nobody reads.
+// lines for people. To read a failed run, run it again; that way no run pays for lines that nobody reads.
 
 package import Gossip
 
@@ -15,8 +15,8 @@ package struct Trace: Sendable {
 
   /// Which lines are written, and in which words.
   package struct Telling: Sendable {
-    /// Every event and effect; otherwise only what was done to the cluster, the answers to clients, and what nodes
-    /// report.
+    /// Whether to write every event and effect, or only what was done to the cluster, the answers to clients, and what
+    /// nodes report.
     package var isWhole: Bool
     /// What the log of a node with these seeds says about a report. The log has its own words, which we do not know
     /// here.
@@ -30,7 +30,7 @@ package struct Trace: Sendable {
 
   init(telling: Telling?) { self.telling = telling }
 
-  /// - Parameter isDone: whether it makes sense now; if not, it is left out.
+  /// - Parameter isDone: whether the action makes sense now; if not, it gets no line.
   mutating func note(_ action: Action, at time: Instant, isDone: Bool) {
     add(0xA, time)
     if isDone, telling != nil { lines.append("\(time.inWords) -- \(action.inWords)") }
