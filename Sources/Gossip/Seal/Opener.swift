@@ -1,8 +1,8 @@
-// Opens the datagrams of others, and refuses what comes twice.
+// Opens the datagrams of others, and drops replays.
 //
-// For each process that has proved itself with a tag, a node keeps the derived key and the numbers that it has seen. A stranger
-// cannot add to this list. Whoever knows the name of a key, which is no secret, can make a node derive one for each datagram. That
-// takes some microseconds and leaves nothing behind.
+// For each process that has proved itself with a tag, a node keeps the derived key and the numbers that it has seen. A
+// stranger cannot add to this list. Anybody who knows the name of a key, which is no secret, can make a node derive a
+// process key for each datagram. That takes some microseconds and leaves nothing behind.
 
 /// The processes whose datagrams a node has opened.
 struct Opener: Sendable {
@@ -29,12 +29,13 @@ struct Opener: Sendable {
     }
   }
 
-  /// In the order of their boot ids.
+  /// The senders, in the order of their boot ids.
   private var senders: [Sender] = []
   private var opened: UInt64 = 0
   private let limit: Int
 
-  /// - Parameter limit: of senders. If there are more, the node forgets those that have been silent for longest.
+  /// - Parameter limit: the most senders to remember. If there are more, the node forgets those that have been silent
+  ///   for longest.
   init(limit: Int) { self.limit = limit }
 
   var count: Int { senders.count }
@@ -74,19 +75,20 @@ struct Opener: Sendable {
     senders.removeAll { $0.heard < middle }
   }
 
-  /// The sender of this datagram answered a request of ours with it. A recorded one cannot, because requests have nonces.
+  /// The sender of this datagram answered a request of ours with it. A recorded datagram cannot do that, because
+  /// requests have nonces.
   mutating func prove(_ sealed: [UInt8], at now: Instant) {
     let (place, isKnown) = self.place(of: SealedDatagram.boot(in: sealed))
     guard isKnown, !senders[place].window.isProven else { return }
     senders[place].window.prove(SealedDatagram.counter(in: sealed), at: now)
   }
 
-  /// This sender answered with a plain datagram. Only people want to know, while a cluster gets its first key.
+  /// This sender answered with a plain datagram. This matters only to operators, while a cluster gets its first key.
   mutating func heardPlain(from address: Address?) {
     for place in senders.indices where senders[place].address == address { senders[place].isPlain = true }
   }
 
-  /// The position of this process, or that at which it would be.
+  /// The position of this process, or the position where it would be inserted.
   private func place(of boot: BootID) -> (Int, isKnown: Bool) {
     let place = Search.first(below: senders.count) { senders[$0].boot >= boot }
     return (place, place < senders.count && senders[place].boot == boot)

@@ -1,7 +1,7 @@
 // The seal of one node: what happens to its datagrams between the protocol and the network.
 //
-// The protocol itself knows nothing about it. It gets datagrams as they were before they were sealed, and hears of those that
-// were dropped (`Event.dropped`).
+// The protocol itself knows nothing about it. It gets datagrams as they were before they were sealed, and hears of
+// those that were dropped (`Event.dropped`).
 
 /// Seals what a node sends, and opens what it receives.
 package struct Seal<Key: SealKey>: Sendable {
@@ -12,8 +12,8 @@ package struct Seal<Key: SealKey>: Sendable {
   private var counter: UInt64 = 0
   private var opener: Opener
 
-  /// Twice as many senders as there may be members: if there are more, half of them are forgotten at once, and those must not
-  /// be members. They take 7 MB.
+  /// Twice as many senders as there may be members: if there are more, half of them are forgotten at once, and those
+  /// must not be members. They take 7 MB.
   package static var usualSenders: Int { 20_000 }
 
   /// - Parameters:
@@ -26,7 +26,7 @@ package struct Seal<Key: SealKey>: Sendable {
     opener = Opener(limit: senders)
   }
 
-  /// From now on these keys count. The counter goes on, so that others keep what they know of this process.
+  /// Switches to these keys. The counter continues, so that others keep what they know of this process.
   package mutating func use(_ ring: KeyRing<Key>) {
     if ring.first != self.ring.first { processKey = ring.first.processKey(cluster: cluster, boot: boot) }
     self.ring = ring
@@ -42,9 +42,9 @@ package struct Seal<Key: SealKey>: Sendable {
     return processKey.seal(SealedDatagram.hiddenPart(of: plain), into: &sealed) ? sealed : nil
   }
 
-  /// What came, as the protocol reads it.
-  /// - Parameter isFromHere: whether it came from this machine. Our own datagrams come back if a seed is ourselves, which tells us
-  ///   that we are the first node. If they come from elsewhere, somebody has recorded them.
+  /// Opens a received datagram, and returns it as the protocol reads it.
+  /// - Parameter isFromHere: whether it came from this machine. Our own datagrams come back if we are our own seed,
+  ///   which tells us that we are the first node. If they come from elsewhere, somebody has recorded them.
   package mutating func open(
     _ bytes: [UInt8], isFromHere: @autoclosure () -> Bool, at now: @autoclosure () -> Instant
   ) throws(DecodeError) -> [UInt8] {
@@ -59,14 +59,14 @@ package struct Seal<Key: SealKey>: Sendable {
     return try opener.open(bytes, with: ring, at: now)
   }
 
-  /// The node has handled this datagram, and it answered a request of ours, so it is no recording. From the first sealed answer of a
-  /// process on, its earlier datagrams are refused. A plain answer shows that its sender does not seal.
+  /// The node has handled this datagram, and it answered a request of ours, so it is not a replay. After a process's
+  /// first sealed answer, its earlier datagrams are refused. A plain answer shows that its sender does not seal.
   package mutating func prove(_ bytes: [UInt8], at now: Instant) {
     guard SealedDatagram.isSealed(bytes) else { return opener.heardPlain(from: Peek(bytes)?.sender) }
     if bytes.count >= SealedDatagram.leastSize { opener.prove(bytes, at: now) }
   }
 
-  /// Who sealed with which key.
+  /// The key that each process sealed with.
   package var keysInUse: KeysInUse {
     KeysInUse(own: ring.mode == .accept ? nil : ring.firstID, others: opener.uses)
   }
@@ -75,14 +75,15 @@ package struct Seal<Key: SealKey>: Sendable {
 /// The key with which a process sealed its last datagram.
 struct KeyUse: Sendable {
   let address: Address
-  /// When that came, counted in datagrams.
+  /// When that datagram came, counted in datagrams.
   let heard: UInt64
   let id: KeyID
 }
 
-/// Who sealed with which key, taken out of a seal so that datagrams need not wait while members are looked up.
+/// The key that each process sealed with, copied out of a seal so that datagrams need not wait while members are looked
+/// up.
 package struct KeysInUse: Sendable {
-  /// That of this node; nil while it does not seal.
+  /// This node's key; nil while it does not seal.
   let own: KeyID?
   let others: [KeyUse]
 
@@ -91,7 +92,7 @@ package struct KeysInUse: Sendable {
     let uses = others.sorted { ($0.address, $0.heard) < ($1.address, $1.heard) }
     for index in members.indices {
       let address = members[index].address
-      // The latest of several processes at one address is the last of them.
+      // Of several processes at one address, the most recently heard one sorts last.
       let next = Search.first(below: uses.count) { uses[$0].address > address }
       members[index].sealKey =
         members[index].isSelf ? own : next > 0 && uses[next - 1].address == address ? uses[next - 1].id : nil

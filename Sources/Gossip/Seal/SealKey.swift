@@ -1,24 +1,26 @@
-// The keys of a cluster, as far as a seal needs to know them. Whoever has one may read and send datagrams.
+// The keys of a cluster, as far as a seal needs to know them. Anybody who has one may read and send datagrams.
 //
-// The core imports nothing, so it has no cipher: the agent brings a real one, and the simulation a toy. Everything else about
-// seals is here, so that trials run the same code as a node: which key seals, what is refused, and what came before. Rejected: a
-// model of it in the simulation, which would show that the model is right.
+// The core imports nothing, so it has no cipher: the agent brings a real one, and the simulation a toy. Everything else
+// about seals is here, so that trials run the same code as a node: which key seals, what is refused, and what counts as
+// a replay. Rejected: a model of it in the simulation, which would only show that the model is right.
 
 /// A key of the cluster, with the cipher that it is for.
 package protocol SealKey: Equatable, Sendable {
-  /// Tells it from others, and gives nothing of it away.
+  /// The key's public name, which distinguishes it from others and reveals nothing about it.
   var id: KeyID { get }
 
-  /// Derives the key of a process. Without this key nobody can.
+  /// Derives the key of a process. Nobody can do that without this key.
   /// - Parameter cluster: the hash of the cluster's name.
   func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
 }
 
-/// The key of one process, with which that process alone seals. It is not an associated type of `SealKey`, because the compiler does
-/// not specialise across targets, and each datagram would pay for looking up the layout of its sender's entry.
+/// The key of one process, which only that process seals with. It is not an associated type of `SealKey`, because the
+/// compiler does not specialise across targets, and each datagram would pay for looking up the layout of its sender's
+/// entry.
 package protocol ProcessKey: Sendable {
   /// Encrypts a body and authenticates it together with the header.
-  /// - Parameter datagram: the header, which ends in a nonce that this key has never had. The encrypted body and a tag are appended.
+  /// - Parameter datagram: the header, which ends in a nonce that was never used with this key. The encrypted body and
+  ///   a tag are appended.
   /// - Returns: false if the cipher fails.
   func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool
 
@@ -37,13 +39,13 @@ package struct BootID: Comparable, Sendable {
   package static func < (one: BootID, other: BootID) -> Bool { (one.high, one.low) < (other.high, other.low) }
 }
 
-/// Whether datagrams are sealed. A cluster gets its first key by going through these from the last to the first.
+/// Whether datagrams are sealed. A cluster gets its first key by going through these modes from the last to the first.
 package enum SealMode: String, CaseIterable, Sendable {
-  /// All datagrams are sealed, and others are dropped.
+  /// All datagrams are sealed, and plain ones are dropped.
   case require = "require"
-  /// This node seals what it sends, and takes both kinds.
+  /// This node seals what it sends, and accepts both kinds.
   case prefer = "prefer"
-  /// This node sends plain datagrams, and takes both kinds.
+  /// This node sends plain datagrams, and accepts both kinds.
   case accept = "accept"
 }
 

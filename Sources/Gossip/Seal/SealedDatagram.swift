@@ -9,16 +9,16 @@
 //       46     n  the body, encrypted; without its checksum, which the tag replaces
 //     46+n    16  the tag, which also covers the first 46 bytes
 //
-// That is 48 bytes more than the plain datagram has. The key is derived from the cluster's key and the boot id, and the nonce is
-// counter and salt. So two processes never share a key, and a process never repeats a nonce. The salt is for machines that are
-// copied or restored while the process runs: it then counts on from an old number, but the system gives it other randomness.
-// Rejected: random nonces (96 bits are few for processes that seal for years under one key), and a counter on the disk (most
-// nodes have none).
+// That is 48 bytes more than the plain datagram. The key is derived from the cluster's key and the boot id, and the
+// nonce is counter and salt. So two processes never share a key, and a process never repeats a nonce. The salt is for
+// machines that are copied or restored while the process runs: the process then continues from an old counter, but the
+// system gives it fresh randomness. Rejected: random nonces (96 bits are few for processes that seal for years under
+// one key), and a counter on the disk (most nodes have none).
 //
-// The hash of the cluster takes part in the derivation, and it is the one that the header names. So a node can read what comes
-// from another cluster with the same key, and can tell a member with a mistyped name what is wrong.
+// The derivation also uses the cluster hash from the datagram's header. So a node can read what comes from another
+// cluster with the same key, and can tell a member with a mistyped name what is wrong.
 
-/// The format.
+/// The layout of a sealed datagram, and the functions that read and write it.
 package enum SealedDatagram {
   static let idOffset = Wire.headerSize
   static let bootOffset = idOffset + 8
@@ -28,15 +28,15 @@ package enum SealedDatagram {
   /// The nonce is the counter and the salt, right in front of the body.
   package static let nonceSize = bodyOffset - counterOffset
   package static let tagSize = 16
-  /// The shortest one: a header that goes alone.
+  /// The size of the shortest sealed datagram: a header with no body.
   package static let leastSize = bodyOffset + tagSize
 
-  /// Whether these bytes say that they are one.
+  /// Whether these bytes claim to be a sealed datagram.
   package static func isSealed(_ bytes: [UInt8]) -> Bool {
     bytes.count >= Wire.headerSize && bytes[1] & Wire.sealedFlag != 0
   }
 
-  /// What is in the clear of a datagram with this plain one in it.
+  /// The clear part of the sealed form of this plain datagram.
   static func header(of plain: [UInt8], _ id: KeyID, _ boot: BootID, counter: UInt64, salt: UInt32) -> [UInt8] {
     var header: [UInt8] = []
     header.reserveCapacity(plain.count - Wire.headerSize + leastSize)
@@ -47,12 +47,13 @@ package enum SealedDatagram {
     return header
   }
 
-  /// The part that a seal hides: neither the header nor the checksum. A header that answers a foreign datagram has none.
+  /// The part that a seal hides: neither the header nor the checksum. A header that answers a foreign datagram has
+  /// none.
   static func hiddenPart(of plain: [UInt8]) -> ArraySlice<UInt8> {
     plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]
   }
 
-  /// The plain datagram in a sealed one, the same to the last bit; nil if this key did not seal it.
+  /// The plain datagram in a sealed one, restored bit for bit; nil if this key did not seal it.
   static func plain(_ sealed: [UInt8], _ key: any ProcessKey) -> [UInt8]? {
     var plain: [UInt8] = []
     plain.reserveCapacity(sealed.count - leastSize + Wire.headerSize + Wire.checksumSize)

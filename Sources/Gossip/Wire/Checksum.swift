@@ -1,10 +1,10 @@
 // Detects damaged datagrams. Rejected: UDP's own checksum, which has sixteen bits and is optional over IPv4, and a
 // keyed hash, which also detects forgeries and belongs to the seal.
 
-/// CRC-32C (Castagnoli): it detects every burst error of up to 32 bits, and most wire formats of the field use it.
+/// CRC-32C (Castagnoli): it detects every burst error of up to 32 bits, and most wire formats in the field use it.
 package enum Checksum {
-  /// The checksum of these bytes. It takes eight at a time, so that their look-ups need not wait for each other (Kounavis and Berry, "A
-  /// Systematic Approach to Building High Performance Software-based CRC Generators").
+  /// The checksum of these bytes. It takes eight at a time, so that their look-ups need not wait for each other
+  /// (Kounavis and Berry, "A Systematic Approach to Building High Performance Software-based CRC Generators").
   package static func crc32c(_ bytes: ArraySlice<UInt8>) -> UInt32 {
     let table = table
     // With this, the compiler need not check the bounds of each look-up.
@@ -41,7 +41,7 @@ package enum Checksum {
     return remainder
   }
 
-  /// The remainder of each byte, for the reflected polynomial, when 0, 1, … 7 zero bytes follow it: eight times 256.
+  /// The remainder of each byte, for the reflected polynomial, when 0, 1, … 7 zero bytes follow it: eight rows of 256.
   private static let table: [UInt32] = {
     var table: [UInt32] = (0..<256).map { byte in
       (0..<8).reduce(UInt32(byte)) { crc, _ in crc & 1 == 1 ? (crc >> 1) ^ 0x82F6_3B78 : crc >> 1 }

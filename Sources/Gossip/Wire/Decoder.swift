@@ -1,6 +1,6 @@
 // Bytes from the network become a message here and nowhere else. Every length is checked before it is used, every
-// impossible value is refused with a reason of its own, and no allocation depends on a size that a datagram claims. What a
-// later version adds is ignored, or refused where it is marked as critical (see "Room to grow" in `Wire`).
+// impossible value is refused with a reason of its own, and no allocation depends on a size that a datagram claims.
+// What a later version adds is ignored, or refused where it is marked as critical (see "Room to grow" in `Wire`).
 
 /// Why a datagram was refused before it reached the protocol. Each reason has a counter (`DropReason`).
 package struct DecodeError: Error, Equatable {

@@ -1,11 +1,11 @@
 // Why a node drops something that came from the network.
 
-/// Why something from the network was dropped. A drop costs one counter and nothing else. The raw values are published, as
-/// labels: a case may be renamed, its value may not.
+/// Why something from the network was dropped. A drop costs one counter and nothing else. The raw values are published,
+/// as labels: a case may be renamed, its value may not.
 package enum DropReason: String, CaseIterable, Sendable {
   /// It is longer than our datagrams can be.
   case oversized = "oversized"
-  /// It ended too early, had bytes left over, or a field had an impossible value.
+  /// It ends too early, or a field has an impossible value.
   case malformed = "malformed"
   /// Its checksum is wrong.
   case corrupted = "corrupted"
@@ -27,7 +27,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case notify = "notify"
   /// It came from a stranger when this second's limit was used up.
   case flood = "flood"
-  /// It answers no request of ours, or comes from somebody else than was asked.
+  /// It answers no request of ours, or comes from a node that we did not ask.
   case unsolicited = "unsolicited"
   /// Only members may make this request.
   case notMember = "not_member"
@@ -37,7 +37,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case unsealed = "unsealed"
   /// Its seal is broken: somebody without the key made or changed it.
   case forged = "forged"
-  /// It is sealed, and came before, or is too old to know.
+  /// It is sealed, and is a replay, or too old to check.
   case replayed = "replayed"
 }
 

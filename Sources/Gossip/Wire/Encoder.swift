@@ -1,6 +1,6 @@
 // A message becomes bytes here and nowhere else, and only this file knows how many: the header, the body and the
 // records each have their own function. Rejected: counting the bytes after they are written (code that adds records has
-// to know the remaining room before).
+// to know the remaining room beforehand).
 
 extension Wire {
   /// The bytes of one datagram.
@@ -47,12 +47,12 @@ extension Wire {
     1 + size(of: record.address) + 12 + record.name.utf8.count + (record.accuser.map { size(of: $0) } ?? 0)
   }
 
-  /// The size of an answer without records from the node at this address. It has no body, but for the byte of a notice.
+  /// The size of an answer without records from the node at this address. Only a notice adds a body, of one byte.
   package static func answerSize(from address: Address) -> Int {
     addressOffset + size(of: address) + 2 + 1 + checksumSize
   }
 
-  /// The size of a ping of this address without records.
+  /// The size of a ping to this address without records.
   static func pingSize(of address: Address, from sender: Address) -> Int {
     answerSize(from: sender) + size(of: address)
   }
@@ -80,9 +80,9 @@ extension Header {
     return encoder.bytes
   }
 
-  /// The answer to a datagram of another version or another cluster: this header, and a hash of the datagram that it answers.
-  /// So the asker knows which of its datagrams that was, even if the answer comes from another address of the same machine. And
-  /// only somebody who saw the datagram can forge the answer.
+  /// The answer to a datagram of another version or another cluster: this header, and a hash of the datagram that it
+  /// answers. So the asker knows which of its datagrams that was, even if the answer comes from another address of the
+  /// same machine. And only somebody who saw the datagram can forge the answer.
   func answer(to request: [UInt8]) -> [UInt8] {
     var encoder = Encoder()
     encoder.put(self)

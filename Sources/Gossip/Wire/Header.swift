@@ -17,7 +17,7 @@ package struct Header: Equatable, Sendable {
     self.cluster = cluster
   }
 
-  /// Nil for fewer bytes than a header has.
+  /// Nil if the bytes are too few for a header.
   package init?(_ bytes: [UInt8]) {
     guard bytes.count >= Wire.headerSize else { return nil }
     version = bytes[0]
@@ -25,7 +25,7 @@ package struct Header: Equatable, Sendable {
     cluster = bytes[2..<Wire.headerSize].reduce(0) { $0 << 8 | UInt64($1) }
   }
 
-  /// The hash of the datagram that this answers; nil if these bytes are no such answer.
+  /// The hash of the datagram that this answers; nil if these bytes are not such an answer.
   static func requestHash(answeredBy bytes: [UInt8]) -> UInt64? {
     guard bytes.count == Wire.foreignAnswerSize else { return nil }
     return bytes[Wire.headerSize...].reduce(0) { $0 << 8 | UInt64($1) }

@@ -20,8 +20,8 @@ package struct Message: Equatable, Sendable {
   package var body: Body
   /// News of members, most urgent first.
   package var rumours: [Record]
-  /// The datagram's size, if there is anything behind its records: we pad requests with zeros, so that their answers may be as
-  /// large. 0 means that there is nothing.
+  /// The datagram's size, if there is anything after its records: we pad requests with zeros, so that their answers may
+  /// be as large. 0 means that there is nothing.
   package var paddedSize = 0
 
   package init(sender: Sender, stamp: Stamp, digest: UInt64, nonce: UInt64 = 0, body: Body, rumours: [Record] = []) {
@@ -47,7 +47,7 @@ package struct Message: Equatable, Sendable {
     package var isLossy = false
     /// How it keeps its stamp.
     package var durability = Durability.inMemory
-    /// Up to which generation its disk has the value, while the stamp is on its way there.
+    /// The generation that its disk has, while the stamp is still on its way there.
     package var storedGeneration: UInt64?
     /// The highest version of the wire format that it understands.
     package var highestVersion = Wire.version
@@ -71,7 +71,7 @@ package struct Message: Equatable, Sendable {
     case ping = 1
     case ack, misdirected, join, pingRequest, indirectAck, nack, gossip, pull, page, notice, directMail
 
-    /// The name in `/metrics`, which is published: it stays when a case gets another one.
+    /// The name in `/metrics`, which is published: it stays the same when a case is renamed.
     package var name: String {
       switch self {
       case .ping: "ping"
@@ -104,21 +104,23 @@ package struct Message: Equatable, Sendable {
     case join
     /// "Ping this member for me", with the asker's deadline for the answer, in milliseconds (SWIM's ping-req).
     case pingRequest(target: Address, deadline: UInt16)
-    /// "It answered": a helper's positive answer to `pingRequest`, with the incarnation that it saw (SWIM's indirect ack).
+    /// "It answered": a helper's positive answer to `pingRequest`, with the incarnation that it saw (SWIM's indirect
+    /// ack).
     case indirectAck(target: Address, incarnation: UInt64)
     /// "It has not answered me so far" (Lifeguard, section IV.A).
     case nack
     /// News, without a request.
     case gossip
     /// "Send me the records of the buckets in which we differ, after this address" (nil: from the start), with the
-    /// digests of the asker's `Wire.buckets` buckets, or of those that remain after some foldings. It is as large as
-    /// its answer can be.
+    /// digests of the asker's `Wire.buckets` buckets, or of those that remain after folding. It is as large as its
+    /// answer can be.
     case pull(after: Address?, buckets: [UInt64])
     /// Answers `pull`: the rumours are the requested records. `more` says that some did not fit.
     case page(more: Bool)
     /// "Your advertised address does not lead to you", sent to the address that a newcomer's datagram came from.
     case notice(RefusedAddress)
-    /// News, too. The sender sends its stamp to all members itself, so the receiver need not pass it on at once (see `Push`).
+    /// News, too. The sender sends its stamp to all members itself, so the receiver need not pass it on at once (see
+    /// `Push`).
     case directMail
 
     package var kind: Kind {

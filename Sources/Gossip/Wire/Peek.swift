@@ -11,9 +11,9 @@ package struct Peek: Sendable {
   package let incarnation: UInt64
   /// The sender's stamp.
   package let stamp: Stamp
-  /// What marks the datagram as the sender's own (see `Cookies`).
+  /// The cookie that marks the datagram as the sender's own (see `Cookies`).
   package let cookie: UInt64
-  /// The sender's address; nil for one of a family that this version does not know.
+  /// The sender's address; nil if this version does not know its address family.
   package let sender: Address?
 
   /// Nil for a datagram that is too short to name a sender.

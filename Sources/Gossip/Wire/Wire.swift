@@ -1,6 +1,6 @@
 // The format of a datagram, byte by byte. Integers are big-endian; nothing is aligned.
 //
-//   offset  size  clear header (it would be the seal's associated data)
+//   offset  size  clear header (part of the seal's associated data)
 //        0     1  version, 2: the oldest version that understands this datagram
 //        1     1  flags: bit 0 sealed
 //        2     8  hash of the cluster's name (`Hash.of`)
@@ -10,7 +10,7 @@
 //       12     1  sender's flags: bit 0 ready, bit 1 wants an introduction, bit 2 held
 //                 back (it does not know the value either), bits 3-4 how it
 //                 keeps the stamp: 0 in memory, 1 on its way to the disk, 2 on
-//                 the disk, 3 on its way, and D follows
+//                 the disk, 3 on its way, and D follows; bit 5 lossy
 //       13     8  sender's incarnation, 1 … 2^62
 //       21     8  stamp: generation, at most 2^53
 //       29     8  stamp: value, two's complement
@@ -30,7 +30,7 @@
 //                   notice    1 byte: `RefusedAddress`
 //                   ack, misdirected, join, nack, gossip, direct mail   nothing
 //              D  8 bytes if the sender's flags say so: the generation that its disk has.
-//                 They count among the bytes for the kind; of an unknown kind they are not read
+//                 They count among the bytes for the kind; they are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow;
 //                   address; 8 bytes of incarnation; 1 byte of state (bits 0-1), "an accuser follows" (bit 2) and
@@ -39,19 +39,20 @@
 //              Z  anything; we write zeros, up to the size that the answer may have
 //              4  CRC-32C of everything before it
 //
-// A datagram is at most 1,232 bytes, with 48 reserved for a seal: key id, boot id, counter and tag. A sealed datagram
-// has bit 0 of the flags set and is refused by a node without a key.
+// A datagram is at most 1,232 bytes, with 48 reserved for a seal: key id, boot id, counter, salt and tag, less the
+// checksum that the tag replaces. A sealed datagram has bit 0 of the flags set and is refused by a node without a key.
 //
-// Room to grow. A later version may add bits to each byte of flags (header, sender, pull, page, a record's state), kinds,
-// bytes behind the known ones of a kind and of a record, and bytes behind the records. A node ignores what it does not
-// know: bytes and bits as if they were not there, and an unknown kind as if it were `gossip`. What must not be ignored is
-// marked as critical: bits 6 and 7 of each byte of flags, and kinds from 128 on. A datagram with an unknown critical bit
-// or kind is dropped; a record with one, or with an address of an unknown family, is skipped. So a later version needs
-// another version byte only for changes that older nodes cannot understand, and sends those only to nodes that do (they
-// name their highest version). A cluster can be upgraded node by node.
+// Room to grow. A later version may add bits to each byte of flags (header, sender, pull, page, a record's state),
+// kinds, bytes after the known ones of a kind and of a record, and bytes after the records. A node ignores what it does
+// not know: bytes and bits as if they were not there, and an unknown kind as if it were `gossip`. Anything that must
+// not be ignored is marked as critical: bits 6 and 7 of each byte of flags, and kinds from 128 on. A datagram with an
+// unknown critical bit or kind is dropped; a record with one, or with an address of an unknown family, is skipped. So a
+// later version needs another version byte only for changes that older nodes cannot understand, and sends those only to
+// nodes that can (they name their highest version). A cluster can be upgraded node by node.
 //
-// Rejected: a self-describing encoding (as JSON, a ping with a dozen members takes 1,459 bytes; here it takes about 400)
-// and variable-length integers (the incarnation, a clock, needs its eight bytes anyway; fixed offsets are easy to check).
+// Rejected: a self-describing encoding (as JSON, a ping with a dozen members takes 1,459 bytes; here it takes about
+// 400) and variable-length integers (the incarnation, a clock, needs its eight bytes anyway; fixed offsets are easy to
+// check).
 
 /// The format of a datagram: its limits and its encoder. The decoder is `Wire.decode`.
 package enum Wire {
@@ -70,8 +71,8 @@ package enum Wire {
   package static let maximumName = 64
   /// How many digests an unfolded pull has.
   package static let buckets = Membership.bucketCount
-  /// How many times buckets may be folded, each time the upper half onto the lower. A node that does not know folding drops
-  /// such a pull as malformed, and answers unfolded ones.
+  /// How many times buckets may be folded, each time the upper half onto the lower. A node that does not know folding
+  /// drops such a pull as malformed, and answers unfolded ones.
   package static let foldings = 0...3
   /// No member can have a higher incarnation: a quarter of the range, so that adding to one never overflows.
   package static let maximumIncarnation: UInt64 = 1 << 62
@@ -81,42 +82,42 @@ package enum Wire {
   package static let headerSize = 10
   /// The size of the answer to a datagram that we do not understand: see `Header.answer`.
   package static let foreignAnswerSize = headerSize + 8
-  /// Where the highest version is that the sender understands.
+  /// The offset of the highest version that the sender understands.
   package static let highestVersionOffset = headerSize
-  /// Where the kind of message is.
+  /// The offset of the message's kind.
   package static let kindOffset = headerSize + 1
-  /// Where the sender's flags are.
+  /// The offset of the sender's flags.
   package static let flagsOffset = headerSize + 2
-  /// Where the sender's incarnation is.
+  /// The offset of the sender's incarnation.
   package static let incarnationOffset = headerSize + 3
-  /// Where the sender's stamp is: its generation, then its value.
+  /// The offset of the sender's stamp: its generation, then its value.
   package static let stampOffset = headerSize + 11
-  /// Where the sender's cookie is (see `Cookies`).
+  /// The offset of the sender's cookie (see `Cookies`).
   package static let cookieOffset = headerSize + 59
-  /// Where the sender's address is.
+  /// The offset of the sender's address.
   package static let addressOffset = headerSize + 67
   // The sender's flags.
   static let readyFlag: UInt8 = 1
   static let introductionFlag: UInt8 = 2
   static let heldBackFlag: UInt8 = 4
   static let lossyFlag: UInt8 = 32
-  /// Where the two bits begin that say how the sender keeps its stamp (`Durability`).
+  /// The position of the two bits that say how the sender keeps its stamp (`Durability`).
   static let durabilityShift: UInt8 = 3
-  /// Their value if the stamp is on its way to the disk and the generation follows that the disk has.
+  /// Their value if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3
   package static let checksumSize = 4
   /// Bit 0 of the flags.
   static let sealedFlag: UInt8 = 1
   /// The bits of each byte of flags that a node must not ignore if it does not know them. Two are enough: one for the
   /// first such change, one for what nobody has thought of. More would take bits from changes that nodes may ignore,
-  /// which are most.
+  /// which are the majority.
   static let criticalBits: UInt8 = 0xC0
-  /// The first kind that a node must not take for `gossip` if it does not know it.
+  /// The first kind that a node must not read as `gossip` if it does not know it.
   static let firstCriticalKind: UInt8 = 128
-  /// The size of a datagram that introduces its sender to a node that may not know it. It is as large as every path lets
-  /// through, because a stranger gets no more bytes than it sends, and this has to pay for three datagrams: the answer
-  /// with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong. With names of
-  /// the usual length it pays for a second ping as well.
+  /// The size of a datagram that introduces its sender to a node that may not know it. It is as large as every path
+  /// lets through, because a stranger gets no more bytes than it sends, and this has to pay for three datagrams: the
+  /// answer with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong. With
+  /// names of the usual length it pays for a second ping as well.
   package static let introductionSize = modestPlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let largestRecord = 96
