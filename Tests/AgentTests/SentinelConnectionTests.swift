@@ -24,7 +24,7 @@ import Testing
   @Test func `the connection to a watched member is kept, and its end is reported`() async throws {
     let server = try await RawHTTPServer(answer: Self.empty)
     let (notifier, events) = make()
-    notifier.watch([member])
+    notifier.keepConnections(to: [member])
     for round in 1...3 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
       try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
@@ -41,7 +41,7 @@ import Testing
   @Test func `a connection that ends under a notify is reported as well`() async throws {
     let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
     let (notifier, events) = make()
-    notifier.watch([member])
+    notifier.keepConnections(to: [member])
     for round in 1...2 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
       try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
@@ -56,10 +56,10 @@ import Testing
   @Test func `connections that we end ourselves, and those to others, are reported to nobody`() async throws {
     let server = try await RawHTTPServer(answer: Self.empty)
     let (notifier, events) = make()
-    notifier.watch([member])
+    notifier.keepConnections(to: [member])
     notifier.post(.initial, to: .member(member, http: server.address))
     try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
-    notifier.watch([])
+    notifier.keepConnections(to: [])
     try await Support.eventually("it is not kept") { server.closed.all == [1] }
     notifier.post(.initial, to: .member(member, http: server.address))
     try await Support.eventually("it is not kept") { server.closed.all == [1, 2] }
@@ -73,7 +73,7 @@ import Testing
   @Test func `a connection that we end for a late answer is no evidence`() async throws {
     let server = try await RawHTTPServer(answer: Self.empty)
     let (notifier, events) = make(answer: .seconds(1))
-    notifier.watch([member])
+    notifier.keepConnections(to: [member])
     // On a busy machine, an answer may come too late without our doing.
     for attempt in 1...60 where notifier.count(of: .delivered) == 0 {
       notifier.post(.initial, to: .member(member, http: server.address))

@@ -190,7 +190,7 @@ extension Agent {
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client, outcome.retractions)
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
-      case .watch(let members): workers?.notifier.watch(members)
+      case .watch(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
         guard let clients = workers?.clients else { continue }
         PortDialer.dial(http, on: clients).whenSuccess { [weak self] isOpen in

@@ -123,7 +123,7 @@ package final class Notifier: Sendable {
   }
 
   /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
-  package func watch(_ members: [Address]) {
+  package func keepConnections(to members: [Address]) {
     loop.execute { [self] in
       let others = state.value.watched
       state.value.watched = members.map { .member($0) }

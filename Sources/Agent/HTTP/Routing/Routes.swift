@@ -3,98 +3,7 @@
 // So the whole HTTP surface is in one place, and a table can test it without a socket. Rejected: a table of handlers,
 // which hides the answers behind the registrations.
 
-package import Gossip
-
-/// What a client wants.
-package enum Command: Equatable, Sendable {
-  case get
-  /// The value once it is greater than this stamp, or after this time the answer that it is not.
-  case poll(after: Stamp, for: Duration)
-  /// Each new value from now on, beginning with what comes after this stamp, and more if wanted.
-  case watch(after: Stamp?, News)
-  case set(Int64)
-  /// A write whose target has no value. The body may have it.
-  case setBody
-  case notify(Stamp, Lineage = .unknown, by: String)
-  case members
-  case livez
-  case readyz
-  case metrics
-  /// An overview, for people at a terminal or in a browser.
-  case summary, page
-  /// The page without what it shows, for somebody who has yet to give a token.
-  case lockedPage
-  case openapi
-  /// What the node did lately.
-  case trace(ReplayWanted)
-  /// The methods that a path takes.
-  case options([String])
-
-  /// What a watcher wants to hear about besides the value.
-  package struct News: OptionSet, Sendable {
-    package let rawValue: UInt8
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
-    package static let members = News(rawValue: 1)
-    /// The lines of the log.
-    package static let log = News(rawValue: 2)
-  }
-
-  package var route: Route {
-    switch self {
-    case .get, .poll: .get
-    case .watch: .watch
-    case .set, .setBody: .set
-    case .notify: .notify
-    case .members: .members
-    case .livez: .livez
-    case .readyz: .readyz
-    case .metrics: .metrics
-    case .summary, .page, .lockedPage: .summary
-    case .openapi: .openapi
-    case .trace: .trace
-    case .options: .other
-    }
-  }
-}
-
-/// A refused request, and why: one sentence that says what was wrong and how to fix it.
-package struct HTTPError: Error, Equatable, Sendable {
-  package var status: HTTPStatus
-  package var sentence: String
-  package var route: Route
-  package var form: Form
-  /// The methods that would have been right, for 405.
-  package var allow: String?
-  /// Seconds after which to try again, for 503.
-  package var retryAfter: Int?
-  /// How to prove who one is, for 401.
-  package var challenge: String?
-
-  package init(
-    _ status: HTTPStatus, _ sentence: String, route: Route = .other, form: Form = .text, allow: String? = nil,
-    retryAfter: Int? = nil
-  ) {
-    self.status = status
-    self.sentence = sentence
-    self.route = route
-    self.form = form
-    self.allow = allow
-    self.retryAfter = retryAfter
-  }
-}
-
-/// A request as its route understands it.
-package struct RoutedRequest: Equatable, Sendable {
-  package var command: Command
-  package var form: Form
-  /// The last stamp that the client knows of, perhaps from another node. The node merges it first, so that the client
-  /// never goes back, and its write comes after what it has seen.
-  package var seen: Stamp?
-  /// Whether the client may make the node take that stamp.
-  var mayBring = true
-  /// How long to wait for copies of a write on other members.
-  package var copies: CopiesWanted?
-}
+import Gossip
 
 /// The routes.
 package enum Routes {
@@ -112,16 +21,16 @@ package enum Routes {
     }
     let parts = RequestTarget(target)
     let form = Form(parts, accept: accept)
-    guard let parts, let route = Route(parts.segments) else { throw unknown(form: form) }
+    guard let parts, let route = Route(parts.segments) else { throw unknownPath(form: form) }
     guard route.methods.contains(method) else { throw wrongMethod(method, of: route, form: form) }
     if method == "OPTIONS" {
       return RoutedRequest(command: .options(isBareWrite(parts) ? bareWriting : route.methods), form: form)
     }
     let command: Command
     switch route {
-    case .set: return try write(parts, method: method, form: form)
-    case .notify: return try notify(parts, form: form)
-    case .get: return try read(parts, isHead: method == "HEAD", form: form)
+    case .set: return try routeWrite(parts, method: method, form: form)
+    case .notify: return try routeNotify(parts, form: form)
+    case .get: return try routeRead(parts, isHead: method == "HEAD", form: form)
     case .watch:
       var news: Command.News = []
       if parts.parameter("members") != nil { news.insert(.members) }
@@ -133,8 +42,8 @@ package enum Routes {
     case .metrics: command = .metrics
     case .summary: command = Form.isPage(parts, accept: accept) ? .page : form == .json ? .openapi : .summary
     case .openapi: command = .openapi
-    case .trace: command = .trace(try TraceText.wanted(parts, form: form))
-    case .other: throw unknown(form: form)
+    case .trace: command = .trace(try trace(parts, form: form))
+    case .other: throw unknownPath(form: form)
     }
     return RoutedRequest(command: command, form: form)
   }
@@ -147,7 +56,7 @@ package enum Routes {
   }
 
   /// Does not repeat the target, in which somebody may have put a token.
-  private static func unknown(form: Form) -> HTTPError {
+  private static func unknownPath(form: Form) -> HTTPError {
     HTTPError(
       .notFound,
       "There is no such path here; the paths are /get, /set/<n>, /notify/<value>/<generation>, /watch, /members, /livez, "
@@ -158,7 +67,7 @@ package enum Routes {
   private static func isBareWrite(_ target: RequestTarget) -> Bool { target.segments == ["set"] }
   private static let bareWriting = ["POST", "PUT", "OPTIONS"]
 
-  private static func write(
+  private static func routeWrite(
     _ target: RequestTarget, method: String, form: Form
   ) throws(HTTPError) -> RoutedRequest {
     if method == "GET", isBareWrite(target) {
@@ -177,7 +86,7 @@ package enum Routes {
     return RoutedRequest(command: command, form: form, seen: seen, copies: try CopiesWanted.of(target, form: form))
   }
 
-  private static func notify(_ target: RequestTarget, form: Form) throws(HTTPError) -> RoutedRequest {
+  private static func routeNotify(_ target: RequestTarget, form: Form) throws(HTTPError) -> RoutedRequest {
     let stamp = try stamp(Array(target.segments.dropFirst()), form: form)
     guard target.parameter("wait") == nil else {
       throw HTTPError(
@@ -189,7 +98,7 @@ package enum Routes {
   }
 
   /// A read: at once, or when there is something new.
-  private static func read(
+  private static func routeRead(
     _ target: RequestTarget, isHead: Bool, form: Form
   ) throws(HTTPError) -> RoutedRequest {
     // A crawler that follows a link with HEAD changes nothing.
@@ -212,6 +121,24 @@ package enum Routes {
     }
     return RoutedRequest(command: .poll(after: max(after, seen ?? after), for: time), form: form)
   }
+
+  /// Which part of the past the client wants.
+  private static func trace(_ target: RequestTarget, form: Form) throws(HTTPError) -> ReplayWanted {
+    let about = target.parameter("about")
+    guard let text = target.parameter("last") else { return ReplayWanted(last: usualTrace, about: about) }
+    guard let time = WaitTime.parse(text, longest: longestTrace), time > .zero else {
+      throw HTTPError(
+        .badRequest,
+        "last= is a time of at most \(longestTrace.inWords), as in 60s, and \"\(ForeignText.visible(text))\" is not.",
+        route: .trace, form: form)
+    }
+    return ReplayWanted(last: time, about: about)
+  }
+
+  /// What people mean by "just now", and short enough to read.
+  private static let usualTrace: Duration = .seconds(60)
+  /// The longest time that a node remembers.
+  private static let longestTrace: Duration = .seconds(600)
 
   /// A stamp that the client knows; nil if the parameter is not there.
   private static func known(

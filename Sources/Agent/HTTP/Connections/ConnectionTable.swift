@@ -26,9 +26,9 @@ final class ConnectionTable {
   /// The most connections since memory was given back, and how many there were a second ago.
   private var peak = 0
   private var before = 0
-  private var admitted = WayMakers(of: .admitted)
-  private var guests = WayMakers(of: .guest)
-  private var watching = WayMakers(of: .watcher)
+  private var admitted = EvictionOrder(of: .admitted)
+  private var guests = EvictionOrder(of: .guest)
+  private var watching = EvictionOrder(of: .watcher)
   private let wall: () -> UInt64
 
   /// A machine with connections. We count them, so that a machine with many cannot take the places of others.
@@ -112,11 +112,11 @@ final class ConnectionTable {
     counts.noteFull()
     let isOverShare = { self.clients.values.contains { $0.connections > limits.connectionsPerClient } }
     if let other = admitted.next(among: connections.values, limits, at: clock.tick, isOverShare: isOverShare) {
-      other.makeWay()
+      other.evict()
       if counts.enter(.admitted, limits) { return .admitted }
     }
     if counts.enter(.guest, limits) { return .guest }
-    guests.next(among: connections.values, limits, at: clock.tick, isOverShare: isOverShare)?.makeWay()
+    guests.next(among: connections.values, limits, at: clock.tick, isOverShare: isOverShare)?.evict()
     return counts.enter(.guest, limits) ? .guest : .dropped
   }
 
@@ -130,7 +130,7 @@ final class ConnectionTable {
       let other = watching.next(among: connections.values, limits, at: clock.tick, isOverShare: { false }),
       let place = other.place, isGreedy(place.client)
     else { return false }
-    other.makeWay()
+    other.evict()
     return counts.enter(.watcher, limits)
   }
 

@@ -40,7 +40,7 @@ package enum Route: String, CaseIterable, Sendable {
     switch self {
     case .summary: "/"
     case .openapi: "/openapi.json"
-    default: "/" + rawValue
+    case .get, .set, .notify, .members, .watch, .livez, .readyz, .metrics, .trace, .other: "/" + rawValue
     }
   }
 

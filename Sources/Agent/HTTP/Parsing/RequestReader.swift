@@ -3,9 +3,6 @@
 // Bytes wait here until a head is complete (see `HeadScanner`). NIO's decoder gets only that head, then the body that
 // it announces, and nothing after that. So every limit is exact, and while a connection handles a request, the next
 // ones wait as plain bytes.
-//
-// The connection has two places in the channel's pipeline: before the decoder, where bytes come in and answers go out,
-// and after it, where requests come out. Both handlers only pass on what they get.
 
 import NIOCore
 import NIOHTTP1
@@ -145,27 +142,6 @@ final class RequestReader {
   }
 }
 
-/// The beginning of a request's body. A value has twenty characters at most, so there is no use for more.
-struct RequestBody {
-  private var bytes: [UInt8] = []
-
-  /// A value, some blanks, and enough of anything else to repeat it in an answer.
-  private static let longest = ForeignText.shown + 1
-
-  mutating func take(_ more: ByteBuffer) {
-    bytes += more.readableBytesView.prefix(RequestBody.longest - bytes.count)
-  }
-
-  /// Without the blanks and line ends around it, which files and shells add. Nil if it is too long to be a value: the part that
-  /// is here may look like one.
-  var text: String? {
-    guard bytes.count < RequestBody.longest else { return nil }
-    let isBlank = { (byte: UInt8) in " \t\r\n".utf8.contains(byte) }
-    let text = bytes.drop(while: isBlank)
-    return String(decoding: text.prefix(text.reversed().drop(while: isBlank).count), as: UTF8.self)
-  }
-}
-
 /// What the decoder has said since it got the head of a request.
 private struct DecodedRequest {
   private(set) var head: HTTPRequestHead?
@@ -185,87 +161,5 @@ private struct DecodedRequest {
     case .body(let bytes): if !hasEnded { body.take(bytes) }
     case .end: hasEnded = true
     }
-  }
-}
-
-// MARK: Its places in the pipeline
-
-/// The side of the socket.
-final class ConnectionBytes: ChannelInboundHandler {
-  typealias InboundIn = ByteBuffer
-  typealias InboundOut = ByteBuffer
-  typealias OutboundOut = ByteBuffer
-
-  private let connection: HTTPConnection
-
-  init(_ connection: HTTPConnection) { self.connection = connection }
-
-  func channelActive(context: ChannelHandlerContext) {
-    connection.opened(context)
-    context.fireChannelActive()
-  }
-
-  func channelInactive(context: ChannelHandlerContext) {
-    connection.ended()
-    context.fireChannelInactive()
-  }
-
-  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    connection.received(unwrapInboundIn(data))
-  }
-
-  func channelReadComplete(context: ChannelHandlerContext) {
-    connection.readDidComplete()
-  }
-
-  func channelWritabilityChanged(context: ChannelHandlerContext) {
-    connection.writabilityChanged()
-  }
-
-  /// The end of input stays here, because the decoder would take no request after it, and some may still wait for a turn.
-  func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-    if event as? ChannelEvent == .inputClosed {
-      connection.inputDidEnd()
-    } else {
-      context.fireUserInboundEventTriggered(event)
-    }
-  }
-
-  func errorCaught(context: ChannelHandlerContext, error: any Error) {
-    connection.failed(error)
-  }
-}
-
-/// The side of the decoder.
-final class ConnectionParts: ChannelInboundHandler {
-  typealias InboundIn = HTTPServerRequestPart
-
-  private let connection: HTTPConnection
-
-  init(_ connection: HTTPConnection) { self.connection = connection }
-
-  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    connection.decoded(unwrapInboundIn(data))
-  }
-
-  func errorCaught(context: ChannelHandlerContext, error: any Error) {
-    connection.failed(error)
-  }
-}
-
-extension HTTPConnection {
-  /// Puts the connection's two sides into a channel's pipeline, with the decoder between them. The channel must not
-  /// read by itself, because the connection requests each read.
-  func install(in pipeline: ChannelPipeline.SynchronousOperations) throws {
-    // The reader counts bytes. The decoder only bounds the number of fields, and so the allocations.
-    var decoderLimits = NIOHTTPDecoderLimitConfiguration()
-    decoderLimits.maxHeaderFieldSize = limits.requestLine + limits.fields
-    decoderLimits.maxHeaderListSize = limits.requestLine + limits.fields
-    decoderLimits.maxHeaderFieldCount = limits.fieldCount
-    try pipeline.addHandlers([
-      ConnectionBytes(self),
-      ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: decoderLimits)),
-      ConnectionParts(self),
-    ])
   }
 }

@@ -6,9 +6,15 @@
 
 import NIOCore
 
+/// A connection, as far as the queue knows it.
+protocol TurnTaker: AnyObject {
+  /// Its next turn has come.
+  func resume()
+}
+
 /// The connections of one loop that wait for their next turn. Used only on that loop.
 final class TurnQueue {
-  private var waiting = CircularBuffer<HTTPConnection>()
+  private var waiting = CircularBuffer<any TurnTaker>()
   private var isTurnDue = false
 
   /// The pause between two turns. It must still be in the future when the loop checks its timers, a few microseconds
@@ -17,7 +23,7 @@ final class TurnQueue {
   static let pause: TimeAmount = .microseconds(100)
 
   /// Gives the connection another turn, after all that are waiting already and whatever else the loop must do.
-  func enqueue(_ connection: HTTPConnection, on loop: any EventLoop) {
+  func enqueue(_ connection: any TurnTaker, on loop: any EventLoop) {
     waiting.append(connection)
     scheduleTurn(on: loop)
   }

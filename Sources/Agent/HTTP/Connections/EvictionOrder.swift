@@ -6,7 +6,7 @@
 // it.
 
 /// The ranking of one kind of connections. Used only on their loop.
-struct WayMakers {
+struct EvictionOrder {
   /// The least goes first.
   struct Rank: Comparable {
     /// Whether its machine has no more than its share. Connections of other machines go first, whatever they do,

@@ -10,6 +10,9 @@ import NIOCore
 
 /// The watchers of one loop. Used only on that loop.
 final class Watchers {
+  /// The identity of a client's connection. Nothing else about the connection matters here.
+  typealias Client = ObjectIdentifier
+
   /// A request that waits for its answer.
   private struct Poll {
     let after: Stamp
@@ -18,9 +21,9 @@ final class Watchers {
   }
 
   private let wall: () -> UInt64
-  private var polls: [ObjectIdentifier: Poll] = [:]
-  private var streams: [ObjectIdentifier: EventStream] = [:]
-  private var withdrawals: [ObjectIdentifier: Withdrawal] = [:]
+  private var polls: [Client: Poll] = [:]
+  private var streams: [Client: EventStream] = [:]
+  private var withdrawals: [Client: Withdrawal] = [:]
   private var news = MemberNews()
   /// The last lines of the log, if somebody wants them.
   private var lines: [LoggedLine] = []
@@ -35,10 +38,9 @@ final class Watchers {
 
   /// Calls `resume` once a greater stamp than this is published, or after this time.
   func wait(
-    _ client: HTTPConnection, after stamp: Stamp, for time: Duration, on loop: any EventLoop, _ backend: any Backend,
+    _ client: Client, after stamp: Stamp, for time: Duration, on loop: any EventLoop, _ backend: any Backend,
     _ resume: @escaping () -> Void
   ) {
-    let client = ObjectIdentifier(client)
     let bound = NIOLoopBound(self, eventLoop: loop)
     let deadline = loop.scheduleTask(in: .microseconds(time.microseconds)) { bound.value.resume(client) }
     polls[client] = Poll(after: stamp, resume: resume, deadline: deadline)
@@ -48,30 +50,29 @@ final class Watchers {
   }
 
   /// Tells the node when this client has gone, or has finished sending.
-  func withdrawal(of client: HTTPConnection) -> Withdrawal? {
-    guard client.admission == .watcher else { return nil }
+  func withdrawal(of client: Client) -> Withdrawal {
     let withdrawal = Withdrawal()
-    withdrawals[ObjectIdentifier(client)] = withdrawal
+    withdrawals[client] = withdrawal
     return withdrawal
   }
 
   /// Whether this client waits for copies of its write.
-  func hasWritten(_ client: HTTPConnection) -> Bool { withdrawals[ObjectIdentifier(client)] != nil }
+  func hasWritten(_ client: Client) -> Bool { withdrawals[client] != nil }
 
   /// This client has its answer, so it has nothing left to take back.
-  func answered(_ client: HTTPConnection) { withdrawals[ObjectIdentifier(client)] = nil }
+  func answered(_ client: Client) { withdrawals[client] = nil }
 
   /// Sends this client what is new, from now on.
-  func add(_ stream: EventStream, of client: HTTPConnection, on loop: any EventLoop, _ backend: any Backend) {
-    streams[ObjectIdentifier(client)] = stream
+  func add(_ stream: EventStream, of client: Client, on loop: any EventLoop, _ backend: any Backend) {
+    streams[client] = stream
     listen(on: loop, backend)
     look(backend, for: stream.wanted)
     catchUp(client, backend)
   }
 
   /// The client reads on.
-  func catchUp(_ client: HTTPConnection, _ backend: any Backend) {
-    streams[ObjectIdentifier(client)]?.catchUp(with: backend.published, ceiling: ceiling, news, lines)
+  func catchUp(_ client: Client, _ backend: any Backend) {
+    streams[client]?.catchUp(with: backend.published, ceiling: ceiling, news, lines)
   }
 
   /// Finds out what is new besides the value.
@@ -82,20 +83,19 @@ final class Watchers {
 
   /// Ends what the client waits for: a poll is answered now, and a stream gets its end.
   /// - Returns: whether it was a stream.
-  func end(_ client: HTTPConnection) -> Bool {
-    resume(ObjectIdentifier(client))
-    withdrawals.removeValue(forKey: ObjectIdentifier(client))?.withdraw()
-    guard let stream = streams.removeValue(forKey: ObjectIdentifier(client)) else { return false }
+  func end(_ client: Client) -> Bool {
+    resume(client)
+    withdrawals.removeValue(forKey: client)?.withdraw()
+    guard let stream = streams.removeValue(forKey: client) else { return false }
     stream.end()
     return true
   }
 
   /// The client is gone.
-  func remove(_ client: HTTPConnection) {
-    guard client.admission == .watcher else { return }
-    withdrawals.removeValue(forKey: ObjectIdentifier(client))?.withdraw()
-    polls.removeValue(forKey: ObjectIdentifier(client))?.deadline.cancel()
-    streams[ObjectIdentifier(client)] = nil
+  func remove(_ client: Client) {
+    withdrawals.removeValue(forKey: client)?.withdraw()
+    polls.removeValue(forKey: client)?.deadline.cancel()
+    streams[client] = nil
   }
 
   /// Another second has passed.
@@ -110,7 +110,7 @@ final class Watchers {
   /// 30 or more.
   private static let beatsAtOnce = 1024
 
-  private func resume(_ client: ObjectIdentifier) {
+  private func resume(_ client: Client) {
     guard let poll = polls.removeValue(forKey: client) else { return }
     poll.deadline.cancel()
     poll.resume()
@@ -138,7 +138,7 @@ final class Watchers {
   }
 
   /// Tells the clients what is new, some at a time. The last ones get what is newest by then.
-  private func catchUp(_ clients: ArraySlice<ObjectIdentifier>, on loop: any EventLoop, _ backend: any Backend) {
+  private func catchUp(_ clients: ArraySlice<Client>, on loop: any EventLoop, _ backend: any Backend) {
     let (stamp, ceiling) = (backend.published, ceiling)
     for client in clients.prefix(Watchers.atOnce) {
       if let poll = polls[client], poll.after < stamp { resume(client) }

@@ -55,21 +55,24 @@ enum Responder {
     case .watch:
       // A client that asks for the head alone gets just that, and one that comes while the node stops gets an end at
       // once.
-      completion(HTTPAnswer(status: .ok, type: HTTPAnswer.eventStream, fields: fresh))
+      completion(HTTPAnswer(status: .ok, type: HTTPAnswer.eventStream, fields: HTTPAnswer.noStore))
     case .members: completion(members(backend.status(), form: form))
-    case .livez: completion(form == .text ? .text("alive\n", fields: fresh) : .json("{\"alive\":true}", fields: fresh))
+    case .livez:
+      completion(
+        form == .text
+          ? .text("alive\n", fields: HTTPAnswer.noStore) : .json("{\"alive\":true}", fields: HTTPAnswer.noStore))
     case .readyz: completion(readiness(backend.readiness, form: form))
     case .metrics:
       let shell = backend.shellMetrics() + counts.metrics
       let text = MetricsText.render(backend.status(), backend.readiness, shell: shell)
-      completion(HTTPAnswer(status: .ok, type: MetricsText.mediaType, fields: fresh, body: text))
+      completion(HTTPAnswer(status: .ok, type: MetricsText.mediaType, fields: HTTPAnswer.noStore, body: text))
     case .summary: completion(PageText.summary(backend.published))
     case .page: completion(PageText.page(backend.status(), backend.recentLines()))
     case .lockedPage: completion(PageText.lockedPage)
-    case .openapi: completion(.json(PageText.openapi, fields: fresh))
+    case .openapi: completion(.json(PageText.openapi, fields: HTTPAnswer.noStore))
     case .trace(let wanted): backend.replay(wanted) { completion(TraceText.answer($0, form: form)) }
     case .options(let methods):
-      completion(HTTPAnswer(status: .ok, fields: "Allow: \(methods.joined(separator: ", "))\r\n" + fresh))
+      completion(HTTPAnswer(status: .ok, fields: "Allow: \(methods.joined(separator: ", "))\r\n" + HTTPAnswer.noStore))
     }
   }
 
@@ -122,9 +125,6 @@ enum Responder {
     }
   }
 
-  /// No cache may keep an answer, least of all that of a GET that writes.
-  static let fresh = "Cache-Control: no-store\r\n"
-
   private static func value(_ stamp: Stamp, form: Form, knownTags: String?) -> HTTPAnswer {
     let answer = HTTPAnswer.value(stamp, form: form)
     guard let knownTags, matches(HTTPAnswer.entityTag(stamp), knownTags) else { return answer }
@@ -148,8 +148,8 @@ enum Responder {
 
   private static func members(_ status: StatusSnapshot, form: Form) -> HTTPAnswer {
     switch form {
-    case .text: .text(MembersText.text(status), fields: fresh)
-    case .json: .json(MembersText.json(status), fields: fresh)
+    case .text: .text(MembersText.text(status), fields: HTTPAnswer.noStore)
+    case .json: .json(MembersText.json(status), fields: HTTPAnswer.noStore)
     }
   }
 
@@ -157,12 +157,13 @@ enum Responder {
     let (isReady, reason) = words(for: state)
     let status: HTTPStatus = isReady ? .ok : .unavailable
     switch form {
-    case .text: return .text("\(isReady ? "ready" : "not ready"): \(reason)\n", status: status, fields: fresh)
+    case .text:
+      return .text("\(isReady ? "ready" : "not ready"): \(reason)\n", status: status, fields: HTTPAnswer.noStore)
     case .json:
       guard isReady else {
         return HTTPAnswer(HTTPError(status, "Not ready: \(reason).", route: .readyz, form: .json))
       }
-      return .json(JSON.object([("ready", "true"), ("reason", JSON.string(reason))]), fields: fresh)
+      return .json(JSON.object([("ready", "true"), ("reason", JSON.string(reason))]), fields: HTTPAnswer.noStore)
     }
   }
 

@@ -2,32 +2,14 @@
 
 import Gossip
 
-/// Parses requests for traces, and writes the traces out.
+/// Writes traces out.
 enum TraceText {
-  /// What people mean by "just now", and short enough to read.
-  static let usualTime: Duration = .seconds(60)
-  /// The longest time that a node remembers.
-  static let longestTime: Duration = .seconds(600)
-
-  /// Which part of the past the client wants.
-  static func wanted(_ target: RequestTarget, form: Form) throws(HTTPError) -> ReplayWanted {
-    let about = target.parameter("about")
-    guard let text = target.parameter("last") else { return ReplayWanted(last: usualTime, about: about) }
-    guard let time = WaitTime.parse(text, longest: longestTime), time > .zero else {
-      throw HTTPError(
-        .badRequest,
-        "last= is a time of at most \(longestTime.inWords), as in 60s, and \"\(ForeignText.visible(text))\" is not.",
-        route: .trace, form: form)
-    }
-    return ReplayWanted(last: time, about: about)
-  }
-
   static func answer(_ answer: ReplayAnswer, form: Form) -> HTTPAnswer {
     switch answer {
     case .done(let replay):
       switch form {
-      case .text: .text(text(replay), fields: Responder.fresh)
-      case .json: .json(json(replay), fields: Responder.fresh)
+      case .text: .text(text(replay), fields: HTTPAnswer.noStore)
+      case .json: .json(json(replay), fields: HTTPAnswer.noStore)
       }
     case .busy:
       HTTPAnswer(

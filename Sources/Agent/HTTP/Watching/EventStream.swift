@@ -46,7 +46,7 @@ final class EventStream {
     let framing = isChunked ? "Transfer-Encoding: chunked\r\n\r\n" : "Connection: close\r\n\r\n"
     // The last field keeps nginx from collecting events.
     let head =
-      "HTTP/1.1 200 OK\r\nContent-Type: \(HTTPAnswer.eventStream)\r\n\(Responder.fresh)X-Accel-Buffering: no\r\n"
+      "HTTP/1.1 200 OK\r\nContent-Type: \(HTTPAnswer.eventStream)\r\n\(HTTPAnswer.noStore)X-Accel-Buffering: no\r\n"
     output.write(ByteBuffer(string: head + commonFields + framing), context)
     append(EventText.start)
   }

@@ -31,7 +31,7 @@ package enum PageText {
     let nonce = nonce()
     let frame = ["nonce": nonce, "style": style, "script": script]
     return HTTPAnswer(
-      status: .ok, type: "text/html; charset=utf-8", fields: Responder.fresh + policy(nonce),
+      status: .ok, type: "text/html; charset=utf-8", fields: HTTPAnswer.noStore + policy(nonce),
       body: template.filled(values.merging(frame) { value, _ in value }))
   }
 
@@ -53,7 +53,7 @@ package enum PageText {
 
       In a browser, this address shows the cluster. Add ?format=json to get JSON.
 
-      """, fields: Responder.fresh)
+      """, fields: HTTPAnswer.noStore)
   }
 
   /// Only what came with the page runs, and it may ask only this node.

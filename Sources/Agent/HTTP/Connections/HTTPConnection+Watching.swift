@@ -9,6 +9,9 @@ import Gossip
 import NIOCore
 
 extension HTTPConnection {
+  /// How `Watchers` knows this connection.
+  var id: Watchers.Client { ObjectIdentifier(self) }
+
   /// Lets the client wait, if that is what it asks for.
   /// - Returns: whether the request is taken care of.
   func hold(_ request: RoutedRequest, knownTags: String?) -> Bool {
@@ -26,7 +29,7 @@ extension HTTPConnection {
       guard becomeWatcher(for: request) else { return true }
       var asked = request
       asked.command = .poll(after: after, for: .zero)
-      table.watchers.wait(self, after: after, for: time, on: loop, backend) {
+      table.watchers.wait(id, after: after, for: time, on: loop, backend) {
         self.ask(asked, knownTags: knownTags)
       }
     case .watch(let seen, let news):
@@ -35,8 +38,11 @@ extension HTTPConnection {
       let stream = EventStream(
         context, output, isChunked: persistence == .keep, seen: seen, wanted: news)
       stream.begin(table.commonFields)
-      table.watchers.add(stream, of: self, on: loop, backend)
-    default: return false
+      table.watchers.add(stream, of: id, on: loop, backend)
+    case .get, .poll, .set, .setBody, .notify, .members, .livez, .readyz, .metrics, .summary, .page, .lockedPage,
+      .openapi,
+      .trace, .options:
+      return false
     }
     return true
   }
@@ -44,21 +50,21 @@ extension HTTPConnection {
   /// The client has its answer, and waits no longer.
   func endWaiting() {
     guard admission == .watcher else { return }
-    table.watchers.answered(self)
+    table.watchers.answered(id)
     // If there is no room among the others, it stays a watcher.
     if counts.enter(.admitted, limits) { move(to: .admitted) }
   }
 
   /// The server is stopping, or the client has finished sending: a poll is answered now, and a stream ends.
   func stopWatching() {
-    if admission == .watcher, table.watchers.end(self) { closeAfterWrites() }
+    if admission == .watcher, table.watchers.end(id) { closeAfterWrites() }
   }
 
   /// The access rules have changed. A client that watches comes back, and sends its token again. One that waits for copies of its
   /// write goes on: it was allowed to write.
   func accessChanged() {
     reader.accessChanged()
-    if !table.watchers.hasWritten(self) { stopWatching() }
+    if !table.watchers.hasWritten(id) { stopWatching() }
   }
 
   /// Moves to the watchers, or answers that there are too many.

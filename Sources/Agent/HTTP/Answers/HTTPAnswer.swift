@@ -7,50 +7,6 @@
 package import Gossip
 import NIOCore
 
-/// The statuses of this server's answers.
-package enum HTTPStatus: Int, CaseIterable, Sendable {
-  case ok = 200
-  case notModified = 304
-  case badRequest = 400
-  case unauthorized = 401
-  case forbidden = 403
-  case notFound = 404
-  case methodNotAllowed = 405
-  case requestTimeout = 408
-  case contentTooLarge = 413
-  case targetTooLong = 414
-  case expectationFailed = 417
-  case misdirected = 421
-  case tooManyRequests = 429
-  case fieldsTooLarge = 431
-  case unavailable = 503
-  case timeout = 504
-  case versionNotSupported = 505
-
-  /// The text of the status line (RFC 9110, section 15).
-  package var reason: String {
-    switch self {
-    case .ok: "OK"
-    case .notModified: "Not Modified"
-    case .badRequest: "Bad Request"
-    case .unauthorized: "Unauthorized"
-    case .forbidden: "Forbidden"
-    case .notFound: "Not Found"
-    case .methodNotAllowed: "Method Not Allowed"
-    case .requestTimeout: "Request Timeout"
-    case .contentTooLarge: "Content Too Large"
-    case .targetTooLong: "URI Too Long"
-    case .expectationFailed: "Expectation Failed"
-    case .misdirected: "Misdirected Request"
-    case .tooManyRequests: "Too Many Requests"
-    case .fieldsTooLarge: "Request Header Fields Too Large"
-    case .unavailable: "Service Unavailable"
-    case .timeout: "Gateway Timeout"
-    case .versionNotSupported: "HTTP Version Not Supported"
-    }
-  }
-}
-
 /// What happens to the connection after an answer.
 package enum Persistence: Equatable, Sendable {
   /// It stays, which is the default of HTTP/1.1.
@@ -75,6 +31,8 @@ package struct HTTPAnswer: Equatable, Sendable {
   private static let plainText = "text/plain; charset=utf-8"
   /// The type of an answer that does not end.
   static let eventStream = "text/event-stream"
+  /// No cache may keep an answer, least of all that of a GET that writes.
+  static let noStore = "Cache-Control: no-store\r\n"
 
   /// Text for people. A value comes bare, as in the original; sentences end with a newline.
   package static func text(_ text: String, status: HTTPStatus = .ok, fields: String = "") -> HTTPAnswer {
@@ -89,7 +47,7 @@ package struct HTTPAnswer: Equatable, Sendable {
   /// An error: a sentence, or problem details (RFC 9457) for programs.
   package init(_ httpError: HTTPError) {
     status = httpError.status
-    fields = Responder.fresh
+    fields = HTTPAnswer.noStore
     if let allow = httpError.allow { fields += "Allow: \(allow)\r\n" }
     if let challenge = httpError.challenge { fields += "WWW-Authenticate: \(challenge)\r\n" }
     if let seconds = httpError.retryAfter { fields += "Retry-After: \(seconds)\r\n" }
@@ -192,7 +150,7 @@ extension HTTPAnswer {
   }
 
   /// The answer to a write. No cache may keep it.
-  static func written(_ stamp: Stamp, form: Form) -> HTTPAnswer { about(stamp, form: form, fields: Responder.fresh) }
+  static func written(_ stamp: Stamp, form: Form) -> HTTPAnswer { about(stamp, form: form, fields: HTTPAnswer.noStore) }
 
   private static func about(_ stamp: Stamp, form: Form, fields: String) -> HTTPAnswer {
     var answer: HTTPAnswer =

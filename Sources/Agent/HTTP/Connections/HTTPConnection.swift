@@ -10,7 +10,7 @@ import NIOCore
 import NIOHTTP1
 
 /// The state of one connection. Used only on its loop.
-final class HTTPConnection {
+final class HTTPConnection: TurnTaker {
   let limits: HTTPLimits
   let (backend, counts, table): (any Backend, RequestCounts, ConnectionTable)
   /// The table's own objects, kept close because each request needs both.
@@ -74,7 +74,7 @@ final class HTTPConnection {
     context = nil
     self.place = nil
     output.close()
-    table.watchers.remove(self)
+    if admission == .watcher { table.watchers.remove(id) }
     table.remove(self, of: place.client)
     counts.leave(admission)
   }
@@ -102,16 +102,16 @@ final class HTTPConnection {
     if let context { output.writabilityChanged(context) }
     // We stopped writing ourselves, within a turn that would otherwise go on for megabytes, while the kernel takes answers.
     guard !output.isFlushing, !isAdvancing else { return }
-    if output.isWritable { table.watchers.catchUp(self, backend) }
+    if output.isWritable { table.watchers.catchUp(id, backend) }
     advance()
     settle()
   }
 
   // MARK: What the decoder says
 
-  func decoded(_ part: HTTPServerRequestPart) { reader.take(part) }
+  func didDecode(_ part: HTTPServerRequestPart) { reader.take(part) }
 
-  func failed(_ error: any Error) {
+  func didFail(_ error: any Error) {
     // If the socket failed, there is nobody to tell.
     if let error = error as? HTTPParserError { reader.fail(error) } else { abort() }
   }
@@ -137,7 +137,7 @@ final class HTTPConnection {
   }
 
   /// Leaves its place to another connection at once. A client that is in the middle of a request learns why.
-  func makeWay() {
+  func evict() {
     guard let context else { return }
     if case .unfinished = standing { refuse(limits.tooManyConnections) }
     ended()
@@ -236,7 +236,7 @@ final class HTTPConnection {
   /// Asks the node, which may answer at once or later, from any thread.
   func ask(_ request: RoutedRequest, knownTags: String?) {
     guard let loop = context?.eventLoop, !hold(request, knownTags: knownTags) else { return }
-    let (route, withdrawal) = (request.command.route, table.watchers.withdrawal(of: self))
+    let (route, withdrawal) = (request.command.route, admission == .watcher ? table.watchers.withdrawal(of: id) : nil)
     let bound = NIOLoopBound(self, eventLoop: loop)
     Responder.respond(to: request, from: backend, knownTags: knownTags, counts: counts, until: withdrawal) { answer in
       if loop.inEventLoop {
