@@ -26,7 +26,7 @@ struct ClusterPicture: Sendable {
       roundTrip = JSONText.number("rtt_ms", in: data)
       cells = [
         text("name").map { ForeignText.name($0) } ?? "-", address, status, text("text") ?? "-",
-        JSONText.number("generation", in: data).map(Figures.whole) ?? "-", roundTrip.map(Figures.milliseconds) ?? "-",
+        JSONText.number("generation", in: data).map(Figures.whole) ?? "-", roundTrip.map(Figures.inMilliseconds) ?? "-",
         copy,
       ]
     }

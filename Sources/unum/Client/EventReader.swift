@@ -28,7 +28,7 @@ struct EventReader {
     bytes += piece
     if !isAnswered {
       guard !isRefused, let head = take(through: Array("\r\n\r\n".utf8)) else { return [] }
-      status = NodeClient.answer(head)?.0.status
+      status = AnswerHead.split(head)?.0.status
       isAnswered = status == 200
       isRefused = !isAnswered
       if isRefused { return [] }

@@ -50,7 +50,7 @@ struct Figures: Sendable {
   var lines: [String] {
     let trips =
       roundTrips.last.map { longest in
-        "\(Figures.milliseconds(roundTrips[roundTrips.count / 2])), longest \(Figures.milliseconds(longest))"
+        "\(Figures.inMilliseconds(roundTrips[roundTrips.count / 2])), longest \(Figures.inMilliseconds(longest))"
       } ?? "-"
     return [
       Figures.line("Round trips", trips, "Local health", "\(Figures.whole(health)) (0 is well)"),
@@ -87,7 +87,7 @@ struct Figures: Sendable {
   }
 
   /// `0.4 ms`, `120 ms`.
-  static func milliseconds(_ time: Double) -> String { "\(time < 10 ? tenths(time) : whole(time)) ms" }
+  static func inMilliseconds(_ time: Double) -> String { "\(time < 10 ? tenths(time) : whole(time)) ms" }
 
   static func tenths(_ number: Double) -> String {
     let tenths = rounded(number * 10)

@@ -12,13 +12,6 @@ import Platform
 
 /// The nodes that a command may ask.
 struct NodeClient: Sendable {
-  /// The head of an answer.
-  struct Head: Equatable, Sendable {
-    var status: Int
-    /// The stamp that the answer is about.
-    var stamp: Stamp?
-  }
-
   /// Where they serve HTTP, in the order in which they are asked.
   private(set) var nodes: [HostPort]
   /// The field that proves what the caller may do; empty without a token.
@@ -53,8 +46,8 @@ struct NodeClient: Sendable {
   /// - Parameter time: how long each may be silent.
   func ask(
     _ method: String, _ target: String, within time: Duration
-  ) async throws(ClientFailure) -> (Head, body: String) {
-    var unavailable: (Head, body: String)?
+  ) async throws(ClientFailure) -> (AnswerHead, body: String) {
+    var unavailable: (AnswerHead, body: String)?
     var failures: [String] = []
     for node in nodes {
       let request = request(method, target, node)
@@ -65,7 +58,7 @@ struct NodeClient: Sendable {
         failures.append("\(node.text): \(NodeClient.words(error))")
         continue
       }
-      guard let (head, body) = NodeClient.answer(String(decoding: bytes, as: UTF8.self)) else {
+      guard let (head, body) = AnswerHead.split(String(decoding: bytes, as: UTF8.self)) else {
         failures.append("\(node.text): no answer within \(Quantity.text(time))")
         continue
       }
@@ -136,16 +129,6 @@ struct NodeClient: Sendable {
       try await outbound.write(ByteBuffer(string: request))
       for try await part in inbound { try take(part) }
     }
-  }
-
-  /// Takes an answer apart; nil if this is no answer.
-  static func answer(_ text: String) -> (Head, body: String)? {
-    guard let end = text.firstRange(of: "\r\n\r\n") else { return nil }
-    let lines = text[..<end.lowerBound].split(separator: "\r\n")
-    let words = lines.first?.split(separator: " ") ?? []
-    guard words.count >= 2, words[0].hasPrefix("HTTP/1."), let status = Int(words[1]) else { return nil }
-    let tag = lines.first { $0.lowercased().hasPrefix("etag: ") }?.dropFirst(6)
-    return (Head(status: status, stamp: tag.flatMap { Stamp(text: String($0)) }), String(text[end.upperBound...]))
   }
 
   private static func words(_ error: any Error) -> String {

@@ -4,6 +4,7 @@
 // options give the same output, byte for byte, so a figure can be quoted with the command that printed it. Rejected: the
 // papers' formulas, because this protocol is not quite theirs.
 
+import Agent
 import ArgumentParser
 import Gossip
 import Platform
@@ -103,37 +104,19 @@ struct Simulate: AsyncParsableCommand {
     try Terminal.answer(json ? forecast.json(changed: flags.settings) : forecast.text(changed: flags.settings))
     try file?.write(ForecastDrawing(forecast).svg)
   }
-}
 
-/// A line on a terminal that shows progress. It appears only after a second, and leaves nothing behind.
-package struct ProgressBar {
-  private let isShown: Bool
-  private let start: ContinuousClock.Instant
-  private var isVisible = false
-  private var cells = -1
-
-  /// Shorter work is over before anybody wonders.
-  private static let delay: Duration = .seconds(1)
-  /// Cells of the bar. With the percentage it takes half of a narrow terminal.
-  private static let width = 30
-
-  package init(isShown: Bool, startedAt start: ContinuousClock.Instant) {
-    self.isShown = isShown
-    self.start = start
+  /// Runs trials and prints the result.
+  private func run(_ plan: TrialPlan) async throws {
+    if trace {
+      let telling = Trace.Telling { LogLines(seeds: $1).lines(for: $0).map(\.message) }
+      try Terminal.answer(plan.trial(0).run(telling: telling).trace.lines.joined(separator: "\n"))
+    }
+    var bar = ProgressBar(isShown: Descriptor.standardError.isTerminal, startedAt: .now)
+    let start = ContinuousClock.now
+    let sweep = await plan.run { done in Terminal.show(bar.update(to: done, at: .now)) }
+    Terminal.show(bar.end())
+    let report = TrialReport(plan: plan, sweep: sweep, elapsed: ContinuousClock.now - start)
+    try Terminal.answer(json ? report.json : report.text)
+    if !sweep.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
   }
-
-  /// What to write when this share is done; empty if the bar is hidden or has not changed.
-  package mutating func update(to share: Double, at now: ContinuousClock.Instant) -> String {
-    guard isShown, now - start >= ProgressBar.delay else { return "" }
-    let percent = Int(min(max(share, 0), 1) * 100)
-    guard percent != cells else { return "" }
-    cells = percent
-    isVisible = true
-    let full = percent * ProgressBar.width / 100
-    let bar = String(repeating: "█", count: full) + String(repeating: "░", count: ProgressBar.width - full)
-    return "\r\(bar) \(percent) %"
-  }
-
-  /// What to write at the end to remove the bar: erase the line (ECMA-48, EL).
-  package mutating func end() -> String { isVisible ? "\r\u{1B}[K" : "" }
 }

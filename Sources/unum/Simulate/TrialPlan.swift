@@ -5,7 +5,6 @@
 // worst network that it can, and says whether the rules hold. It has few options on purpose: what a seed means must not
 // depend on how it was asked for, or nobody could replay it.
 
-import Agent
 import ArgumentParser
 import Gossip
 import Platform
@@ -116,21 +115,4 @@ package struct TrialPlan: Equatable, Sendable {
 
   /// The most trials in one task. They take a quarter of a second, so the bar moves and the cores finish together.
   private static let batch = 8
-}
-
-extension Simulate {
-  /// Runs trials and prints the result.
-  func run(_ plan: TrialPlan) async throws {
-    if trace {
-      let telling = Trace.Telling { LogLines(seeds: $1).lines(for: $0).map(\.message) }
-      try Terminal.answer(plan.trial(0).run(telling: telling).trace.lines.joined(separator: "\n"))
-    }
-    var bar = ProgressBar(isShown: Descriptor.standardError.isTerminal, startedAt: .now)
-    let start = ContinuousClock.now
-    let sweep = await plan.run { done in Terminal.show(bar.update(to: done, at: .now)) }
-    Terminal.show(bar.end())
-    let report = TrialReport(plan: plan, sweep: sweep, elapsed: ContinuousClock.now - start)
-    try Terminal.answer(json ? report.json : report.text)
-    if !sweep.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
-  }
 }

@@ -11,7 +11,7 @@ enum UnknownOption {
   ///   - line: ArgumentParser's message about an option that it does not know, with or without a proposal.
   ///   - command: the first word after the program's name, which may be a subcommand.
   /// - Returns: the message with a better proposal, or none; nil if it is about something else.
-  package static func line(for message: String, command: String?) -> String? {
+  package static func explanation(for message: String, command: String?) -> String? {
     // Unknown option '--port'. Did you mean '--join'?
     let parts = message.split(separator: "'", omittingEmptySubsequences: false)
     guard parts.count >= 3, parts[0] == "Unknown option " else { return nil }

@@ -63,7 +63,7 @@ enum Program {
       Terminal.say(Completions.completed(message))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
-      let line = UnknownOption.line(for: first, command: CommandLine.arguments.dropFirst().first) ?? first
+      let line = UnknownOption.explanation(for: first, command: CommandLine.arguments.dropFirst().first) ?? first
       Terminal.complain(code == .validationFailure ? "\(line) (see unum --help)" : line)
     }
     return code.rawValue
