@@ -177,7 +177,7 @@ import Testing
   /// The sources of all tests.
   private static let tests = ["GossipTests", "SimulationTests", "AgentTests", "ProgramTests"].flatMap { target in
     let folder = Document.root.appendingPathComponent("Tests/\(target)").path
-    let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    let names = (try? FileManager.default.subpathsOfDirectory(atPath: folder)) ?? []
     return names.filter { $0.hasSuffix(".swift") }.map { "Tests/\(target)/\($0)" }
   }
 

@@ -1,5 +1,5 @@
 // The dumb twin: what the design says about the value (its section 2) and about claims about members (its section 4),
-// written once more from its words alone, as slowly and plainly as possible. `TwinTests` compares the real node with
+// written once more from its words alone, as slowly and plainly as possible. `TwinValueTests` compares the real node with
 // it.
 //
 // It imports nothing, so that nothing of the core can leak into it: it uses integers for everything, borrows no order
