@@ -181,17 +181,6 @@ import Testing
     #expect(stage.node.context.timeoutMultiplier(for: stage.node.context.members[index]) == 10)
   }
 
-  @Test func `we ping for a member, and pass the good answer on with its nonce`() throws {
-    var stage = Stage.settled(3)
-    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    stage.answering = []
-    let ping = try #require(stage.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
-    let acks = stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce).sent(.indirectAck)
-    #expect(acks.map(\.to) == [Peer(1).address])
-    #expect(acks.map(\.message.nonce) == [77])
-    #expect(acks[0].message.body == .indirectAck(target: Peer(2).address, incarnation: Peer(2).incarnation))
-  }
-
   @Test func `a member that returns ends the probe that began before, which asked in the partition`() {
     var stage = Stage.settled(6)
     Self.untilProbed(&stage, Peer(1))
@@ -227,28 +216,6 @@ import Testing
     #expect((9...12).contains(probes), "\(probes) in 4 s")
   }
 
-  @Test func `a helper that holds the target dead says so at once, and its silence is nobody's fault`() {
-    var stage = Stage.settled(3)
-    stage.answering.removeAll { $0 == Peer(2) }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
-    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    let sent = stage.receive(request, from: Peer(1), nonce: 77).sent
-    #expect(sent.filter { $0.to == Peer(2).address }.isEmpty)
-    #expect(sent.filter { $0.message.body == .nack }.map(\.message.nonce) == [77])
-  }
-
-  @Test func `without an answer we say so at 80 % of the asker's deadline, and a late answer still counts`() throws {
-    var stage = Stage.settled(3)
-    stage.answering = []
-    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    let ping = try #require(stage.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
-    let nacks = stage.timeline(.milliseconds(400)).filter { ![$0.effect].sent(.nack).isEmpty }
-    #expect(nacks.map(\.at) == [160])
-    #expect([nacks[0].effect].sent[0].message.nonce == 77)
-    let late = stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
-    #expect(late.sent(.indirectAck, to: Peer(1).address).count == 1)
-  }
-
   @Test func `a dozen answers that waited in the socket of a stopped process count as one`() {
     var roundTrip = RoundTrip()
     for second in 0..<20 {
@@ -257,5 +224,147 @@ import Testing
     let resumed = Instant(microseconds: 30_000_000)
     for late in 0..<12 { roundTrip.measured(.milliseconds(1300 - 100 * late), at: resumed) }
     #expect(roundTrip.bound < 200_000)
+  }
+
+  @Test func `a helper that could not reach the target at first may still send an indirect ack`() throws {
+    var stage = Stage()
+    stage.join([Peer(1), Peer(2)])
+    stage.pass(.seconds(2))
+    stage.answering.removeAll { $0 == Peer(1) }
+    var request: Sent?
+    for _ in 0..<8_000 where request == nil { request = stage.pass(.milliseconds(1)).sent(.pingRequest).first }
+    let nonce = try #require(request).message.nonce
+    let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
+    stage.receive(.nack, from: Peer(2), nonce: nonce)
+    stage.receive(ack, from: Peer(2), nonce: nonce)
+    stage.pass(.milliseconds(300))
+    #expect(stage.status.counters.failedProbes == 0)
+    #expect(stage.member(Peer(1))?.status == .alive)
+  }
+
+  @Test func `a round of probes that ends goes on with the next in the same moment`() {
+    var stage = Stage { $0.probesInOrder = false }
+    stage.join([Peer(1)])
+    stage.pass(.seconds(1))
+    let pings = stage.timeline(.seconds(8)).filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }
+    #expect(pings.count == 20, "\(pings.map(\.at))")
+  }
+
+  @Test func `a probe is voided by its own target's word, and by nobody else's`() {
+    for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
+      var stage = Stage.settled(1)
+      stage.answering = []
+      #expect(stage.pass(atMost: .seconds(1)) { $0.node.probe.attempt != nil })
+      stage.node.probe.cancel(address)
+      #expect((stage.node.probe.attempt == nil) == isVoided)
+    }
+  }
+
+  @Test(arguments: [true, false])
+  func `a failed probe of a suspect says nothing about our own health, that of a member alive does`(isSuspect: Bool) {
+    var stage = Stage.settled(2) {
+      $0.helpers = 0
+      $0.suspicionMaximum = .seconds(60)
+      $0.confirmations = 0
+      $0.suspicionMinimum = .seconds(60)
+    }
+    stage.answering.removeAll { $0 == Peer(1) }
+    if isSuspect { stage.accuse(Peer(1), by: Peer(2)) }
+    #expect(stage.member(Peer(1))?.status == (isSuspect ? .suspect : .alive))
+    #expect(stage.pass(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
+    #expect(stage.member(Peer(1))?.status == .suspect)
+    #expect(stage.status.localHealth == (isSuspect ? 0 : 1))
+  }
+
+  @Test func `a probe fails at once for a "not me" of the address that was asked, and for no other's`() throws {
+    var stage = Stage.settled(5)
+    stage.answering.removeAll { $0 == Peer(1) }
+    var probing: Sent?
+    for _ in 0..<8_000 where probing == nil {
+      probing = stage.pass(.milliseconds(1)).sent(.ping, to: Peer(1).address).first
+    }
+    let nonce = try #require(probing).message.nonce
+    for source in [Peer(9).address, Peer(2).address] {
+      stage.receive(.misdirected, from: Peer(9), source: source, nonce: nonce)
+      #expect(stage.member(Peer(1))?.status == .alive)
+    }
+    stage.receive(.misdirected, from: Peer(9), source: Peer(1).address, nonce: nonce)
+    #expect(stage.member(Peer(1))?.status == .suspect)
+  }
+
+  @Test func `doubts about ourselves end at eight, and it is said at most every ten minutes that no seed answers`() {
+    var stage = Stage.settled(2)
+    stage.node.probe.worsenHealth(by: 100, stage.node.settings)
+    #expect(stage.status.localHealth == 8)
+    var alone = Stage { $0.seeds = ["seed"] }
+    let told = alone.timeline(.seconds(10_000)).filter {
+      if case .report(.noSeedAnswered) = $0.effect { true } else { false }
+    }.map(\.at)
+    #expect(zip(told, told.dropFirst()).allSatisfy { $1 - $0 <= 602_000 } && told.count > 15)
+  }
+
+  // MARK: Without a node
+
+  /// Runs a probe through so many milliseconds, one by one.
+  private static func course(
+    of probe: inout Probe, _ milliseconds: Range<Int>, peers: Int = 5,
+    _ each: (inout Probe, Int, [(to: Address, purpose: PendingRequests.Purpose?)]) -> Void = { _, _, _ in }
+  ) -> Probe.Failure? {
+    var generator = Generator(seed: 1)
+    for millisecond in milliseconds {
+      var outbox = Outbox()
+      let context = Context.withPeers(peers, at: .milliseconds(millisecond)) { $0.probesInOrder = false }
+      if let failure = probe.advance(context, using: &generator, into: &outbox) { return failure }
+      each(&probe, millisecond, outbox.sent)
+    }
+    return nil
+  }
+
+  @Test func `a probe pings four times and asks three helpers twice, and then its target has failed`() throws {
+    var probe = Probe(at: Instant(microseconds: 0))
+    var pings: [Int] = []
+    var requests: [Int] = []
+    var target: Address?
+    let failure = Self.course(of: &probe, 0..<400) { probe, millisecond, sent in
+      target = probe.attempt?.target
+      for (to, purpose) in sent {
+        if purpose == .probe, to == target { pings.append(millisecond) } else { requests.append(millisecond) }
+      }
+    }
+    #expect(pings == [0, 70, 140, 210])
+    #expect(requests == [100, 100, 100, 200, 200, 200])
+    #expect(failure == Probe.Failure(target: try #require(target), pings: 4))
+    // We have heard nobody before, so the fault is hardly ours.
+    #expect(probe.localHealth == 0 && probe.attempt == nil)
+  }
+
+  @Test func `an answer ends a probe without a verdict, and takes a doubt about ourselves away`() {
+    var probe = Probe(at: Instant(microseconds: 0))
+    probe.worsenHealth(by: 2, Settings())
+    let failure = Self.course(of: &probe, 0..<300) { probe, millisecond, _ in
+      guard millisecond == 80, let target = probe.attempt?.target else { return }
+      probe.answered(by: target, asked: nil, Settings())
+    }
+    #expect(failure == nil && probe.localHealth == 1 && probe.attempt == nil)
+  }
+
+  @Test func `another process at the address fails the probe at once, or makes it the next`() throws {
+    let context = Context.withPeers(5) { $0.probesInOrder = false }
+    var probe = Probe(at: Instant(microseconds: 0))
+    _ = Self.course(of: &probe, 0..<1)
+    let target = try #require(probe.attempt?.target)
+    let other = try #require((1...5).map { Peer($0).address }.first { $0 != target })
+    #expect(probe.anotherAnswered(for: other, context) == nil)
+    #expect(probe.anotherAnswered(for: target, context) == Probe.Failure(target: target, pings: 1))
+    _ = Self.course(of: &probe, 400..<402)
+    #expect(probe.attempt?.target == other)
+  }
+
+  @Test func `a node that leaves probes nobody`() {
+    var probe = Probe(at: Instant(microseconds: 0))
+    probe.stop()
+    var sent = 0
+    _ = Self.course(of: &probe, 0..<2_000) { _, _, datagrams in sent += datagrams.count }
+    #expect(sent == 0)
   }
 }

@@ -148,4 +148,59 @@ import Testing
     stage.receive(from: Peer(1), rumours: [accusation])
     #expect(stage.own.incarnation == before + 1)
   }
+
+  @Test func `of what others hold against us the worst is refuted`() {
+    let settings = Settings()
+    var refutation = Refutation(at: start)
+    refutation.note(Peer(0).record(.dead), own: Peer(0).incarnation)
+    refutation.note(Peer(0).record(.suspect), own: Peer(0).incarnation)
+    let refuted = refutation.take(at: refutation.deadline, settings)
+    #expect(refuted?.state == .dead)
+    #expect(refutation.deadline == .distantFuture)
+  }
+
+  @Test func `an accusation that waits is answered at once after a stop`() {
+    let settings = Settings()
+    var refutation = Refutation(at: start)
+    refutation.note(Peer(0).record(.suspect, incarnation: 5), own: 5)
+    #expect(refutation.take(at: start, settings) != nil)
+    refutation.note(Peer(0).record(.suspect, incarnation: 6), own: 6)
+    #expect(refutation.deadline == start + settings.period)
+    refutation.noteStall(of: .seconds(1))
+    #expect(refutation.deadline <= start)
+  }
+
+  @Test func `a record of ours that is no longer worth outbidding is let go`() {
+    // Noted while it was ahead of ours, which has been raised since for another reason.
+    var refutation = Refutation(at: start)
+    let own = Peer(0).record(incarnation: 10)
+    #expect(refutation.merge(Peer(0).record(.suspect, incarnation: 10), own: own) == .disputed)
+    #expect(refutation.take(own: Peer(0).record(incarnation: 11), at: start, Settings()) == nil)
+  }
+
+  @Test func `in a fight over our address we say nothing of ourselves until we may outbid`() {
+    var stage = Stage.settled(2)
+    for _ in 0..<6 {
+      let claim = Peer(0).record(.suspect, incarnation: stage.own.incarnation + 1, accuser: Peer(1).address)
+      stage.receive(from: Peer(1), rumours: [claim])
+      let isOutbid = stage.pass(atMost: .seconds(60)) { $0.own.incarnation > claim.incarnation }
+      #expect(isOutbid)
+    }
+    // Our last word has been passed on as often as news are.
+    stage.pass(.seconds(4))
+    let claim = Peer(0).record(.alive, incarnation: stage.own.incarnation + 1)
+    let effects = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 5, rumours: [claim])
+    #expect(effects.sent(.ack, to: Peer(1).address).count == 1)
+    #expect(effects.told(of: Peer(0).address).isEmpty, "it is lower than what they believe, and helps nobody")
+  }
+
+  @Test func `an answer to an accused member names the accusation, wherever it speaks from, and goes to its address`() {
+    var stage = Stage()
+    stage.join([Peer(1), Peer(2)])
+    stage.accuse(Peer(1), by: Peer(2))
+    let mapped = Peer(1).address.with(port: 9999)
+    let sent = stage.receive(.ping(target: Peer(0).address), from: Peer(1), source: mapped, nonce: 5, padded: 200).sent
+    let accusations = sent.filter { $0.to == Peer(1).address }.flatMap(\.message.rumours)
+    #expect(accusations.contains { $0.address == Peer(1).address && $0.state == .suspect })
+  }
 }

@@ -31,7 +31,7 @@ import Testing
   func `as many members watch each member`(count: Int) {
     var watchers: [Address: Int] = [:]
     for own in 0..<count {
-      var context = DecisionTests.context(count - 1)
+      var context = Context.withPeers(count - 1)
       context = Context(
         identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
         now: context.now, members: context.members)
@@ -44,7 +44,7 @@ import Testing
   }
 
   @Test func `a member that goes changes the choice of its own watchers only`() {
-    let (before, after) = (DecisionTests.context(49), DecisionTests.context(48))
+    let (before, after) = (Context.withPeers(49), Context.withPeers(48))
     var changed = 0
     for own in 0..<49 {
       func choice(_ context: Context) -> [Address] {
@@ -202,7 +202,7 @@ import Testing
   }
 
   @Test func `a far member has the time of its own round trip to answer`() throws {
-    var context = DecisionTests.context(5)
+    var context = Context.withPeers(5)
     let index = try #require(context.members.index(of: Peer(1).address))
     for second in 1...4 {
       context.members.answered(at: index, after: .milliseconds(80), at: context.time + .seconds(second))
@@ -282,6 +282,17 @@ import Testing
     #expect(dials == 64)
     let later = Self.dials(stage.pass(.seconds(1))).count
     #expect((5...10).contains(later), "\(later)")
+  }
+
+  @Test func `a suspect that answered before there was evidence is looked at when there is`() {
+    var stage = Stage.settled(5)
+    stage.accuse(Peer(1), by: Peer(3))
+    stage.pass(.milliseconds(300))
+    stage.answering.removeAll { $0 == Peer(1) }
+    var record = Peer(1).record(.suspect, accuser: Peer(2).address)
+    record.hasEvidence = true
+    let effects = stage.receive(from: Peer(2), rumours: [record])
+    #expect(effects.contains { if case .dial(Peer(1).address, _) = $0 { true } else { false } })
   }
 
   // MARK: Loss

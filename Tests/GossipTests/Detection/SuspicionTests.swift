@@ -3,8 +3,6 @@ import Testing
 @testable import Gossip
 
 @Suite struct SuspicionTests {
-  private static let start = Instant(microseconds: 0)
-
   private static func suspicion(accusers: Int, isConfirmed: Bool = false, multiplier: Double = 1) -> Suspicion {
     var suspicion = Suspicion(
       of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: isConfirmed, unanswered: 0,
@@ -32,7 +30,7 @@ import Testing
   /// Kernels hold datagrams back until they know the way to a machine. Nodes that took this for its distance once took four seconds
   /// longer than others to declare its death.
   @Test func `answers that were held up do not delay a death`() throws {
-    var context = DecisionTests.context(9)
+    var context = Context.withPeers(9)
     func answer(_ number: Int, after wait: Duration, at second: Double) throws -> Double {
       let index = try #require(context.members.index(of: Peer(number).address))
       context.members.answered(at: index, after: wait, at: context.time + .microseconds(Int64(second * 1_000_000)))
@@ -53,7 +51,7 @@ import Testing
 
   /// As one behind a satellite, among others in one room.
   @Test func `a member that is far away is known to be so after a few requests`() throws {
-    var context = DecisionTests.context(9)
+    var context = Context.withPeers(9)
     let index = try #require(context.members.index(of: Peer(9).address))
     var second = 0.0
     func answer(after wait: Duration) {
@@ -98,11 +96,11 @@ import Testing
     suspicion.pingWentUnanswered()
     #expect(suspicion.unanswered == 0)
     for expected in 1...3 {
-      suspicion.pinged(interval: .milliseconds(100), at: Self.start)
+      suspicion.pinged(interval: .milliseconds(100), at: start)
       suspicion.pingWentUnanswered()
       #expect(suspicion.unanswered == expected)
     }
-    suspicion.pinged(interval: .milliseconds(100), at: Self.start)
+    suspicion.pinged(interval: .milliseconds(100), at: start)
     suspicion.answered()
     suspicion.pingWentUnanswered()
     #expect(suspicion.unanswered == 0)
@@ -258,5 +256,31 @@ import Testing
     let held = stage.member(Peer(1))
     #expect(held?.status == (state == .left ? .left : .suspect))
     #expect(held?.name == "p1" && held?.httpPort == 8080)
+  }
+
+  @Test func `any number of confirmations shortens a suspicion, and none makes it end in a trap`() {
+    let settings = Settings()
+    var suspicion = Suspicion(
+      of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isConfirmed: false, unanswered: 0,
+      timeoutMultiplier: 1,
+      firstPing: .zero, at: start)
+    for number in 2...40 { _ = suspicion.confirm(by: Peer(number).address, wanted: 100) }
+    #expect(suspicion.expiry(wanted: 100, settings) >= start + settings.suspicionMinimum)
+  }
+
+  @Test func `a suspicion ends the sooner with each of eight confirmations, by their logarithm`() {
+    var settings = Settings()
+    (settings.suspicionMaximum, settings.suspicionMinimum) = (.seconds(10), .seconds(1))
+    var suspicion = Suspicion(
+      of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: false, unanswered: 0,
+      timeoutMultiplier: 1, firstPing: .zero, at: start)
+    var ends: [Double] = []
+    for confirmation in 0...8 {
+      if confirmation > 0 { _ = suspicion.confirm(by: Peer(2 + confirmation).address, wanted: 8) }
+      ends.append((suspicion.expiry(wanted: 8, settings) - start).inSeconds)
+    }
+    // The logarithms to base 2 of 1 to 9.
+    let logarithms = [0, 1, 1.585, 2, 2.322, 2.585, 2.807, 3, 3.170]
+    for (end, logarithm) in zip(ends, logarithms) { #expect(abs(end - (10 - 9 * logarithm / 3.170)) < 0.01) }
   }
 }

@@ -259,6 +259,100 @@ import Testing
     #expect(pulls > 0)
     #expect(pulls <= 12)
   }
+
+  @Test func `a difference from a member that no longer answers makes room for that from another`() {
+    let settings = Settings()
+    var antiEntropy = AntiEntropy(at: start, settings)
+    func differs(from peer: Peer, at now: Instant) {
+      let isTime = antiEntropy.isTimeToPull(
+        from: peer.address, isEqual: false, isOnRequest: false, at: now, settings)
+      #expect(!isTime)
+    }
+    differs(from: Peer(1), at: start)
+    let due = antiEntropy.deadline(settings)
+    var asked = antiEntropy.peerToAsk(at: due, settings)
+    #expect(asked == Peer(1).address)
+    let late = antiEntropy.deadline(settings)
+    asked = antiEntropy.peerToAsk(at: late, settings)
+    #expect(asked == nil)
+    differs(from: Peer(2), at: late)
+    asked = antiEntropy.peerToAsk(at: antiEntropy.deadline(settings), settings)
+    #expect(asked == Peer(2).address)
+  }
+
+  @Test func `a difference is pulled at once from the member that was asked about it, from others later`() {
+    let settings = Settings()
+    let moment = start + .milliseconds(1)
+    for (isOnRequest, at, isTime) in [
+      (true, moment, true), (false, moment, false), (false, start + settings.mismatchGrace, true),
+    ] {
+      var antiEntropy = AntiEntropy(at: start, settings)
+      let peer = Peer(1).address
+      let first = antiEntropy.isTimeToPull(
+        from: peer, isEqual: false, isOnRequest: false, at: start, settings)
+      let second = antiEntropy.isTimeToPull(
+        from: peer, isEqual: false, isOnRequest: isOnRequest, at: at, settings)
+      #expect(!first && second == isTime)
+    }
+  }
+
+  @Test func `each pull is counted once`() {
+    var stage = Stage.settled(3)
+    stage.digests[Peer(2).address] = 1
+    let pulls = stage.pass(.seconds(20)).sent(.pull).count
+    #expect(pulls > 0)
+    #expect(stage.node.counters.pulls == UInt64(pulls))
+  }
+
+  @Test func `pulls for nothing are not asked for sooner because a difference is old`() {
+    var antiEntropy = AntiEntropy(at: start - .seconds(20), Settings())
+    for _ in 0..<5 { antiEntropy.ended(learnt: false, at: start, Settings()) }
+    _ = antiEntropy.isTimeToPull(from: Peer(1).address, isEqual: false, isOnRequest: false, at: start, Settings())
+    #expect(antiEntropy.deadline(Settings()) == antiEntropy.notBefore)
+    #expect(antiEntropy.notBefore > start + .seconds(10))
+  }
+
+  @Test func `a stranger's pull is answered where it came from, and not at the address that it claims`() {
+    var stage = Stage()
+    let buckets = [UInt64](repeating: 1, count: Wire.buckets)
+    let effects = stage.receive(.pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
+    #expect(effects.sent(.page).map(\.to) == [Peer(77).address])
+  }
+
+  /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for the seal.
+  @Test func `a pull as long as any datagram may be is answered with what we may send`() {
+    var stage = Stage.settled(60)
+    for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
+      // Ours would not be that long, so the padding is made by hand.
+      var bytes = Wire.encode(
+        Peer(1).message(.pull(after: nil, buckets: .init(repeating: 1, count: 128)), nonce: 3), cluster: Stage.cluster)
+      bytes.removeLast(4)
+      bytes += [UInt8](repeating: 0, count: size - 4 - bytes.count)
+      let checksum = Checksum.crc32c(bytes[...])
+      bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }
+      let page = stage.handle(.received(bytes, from: Peer(1).address)).sent(.page)
+      #expect(page.count == 1 && page.allSatisfy { $0.size <= Wire.maximumPlainSize && $0.size > 1_000 })
+    }
+  }
+
+  @Test func `a peer that always has more is asked for as many pages as a full list has, and no more`() throws {
+    var stage = Stage { $0.maximumMembers = 8 }
+    stage.join([Peer(1)])
+    stage.digests[Peer(1).address] = 1
+    var pages = 0
+    for _ in 0..<8_000 {
+      for pull in stage.pass(.milliseconds(1)).sent(.pull) {
+        guard pages < 50 else { break }
+        pages += 1
+        // Tombstones of nobody: nothing of them is stored, and each is further on than the last.
+        stage.receive(
+          .page(more: true), from: Peer(1), nonce: pull.message.nonce, digest: 1,
+          rumours: [Peer(1_000 + pages).record(.left)])
+      }
+      if pages > 0 && stage.node.antiEntropy.pull == nil { break }
+    }
+    #expect(pages == 4)
+  }
 }
 
 extension Wire {

@@ -298,4 +298,50 @@ import Testing
     // The accused answers our ping within two milliseconds, but has not refuted, so the rounds go on.
     #expect(Self.rounds(&stage, for: 35).keys.contains(30))
   }
+
+  @Test func `a cluster of two pushes a write at once, too`() {
+    var stage = Stage.settled(1)
+    let effects = stage.handle(.setRequested(5, RequestID(1)))
+    #expect(effects.sent(.gossip, to: Peer(1).address).count == 1)
+  }
+
+  @Test func `members with an older stamp are answered a hundred times a second, and no more often`() {
+    var stage = Stage { $0.notifyInterval = .seconds(1000) }
+    stage.join([Peer(1)])
+    _ = stage.handle(.setRequested(7, RequestID(1)))
+    stage.pass(.milliseconds(100))
+    var replies = 0
+    for _ in 0..<2_000 {
+      replies += stage.receive(from: Peer(1)).sent(.gossip).count
+      stage.pass(.milliseconds(1))
+    }
+    // In two seconds, with those at once.
+    #expect((220...262).contains(replies), "\(replies)")
+  }
+
+  @Test func `news of a newcomer that is accused before it was told is no accusation without an accuser`() {
+    var stage = Stage.settled(2)
+    stage.join([Peer(3)])
+    stage.accuse(Peer(3), by: Peer(2))
+    let told = stage.pass(.milliseconds(400)).told(of: Peer(3).address).filter { $0.state == .suspect }
+    #expect(!told.isEmpty && told.allSatisfy { $0.accuser != nil }, "\(told)")
+  }
+
+  @Test func `a write goes to two neighbours and two others that lack it, and to nobody who has it`() {
+    var generator = Generator(seed: 1)
+    let stamp = Stamp(generation: 1, value: 7)
+    for holders in 0...9 {
+      var context = Context.withPeers(9)
+      for holder in 0..<holders {
+        let index = context.members.index(of: Peer(1 + holder).address)!
+        context.members.observe(at: index) { $0.showed(stamp) }
+      }
+      var push = Push(at: context.time - .seconds(1), context.settings)
+      push.changed(.stamp, at: context.time, context.settings)
+      let peers = push.advance(stamp, loss: 0, context, using: &generator).receivers
+      #expect(peers.count == min(4, 9 - holders) && Set(peers).count == peers.count)
+      #expect(peers.allSatisfy { peer in !(0..<holders).contains { Peer(1 + $0).address == peer } })
+      if holders == 0 { #expect(peers.contains(Peer(1).address) && peers.contains(Peer(9).address)) }
+    }
+  }
 }

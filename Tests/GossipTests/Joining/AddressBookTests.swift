@@ -155,28 +155,28 @@ import Testing
     let (settled, day): (Duration, Duration) = (.seconds(601), .seconds(86_400))
     var (generator, outbox) = (Generator(seed: 1), Outbox())
     var lost = AddressBook(seeds: 0, at: at(0))
-    #expect(!lost.mayMissWriters(DecisionTests.context(2, at: settled)))
+    #expect(!lost.mayMissWriters(Context.withPeers(2, at: settled)))
     lost.add(Peer(9).address, at: at(0), Self.settings, using: &generator)
-    #expect(lost.mayMissWriters(DecisionTests.context(2, at: day)))
-    #expect(!lost.mayMissWriters(DecisionTests.context(2, at: day + .microseconds(1))))
+    #expect(lost.mayMissWriters(Context.withPeers(2, at: day)))
+    #expect(!lost.mayMissWriters(Context.withPeers(2, at: day + .microseconds(1))))
     for (seed, isAway) in [(9, true), (1, false), (0, false)] {
       var book = AddressBook(seeds: 1, at: at(0))
-      let context = DecisionTests.context(2, at: settled)
+      let context = Context.withPeers(2, at: settled)
       book.resolved(0, [Peer(seed).address], failure: nil, context, using: &generator, into: &outbox)
       #expect(book.mayMissWriters(context) == isAway)
-      #expect(book.mayMissWriters(DecisionTests.context(2, at: day)) == isAway)
-      #expect(!book.mayMissWriters(DecisionTests.context(2, at: day + .microseconds(1))))
+      #expect(book.mayMissWriters(Context.withPeers(2, at: day)) == isAway)
+      #expect(!book.mayMissWriters(Context.withPeers(2, at: day + .microseconds(1))))
     }
   }
 
   @Test func `for ten minutes after the start, and after each newcomer, nodes that write may be missing`() {
     let wait: Duration = .seconds(600)
     var book = AddressBook(seeds: 0, at: at(0))
-    #expect(book.mayMissWriters(DecisionTests.context(2, at: wait)))
-    #expect(!book.mayMissWriters(DecisionTests.context(2, at: wait + .microseconds(1))))
+    #expect(book.mayMissWriters(Context.withPeers(2, at: wait)))
+    #expect(!book.mayMissWriters(Context.withPeers(2, at: wait + .microseconds(1))))
     book.metNewcomer(at: at(0) + .seconds(5))
-    #expect(book.mayMissWriters(DecisionTests.context(2, at: wait + .seconds(5))))
-    #expect(!book.mayMissWriters(DecisionTests.context(2, at: wait + .seconds(6))))
+    #expect(book.mayMissWriters(Context.withPeers(2, at: wait + .seconds(5))))
+    #expect(!book.mayMissWriters(Context.withPeers(2, at: wait + .seconds(6))))
   }
 
   @Test func `members of the last run are taken in as they were lost, and those that were there to the end last`() {
@@ -192,5 +192,44 @@ import Testing
         #expect(book.gone.map(\.address) == [7, 1, 9, 2].map { Peer($0).address })
       }
     }
+  }
+
+  @Test func `a node with a disk remembers where each of many members was`() {
+    var stage = Stage()
+    stage.join((1...40).map { Peer($0) })
+    #expect(Set(stage.node.lastSeen.map(\.address)) == Set((1...40).map { Peer($0).address }))
+  }
+
+  @Test func `a lost member that answers is in the book no more`() throws {
+    var stage = Stage.settled(2)
+    stage.answering.removeAll { $0 == Peer(1) }
+    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(stage.node.book.gone.map(\.address) == [Peer(1).address])
+    var returned = Peer(1)
+    returned.incarnation += 1_000
+    returned.cookie += 1_000
+    stage.join([returned])
+    stage.pass(.seconds(3))
+    #expect(stage.member(returned)?.status == .alive && stage.node.book.gone.isEmpty)
+  }
+
+  @Test func `to meet ourselves at one address again and again takes no room`() {
+    var (once, often) = (AddressBook(seeds: 1, at: start), AddressBook(seeds: 1, at: start))
+    once.metOurselves(at: Peer(1).address)
+    for _ in 0..<100 { often.metOurselves(at: Peer(1).address) }
+    #expect("\(once)" == "\(often)")
+  }
+
+  /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.
+  @Test func `a node that is alive only by hearsay is no member, and stays in the book`() throws {
+    var stage = Stage.settled(2) { $0.tombstoneLifetime = .seconds(600) }
+    stage.answering = []
+    stage.time += 700_000_000
+    _ = stage.handle(.timePassed)
+    stage.join([Peer(2)])
+    #expect(stage.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address).count == 1)
+    let effects = stage.pass(.seconds(30))
+    #expect(stage.member(Peer(1)) == nil)
+    #expect(!effects.sent(.join, to: Peer(1).address).isEmpty)
   }
 }

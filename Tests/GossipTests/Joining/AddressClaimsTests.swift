@@ -82,26 +82,4 @@ import Testing
     }
     #expect(pings.map(\.size) == [Wire.introductionSize, Wire.introductionSize, Wire.introductionSize])
   }
-
-  @Test func `nobody is pinged for itself, and one member's requests leave others their places`() {
-    let context = Stage().joined([Peer(1), Peer(2), Peer(3)]).node.context
-    var (relays, outbox) = (Relays(), Outbox())
-    func ask(_ asker: Int, for target: Int) -> DropReason? {
-      relays.accept(
-        Peer(target).address, for: Peer(asker).address, deadline: 350, nonce: 1, context, into: &outbox)
-    }
-    #expect(ask(1, for: 1) == .notMember)
-    let accepted = (1...100).count { _ in ask(1, for: 2) == nil }
-    #expect(accepted == Relays.perMember)
-    #expect(ask(3, for: 2) == nil && ask(1, for: 3) == .flood)
-  }
-}
-
-extension Stage {
-  /// With these as members.
-  fileprivate func joined(_ peers: [Peer]) -> Stage {
-    var stage = self
-    stage.join(peers)
-    return stage
-  }
 }

@@ -190,4 +190,39 @@ import Testing
     for batch in 0..<50 { stage.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, toldBy: Peer(1)) }
     #expect(stage.status.members.count == 1004)
   }
+
+  @Test func `somebody unknown who is accused is asked like any other`() {
+    var stage = Stage()
+    stage.join([Peer(1)])
+    let told = stage.receive(from: Peer(1), rumours: [Peer(2).record(.suspect, accuser: Peer(3).address)])
+    #expect(told.sent(.ping, to: Peer(2).address).count == 1 && told.changes(of: Peer(2)) == [])
+  }
+
+  @Test func `a member's word of an address that nobody but its own machine can reach is dropped and counted`() {
+    var stage = Stage.settled(1)
+    var loopback = Peer(9)
+    loopback.address = Address(ipv4: 0x7F00_0009, port: 7946)
+    var effects = stage.receive(from: Peer(1), rumours: [loopback.record()])
+    #expect(stage.node.counters.dropped(.address) == 1)
+    // The second reason is that no clock can have come to this incarnation.
+    effects += stage.receive(from: Peer(1), rumours: [loopback.record(incarnation: Wire.maximumIncarnation)])
+    #expect(stage.node.counters.dropped(.address) == 2 && stage.node.counters.dropped(.incarnation) == 1)
+    #expect(!effects.sent.contains { $0.to == loopback.address })
+  }
+
+  @Test func `a member that we hold dead and another holds alive is asked at once, so that it can object`() throws {
+    var stage = Stage.settled(3)
+    stage.answering.removeAll { $0 == Peer(1) }
+    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    let contacts = stage.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address)
+    #expect(contacts.count == 1)
+    #expect(stage.member(Peer(1))?.status == .dead)
+    // The node tells it of the accusation; it outbids that, and is back.
+    #expect(contacts.first?.message.rumours.contains { $0.address == Peer(1).address && $0.state == .dead } == true)
+    var returned = Peer(1)
+    returned.incarnation += 1
+    let nonce = try #require(contacts.first).message.nonce
+    stage.receive(.ack, from: returned, nonce: nonce, rumours: [returned.record()])
+    #expect(stage.member(Peer(1))?.status == .alive)
+  }
 }

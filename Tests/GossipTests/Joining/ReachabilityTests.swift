@@ -200,4 +200,19 @@ import Testing
     #expect(said(stage.handle(.leaveRequested)) == [.leaving])
     #expect(said(stage.pass(.seconds(4))) == [])
   }
+
+  @Test func `whether our address leads to us is first looked at after a second`() {
+    #expect(Reachability(at: start).deadline == start + .seconds(1))
+  }
+
+  @Test func `where no member pings us, three are asked in quick succession, and then one every five seconds`() {
+    var reachability = Reachability(at: start)
+    var gaps: [Int64] = []
+    for _ in 1...6 {
+      let due = reachability.deadline
+      reachability.looked(asking: true, at: due)
+      gaps.append((reachability.deadline - due).microseconds / 1_000_000)
+    }
+    #expect(gaps == [1, 1, 1, 5, 5, 5])
+  }
 }

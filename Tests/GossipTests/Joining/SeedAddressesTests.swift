@@ -151,4 +151,31 @@ import Testing
       #expect(stage.status.readiness == (others == 0 ? .first : nil))
     }
   }
+
+  @Test func `of a name that stands for very many addresses some are taken, others at the next look-up`() {
+    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    let addresses = (1...2_000).map { Peer($0).address }
+    seed.learnt(addresses, at: start, using: &generator)
+    #expect(seed.count == SeedAddresses.perLookUp)
+    let first = seed.next(2_000, using: &generator) { _ in true }
+    seed.learnt(addresses, at: start + .seconds(1), using: &generator)
+    let second = seed.next(2_000, using: &generator) { _ in true }
+    #expect(Set(second) != Set(first))
+  }
+
+  @Test func `all addresses of a seed are asked`() {
+    let addresses = (1...12).map { Peer($0).address }
+    var stage = Stage { $0.seeds = ["service"] }
+    var asked = Set(stage.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
+    var looked = 1
+    for _ in 0..<30_000 where asked.count < addresses.count {
+      for effect in stage.pass(.milliseconds(1)) {
+        if case .resolve = effect {
+          looked += 1
+          asked.formUnion(stage.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
+        }
+      }
+    }
+    #expect(asked == Set(addresses), "\(asked.count) after \(looked) look-ups")
+  }
 }

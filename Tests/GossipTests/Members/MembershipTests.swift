@@ -200,4 +200,11 @@ import Testing
     #expect(convergence(older, heardAt: 5) == .unheard && convergence(nil, heardAt: 6) == .unheard)
     #expect(convergence(ours, heardAt: 6, .dead) == nil)
   }
+
+  @Test func `the digest's number of changes moves with each member that goes`() throws {
+    var members = try #require(Membership(of: (0...3).map { Peer($0).record() }))
+    let before = members.changes
+    members.remove(at: 2)
+    #expect(members.changes != before)
+  }
 }

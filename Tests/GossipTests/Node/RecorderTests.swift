@@ -70,4 +70,8 @@ import Testing
     let (stage, none) = Self.played(seconds: 10, limit: 0)
     #expect(none.replay(since: stage.now.monotonic - .seconds(5)) { _, _ in } == nil)
   }
+
+  @Test func `a recorder without memory is off`() {
+    #expect(!Recorder(limit: 0).isOn && Recorder(limit: 1).isOn)
+  }
 }

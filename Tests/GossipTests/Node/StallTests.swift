@@ -108,4 +108,35 @@ import Testing
     }
     #expect(isWhole)
   }
+
+  @Test func `a probe that a long sleep interrupted ends with it`() {
+    var stage = Stage.settled(3)
+    stage.answering = []
+    #expect(stage.pass(atMost: .seconds(5)) { $0.node.probe.attempt != nil })
+    stage.time += Settings().tombstoneLifetime.microseconds + 10_000_000
+    _ = stage.handle(.timePassed)
+    #expect(stage.node.probe.attempt == nil)
+  }
+
+  @Test func `a node that slept longer than others remember asks all that it knew, even without seeds`() {
+    var stage = Stage.settled(5) { $0.tombstoneLifetime = .seconds(600) }
+    stage.answering = []
+    stage.time += 700_000_000
+    var effects = stage.handle(.timePassed)
+    #expect(stage.status.members.count == 1)
+    effects += stage.pass(.seconds(60))
+    #expect(Set(effects.sent(.join).map(\.to)) == Set((1...5).map { Peer($0).address }))
+  }
+
+  @Test func `after a long sleep a member with the lowest address is asked as well`() {
+    var stage = Stage { $0.tombstoneLifetime = .seconds(600) }
+    var lowest = Peer(1)
+    lowest.address = Address(ipv4: 0x0900_0001, port: 7946)
+    stage.join([lowest, Peer(2)])
+    stage.pass(.seconds(2))
+    stage.answering = []
+    stage.time += 700_000_000
+    let effects = stage.handle(.timePassed) + stage.pass(.seconds(30))
+    #expect(Set(effects.sent(.join).map(\.to)) == [lowest.address, Peer(2).address])
+  }
 }

@@ -4,41 +4,6 @@ import Testing
 
 @testable import Gossip
 
-@Suite struct CeilingTests {
-  private static let released: UInt64 = 1_795_219_200_000_000
-  private static let walls: [UInt64] = [
-    0, 1, released - 1, released, released + 1, released + 1_000_000, 7_258_118_400_000_000, 1 << 62, .max,
-  ]
-
-  private func ceiling(_ wall: UInt64) -> Ceiling { Ceiling(wall: wall, released: Self.released) }
-
-  @Test func `the ceiling never falls while the clock rises`() {
-    for (earlier, later) in zip(Self.walls, Self.walls.dropFirst()) {
-      #expect(ceiling(earlier).forStrangers <= ceiling(later).forStrangers)
-      #expect(ceiling(earlier).forMembers <= ceiling(later).forMembers)
-      #expect(ceiling(earlier).forHearsay <= ceiling(later).forHearsay)
-    }
-    // A million a second is faster than anyone writes.
-    #expect(ceiling(Self.released + 1_000_000).forStrangers - ceiling(Self.released).forStrangers == 1_000_000)
-  }
-
-  @Test func `what a stranger can bring in leaves room to write above it, also where the clock is two years behind`() {
-    for wall in Self.walls {
-      let room = ceiling(wall).forMembers - ceiling(wall).forStrangers
-      #expect(room == 731 * 86_400_000_000)
-    }
-  }
-
-  @Test func `the ceiling stays below 2^53, whatever the clock says`() {
-    for wall in Self.walls { #expect(ceiling(wall).forMembers < 1 << 53) }
-  }
-
-  @Test func `a clock that says 1970 is taken as the day of the release`() {
-    #expect(ceiling(0).effectiveClock == Self.released)
-    #expect(ceiling(Self.released + 5).effectiveClock == Self.released + 5)
-  }
-}
-
 @Suite struct ClocksTests {
   private static let day: UInt64 = 86_400_000_000
   private static let year = 365 * day
@@ -192,5 +157,27 @@ import Testing
     early.incarnation = Stage.wall + 2 * Self.day - 1_000_000
     #expect(differences(fine.join([early]) + fine.pass(.seconds(60))).isEmpty)
     #expect(fine.status.clocksAhead == 0)
+  }
+
+  @Test func `what a member at the lowest address holds is taken up when our stamp is given up`() {
+    let years: UInt64 = 3 * 365 * 86_400_000_000
+    var stage = Stage(wall: Stage.wall + years, address: Peer(9).address)
+    var right = Peer(1)
+    right.stamp = Stamp(generation: 7, value: 70)
+    stage.join([right])
+    stage.pass(.seconds(2))
+    let lie = Stamp(generation: stage.node.context.ceiling.forStrangers, value: 666)
+    _ = stage.handle(.notified(lie, by: "liar", RequestID(1)))
+    stage.wallAtStart = Stage.wall
+    _ = stage.handle(.timePassed)
+    #expect(stage.node.stamp == right.stamp)
+  }
+
+  @Test func `a clock that steps back does not take the node's time back`() {
+    var stage = Stage.settled(1)
+    let time = stage.node.context.time
+    stage.time -= 500_000
+    _ = stage.handle(.timePassed)
+    #expect(stage.node.context.time == time)
   }
 }

@@ -161,6 +161,19 @@ import Testing
     }
   }
 
+  @Test func `writes are settled once all members hold them for ten minutes, and never on a node that is alone`() {
+    var harness = Harness()
+    harness.start("a")
+    harness.set("a", 5)
+    harness.run(.seconds(630))
+    #expect(harness["a"].register.ownWrites.settledGeneration == 0)
+    harness.start("b", seeds: ["a"])
+    harness.run(.seconds(30))
+    #expect(harness["a"].register.ownWrites.settledGeneration == 0)
+    harness.run(.seconds(600))
+    #expect(harness["a"].register.ownWrites.settledGeneration == harness["a"].stamp.generation)
+  }
+
   // MARK: Behind the disk
 
   /// Writes a value that waits for the disk.

@@ -2,7 +2,7 @@ import Testing
 
 @testable import Gossip
 
-@Suite struct ReadinessTests {
+@Suite struct ReadinessGateTests {
   private static let seed = Peer(1)
 
   /// A node whose only seed is peer 1, or that has none.
@@ -206,5 +206,41 @@ import Testing
     #expect(gate.heard(from: Peer(1).address, isHeldBack: true, .initial, at: now) == .wait(isReported: true))
     #expect(gate.heard(from: Peer(2).address, isHeldBack: true, .initial, at: now) == .nothing)
     #expect(gate.heard(from: Peer(1).address, isHeldBack: false, .initial, at: now) == .askAll)
+  }
+
+  @Test func `a node waits for whichever comes first, being alone or its first writes`() {
+    var settings = Settings()
+    settings.seeds = ["seed"]
+    var gate = ReadinessGate(at: start, settings)
+    let alone = start + settings.joinTimeout
+    #expect(gate.deadline == alone)
+    #expect(gate.vouchesAt(hasMetSeeds: true) == start + settings.firstStampTimeout)
+    #expect(gate.vouchesAt(hasMetSeeds: false) == start + settings.seedTimeout)
+    #expect(gate.advance(at: alone - .microseconds(1)) == nil)
+    #expect(gate.advance(at: alone) == .alone)
+    #expect(gate.deadline == .distantFuture)
+    // And a node with a waiting write has the earlier deadline of the two.
+    var stage = Stage { $0.seeds = ["seed"] }
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    let answered = stage.timeline(settings.joinTimeout).first { if case .answer = $0.effect { true } else { false } }
+    #expect(answered?.at == Int(settings.seedTimeout.microseconds / 1_000))
+  }
+
+  @Test func `a stamp that nobody may believe makes no node ready`() throws {
+    var stage = Stage { $0.seeds = ["seed"] }
+    var seed = Peer(1)
+    /// The seed answers our contact, or our next one.
+    func answered(_ stage: inout Stage, _ effects: [Effect]) throws {
+      let contact = try #require(effects.sent(.join, to: seed.address).last)
+      stage.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])
+    }
+    let effects = stage.handle(.resolved(seed: 0, [seed.address], failure: nil)) + stage.pass(.milliseconds(10))
+    seed.stamp = Stamp(generation: stage.node.context.ceiling.forMembers + 60_000_000, value: 1)
+    try answered(&stage, effects)
+    #expect(stage.node.counters.dropped(.stamp) == 1)
+    #expect(stage.node.readinessState == .starting)
+    seed.stamp = Stamp(generation: 7, value: 70)
+    stage.receive(from: seed)
+    #expect(stage.node.readinessState == .ready(.synchronised))
   }
 }

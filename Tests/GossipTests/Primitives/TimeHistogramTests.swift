@@ -1,0 +1,14 @@
+// Which range a duration is counted in.
+
+import Testing
+
+@testable import Gossip
+
+@Suite struct TimeHistogramTests {
+  @Test func `a time falls into the range of its length`() {
+    var histogram = TimeHistogram()
+    histogram.add(.zero)
+    histogram.add(.seconds(3600))
+    #expect(histogram.counts.first == 1 && histogram.counts.last == 1 && histogram.count == 2)
+  }
+}
