@@ -47,7 +47,7 @@ import Testing
     let request = try #require(stage.pass(.milliseconds(1)).sent(.pingRequest).first)
     let helper = try #require(stage.answering.first { $0.address == request.to })
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
-    // About another member, or from another than asked, it is worth nothing.
+    // An ack about another member, or from a member that we did not ask, does not count.
     stage.receive(.indirectAck(target: Peer(2).address, incarnation: 1), from: helper, nonce: request.message.nonce)
     #expect(stage.node.probe.attempt?.target == Peer(1).address)
     stage.receive(ack, from: helper, nonce: request.message.nonce)
@@ -102,7 +102,7 @@ import Testing
   }
 
   @Test(arguments: 0...8)
-  func `list and walk take turns at any local health`(health: Int) throws {
+  func `the shuffled list and the walk take turns at any local health`(health: Int) throws {
     let isWalk = Self.probes(32, at: health).map { $0.target == $0.walk }
     try #require(isWalk.count == 32)
     // Half of them follow the walk, and an eighth of the others hit it by chance.
@@ -113,7 +113,7 @@ import Testing
     #expect(even || odd)
   }
 
-  @Test func `everybody is asked within 2n periods, so that no crash waits longer`() {
+  @Test func `every member is probed within 2n periods, so no crash goes unnoticed for longer`() {
     for peers in [2, 5, 9] {
       var stage = Stage.settled(peers)
       var asked = Set<Address>()
@@ -122,7 +122,7 @@ import Testing
     }
   }
 
-  @Test func `a probe that fails although helpers spoke says nothing about our own health`() {
+  @Test func `a failed probe leaves local health alone if the helpers answered`() {
     var stage = Stage.settled(6)
     Self.untilProbed(&stage, Peer(1))
     stage.pass(.milliseconds(351))
@@ -130,7 +130,7 @@ import Testing
     #expect(stage.status.localHealth == 0)
   }
 
-  @Test func `silence of helpers that were just heard is counted against ourselves, and slows us down`() throws {
+  @Test func `silence from helpers that we just heard worsens local health, and slows probes down`() throws {
     var stage = Stage.settled(3)
     Self.untilProbed(&stage, Peer(1))
     let helpers = stage.answering
@@ -145,10 +145,10 @@ import Testing
     #expect(stage.node.probe.attempt?.stretch == 3)
   }
 
-  @Test func `silence of helpers that were not heard for a period proves nothing about ourselves`() {
+  @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
     var stage = Stage.settled(3) { $0.indirectPings = [.milliseconds(300)] }
     stage.answering = []
-    // At the third failure no helper would be left, which rightly counts against ourselves.
+    // At the third failure no helper would be left, which rightly worsens local health.
     #expect(stage.pass(atMost: .seconds(3)) { $0.node.counters.failedProbes == 2 })
     #expect(stage.status.localHealth == 0)
   }
@@ -181,7 +181,7 @@ import Testing
     #expect(stage.node.context.timeoutMultiplier(for: stage.node.context.members[index]) == 10)
   }
 
-  @Test func `a member that returns ends the probe that began before, which asked in the partition`() {
+  @Test func `a member that returns cancels a probe that began during the partition`() {
     var stage = Stage.settled(6)
     Self.untilProbed(&stage, Peer(1))
     stage.pass(.milliseconds(300))
@@ -242,7 +242,7 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .alive)
   }
 
-  @Test func `a round of probes that ends goes on with the next in the same moment`() {
+  @Test func `the next round of probes starts as soon as the last one ends`() {
     var stage = Stage { $0.probesInOrder = false }
     stage.join([Peer(1)])
     stage.pass(.seconds(1))
@@ -250,7 +250,7 @@ import Testing
     #expect(pings.count == 20, "\(pings.map(\.at))")
   }
 
-  @Test func `a probe is voided by its own target's word, and by nobody else's`() {
+  @Test func `cancelling ends a probe if it names the target or nobody, but not another member`() {
     for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
       var stage = Stage.settled(1)
       stage.answering = []
@@ -261,7 +261,7 @@ import Testing
   }
 
   @Test(arguments: [true, false])
-  func `a failed probe of a suspect says nothing about our own health, that of a member alive does`(isSuspect: Bool) {
+  func `a failed probe of an alive member worsens local health, but one of a suspect does not`(isSuspect: Bool) {
     var stage = Stage.settled(2) {
       $0.helpers = 0
       $0.suspicionMaximum = .seconds(60)
@@ -276,7 +276,7 @@ import Testing
     #expect(stage.status.localHealth == (isSuspect ? 0 : 1))
   }
 
-  @Test func `a probe fails at once for a "not me" of the address that was asked, and for no other's`() throws {
+  @Test func `a probe fails at once on a misdirected answer, but only from the target's address`() throws {
     var stage = Stage.settled(5)
     stage.answering.removeAll { $0 == Peer(1) }
     var probing: Sent?
@@ -292,7 +292,7 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .suspect)
   }
 
-  @Test func `doubts about ourselves end at eight, and it is said at most every ten minutes that no seed answers`() {
+  @Test func `local health is capped at eight, and silent seeds are reported at least every ten minutes`() {
     var stage = Stage.settled(2)
     stage.node.probe.worsenHealth(by: 100, stage.node.settings)
     #expect(stage.status.localHealth == 8)
@@ -338,7 +338,7 @@ import Testing
     #expect(probe.localHealth == 0 && probe.attempt == nil)
   }
 
-  @Test func `an answer ends a probe without a verdict, and takes a doubt about ourselves away`() {
+  @Test func `an answer ends a probe without a failure, and improves local health`() {
     var probe = Probe(at: Instant(microseconds: 0))
     probe.worsenHealth(by: 2, Settings())
     let failure = Self.course(of: &probe, 0..<300) { probe, millisecond, _ in
@@ -348,7 +348,7 @@ import Testing
     #expect(failure == nil && probe.localHealth == 1 && probe.attempt == nil)
   }
 
-  @Test func `another process at the address fails the probe at once, or makes it the next`() throws {
+  @Test func `a misdirected answer fails the probe of that member at once, or has it probed next`() throws {
     let context = Context.withPeers(5) { $0.probesInOrder = false }
     var probe = Probe(at: Instant(microseconds: 0))
     _ = Self.course(of: &probe, 0..<1)

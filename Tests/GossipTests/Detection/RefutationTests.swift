@@ -3,7 +3,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct RefutationTests {
-  @Test func `a suspect that restarted behind a port mapping hears of it with the first answer`() throws {
+  @Test func `a suspect that restarted behind a port mapping learns of the accusation in the first answer`() throws {
     var stage = Stage.settled(4)
     stage.accuse(Peer(2), by: Peer(3))
     var restarted = Peer(2)
@@ -20,7 +20,7 @@ import Testing
   private func at(_ milliseconds: Int64) -> Instant { Instant(microseconds: milliseconds * 1000) }
   private static func record(_ incarnation: UInt64) -> Record { Peer(0).record(.suspect, incarnation: incarnation) }
 
-  @Test func `an accusation is outbid at once, also in the first moment, and the next one a period later`() {
+  @Test func `an accusation is refuted at once, even at the start, and the next one a period later`() {
     var refutation = Refutation(at: at(0))
     refutation.note(Self.record(5), own: 5)
     #expect(refutation.take(at: at(0), Self.settings) == Self.record(5))
@@ -30,7 +30,7 @@ import Testing
     #expect(refutation.take(at: at(400), Self.settings) == Self.record(6))
   }
 
-  @Test func `accusations alone never double the wait, or loss would cost an active member its life`() {
+  @Test func `accusations alone never double the wait, or packet loss would kill an active member`() {
     var refutation = Refutation(at: at(0))
     var times: [Int64] = []
     for millisecond in stride(from: Int64(0), to: 4_000, by: 10) {
@@ -95,7 +95,7 @@ import Testing
     #expect(refutation.deadline == .distantFuture)
   }
 
-  @Test func `a record at the end of all incarnations does not hide an accusation that can be answered`() {
+  @Test func `a record with the highest possible incarnation does not hide a refutable accusation`() {
     var refutation = Refutation(at: at(0))
     refutation.note(Self.record(Wire.maximumIncarnation), own: 5)
     #expect(refutation.deadline == .distantFuture)
@@ -105,7 +105,7 @@ import Testing
   }
 
   @Test(arguments: [Record.State.suspect, .dead, .left])
-  func `a node outbids whatever is said against it, and says so in its next datagrams`(state: Record.State) {
+  func `a node refutes any claim against it, and spreads that in its next datagrams`(state: Record.State) {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)])
     stage.pass(.seconds(1))
@@ -118,11 +118,11 @@ import Testing
     #expect(effects.told(of: stage.own.address).contains(stage.own))
     #expect(effects.reports == [.refuted(state.status, incarnation: before + 1)])
     #expect(stage.node.counters.refutations == 1)
-    // After a suspicion or a death it doubts itself; a goodbye in its name says nothing about its health.
+    // A suspicion or a death worsens its local health; a goodbye in its name does not.
     #expect(stage.status.localHealth == (state == .left ? 0 : 1))
   }
 
-  @Test func `an old accusation of ourselves costs no new incarnation, and is answered with what we are`() {
+  @Test func `an outdated accusation costs no new incarnation, and is answered with our current record`() {
     var stage = Stage()
     stage.join([Peer(1)])
     stage.pass(.seconds(1))
@@ -135,7 +135,7 @@ import Testing
     #expect(effects.sent(.gossip, to: Peer(1).address).first?.message.rumours.first == before)
   }
 
-  @Test func `a claim at the end of all incarnations is not outbid, and does not spend what refuting needs`() {
+  @Test func `a claim near the highest incarnation is not outbid, so room to refute remains`() {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)])
     let before = stage.own.incarnation
@@ -149,7 +149,7 @@ import Testing
     #expect(stage.own.incarnation == before + 1)
   }
 
-  @Test func `of what others hold against us the worst is refuted`() {
+  @Test func `a node refutes the worst of the claims against it`() {
     let settings = Settings()
     var refutation = Refutation(at: start)
     refutation.note(Peer(0).record(.dead), own: Peer(0).incarnation)
@@ -159,7 +159,7 @@ import Testing
     #expect(refutation.deadline == .distantFuture)
   }
 
-  @Test func `an accusation that waits is answered at once after a stop`() {
+  @Test func `a pending accusation is refuted at once after a stall`() {
     let settings = Settings()
     var refutation = Refutation(at: start)
     refutation.note(Peer(0).record(.suspect, incarnation: 5), own: 5)
@@ -170,7 +170,7 @@ import Testing
     #expect(refutation.deadline <= start)
   }
 
-  @Test func `a record of ours that is no longer worth outbidding is let go`() {
+  @Test func `a claim that our incarnation already outranks is dropped`() {
     // Noted while it was ahead of ours, which has been raised since for another reason.
     var refutation = Refutation(at: start)
     let own = Peer(0).record(incarnation: 10)
@@ -178,7 +178,7 @@ import Testing
     #expect(refutation.take(own: Peer(0).record(incarnation: 11), at: start, Settings()) == nil)
   }
 
-  @Test func `in a fight over our address we say nothing of ourselves until we may outbid`() {
+  @Test func `in a fight over its address a node spreads no record of itself until it may outbid`() {
     var stage = Stage.settled(2)
     for _ in 0..<6 {
       let claim = Peer(0).record(.suspect, incarnation: stage.own.incarnation + 1, accuser: Peer(1).address)
@@ -186,15 +186,15 @@ import Testing
       let isOutbid = stage.pass(atMost: .seconds(60)) { $0.own.incarnation > claim.incarnation }
       #expect(isOutbid)
     }
-    // Our last word has been passed on as often as news are.
+    // Our last record has been passed on as often as any news is.
     stage.pass(.seconds(4))
     let claim = Peer(0).record(.alive, incarnation: stage.own.incarnation + 1)
     let effects = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 5, rumours: [claim])
     #expect(effects.sent(.ack, to: Peer(1).address).count == 1)
-    #expect(effects.told(of: Peer(0).address).isEmpty, "it is lower than what they believe, and helps nobody")
+    #expect(effects.told(of: Peer(0).address).isEmpty, "their record outranks it, so it helps nobody")
   }
 
-  @Test func `an answer to an accused member names the accusation, wherever it speaks from, and goes to its address`() {
+  @Test func `an answer to a suspect carries the accusation to its advertised address, whatever the source`() {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)])
     stage.accuse(Peer(1), by: Peer(2))

@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct RelaysTests {
-  @Test func `we ping for a member, and pass the good answer on with its nonce`() throws {
+  @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
     var stage = Stage.settled(3)
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
     stage.answering = []
@@ -16,7 +16,7 @@ import Testing
     #expect(acks[0].message.body == .indirectAck(target: Peer(2).address, incarnation: Peer(2).incarnation))
   }
 
-  @Test func `a helper that holds the target dead says so at once, and its silence is nobody's fault`() {
+  @Test func `a helper that considers the target dead sends a nack at once, and no ping`() {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(2) }
     #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
@@ -26,7 +26,7 @@ import Testing
     #expect(sent.filter { $0.message.body == .nack }.map(\.message.nonce) == [77])
   }
 
-  @Test func `without an answer we say so at 80 % of the asker's deadline, and a late answer still counts`() throws {
+  @Test func `a helper sends a nack at 80 % of the asker's deadline, and still relays a late ack`() throws {
     var stage = Stage.settled(3)
     stage.answering = []
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
@@ -38,7 +38,7 @@ import Testing
     #expect(late.sent(.indirectAck, to: Peer(1).address).count == 1)
   }
 
-  @Test func `requests to ping others that nobody answered make room for later ones`() {
+  @Test func `unanswered relays expire, and make room for later ones`() {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(2) }
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 100)
@@ -59,7 +59,7 @@ import Testing
     #expect(isServed())
   }
 
-  @Test func `of two relays the one that is due first sets the deadline, whichever was asked first`() {
+  @Test func `the relay that is due first sets the deadline, whichever was requested first`() {
     let context = Context.withPeers(3)
     for deadlines in [[100, 300], [300, 100]] as [[UInt16]] {
       var relays = Relays()
@@ -75,7 +75,7 @@ import Testing
     }
   }
 
-  @Test func `a helper that hears nothing says so at four fifths of the time, and may still send an indirect ack`() {
+  @Test func `a helper without an answer sends a nack at four fifths of the time, and may still relay an ack`() {
     var (relays, nacks) = (Relays(), [Int]())
     var outbox = Outbox()
     let dropReason = relays.accept(
@@ -93,7 +93,7 @@ import Testing
     #expect(answer.sent.map(\.to) == [Peer(1).address] && relays.count == 0)
   }
 
-  @Test func `nobody is pinged for itself, and one member's requests leave others their places`() {
+  @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
     let context = Stage().joined([Peer(1), Peer(2), Peer(3)]).node.context
     var (relays, outbox) = (Relays(), Outbox())
     func ask(_ asker: Int, for target: Int) -> DropReason? {

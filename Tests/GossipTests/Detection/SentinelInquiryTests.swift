@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct SentinelInquiryTests {
-  /// How often a part pings a member until it decides, if its port says this.
+  /// How often the sentinels ping a member before they decide, if its port gives this answer.
   private func inquiry(isOpen: Bool?) throws -> (pings: Int, Sentinels.Decisions) {
     var sentinels = Sentinels.watching()
     let member = try #require(sentinels.watched.first)
@@ -27,7 +27,7 @@ import Testing
     return (pings, Sentinels.Decisions())
   }
 
-  @Test func `a member whose port refuses is accused after three pings, another one is only probed sooner`() throws {
+  @Test func `a silent member is accused after three pings if its port refuses, and otherwise probed sooner`() throws {
     let refused = try inquiry(isOpen: false)
     #expect(refused.pings == 3 && refused.1.accused.count == 1)
     for isOpen in [true, nil] {

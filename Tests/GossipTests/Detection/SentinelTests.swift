@@ -1,4 +1,4 @@
-// What a node makes of connections that end and of ports that refuse: the test plays the kernels.
+// How a node reacts to connections that end and ports that refuse. The test plays the kernels.
 
 import Testing
 
@@ -28,7 +28,7 @@ import Testing
   // MARK: Whom to watch
 
   @Test(arguments: [2, 4, 5, 20, 100])
-  func `as many members watch each member`(count: Int) {
+  func `every member has the same number of watchers`(count: Int) {
     var watchers: [Address: Int] = [:]
     for own in 0..<count {
       var context = Context.withPeers(count - 1)
@@ -89,9 +89,9 @@ import Testing
     #expect(choices.count == 2 && choices.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
   }
 
-  // MARK: Those whose connection ended
+  // MARK: When our connection ends
 
-  @Test func `a member whose connection ended and who answers is asked once, and nothing happened`() throws {
+  @Test func `a member that answers after its connection ended is pinged once, and stays alive`() throws {
     var stage = Self.stage()
     let victim = try Self.victim(of: stage)
     let effects = stage.handle(.connectionEnded(victim.address))
@@ -149,7 +149,7 @@ import Testing
     #expect(stage.pass(.milliseconds(100)).changes(of: victim) == [.suspect, .dead])
   }
 
-  @Test func `connections to members that nobody watches any more say nothing`() throws {
+  @Test func `the end of a connection to a member that we do not watch is ignored`() throws {
     var stage = Self.stage()
     let other = try #require((1...5).map { Peer($0).address }.first { !Self.watched(by: stage).contains($0) })
     #expect(stage.handle(.connectionEnded(other)).isEmpty)
@@ -159,7 +159,7 @@ import Testing
     #expect(stage.handle(.connectionEnded(victim.address)).isEmpty)
   }
 
-  // MARK: Those of whom others have evidence
+  // MARK: When others have evidence
 
   /// Another member says that this one has ended.
   private static func accusation(of victim: Peer, incarnation: UInt64? = nil) -> Record {
@@ -214,7 +214,7 @@ import Testing
     #expect(context.evidenceInterval(for: context.members[index + 1]) == .milliseconds(10))
   }
 
-  @Test func `a death that was found by evidence makes those who hear of it look for themselves`() {
+  @Test func `a death with evidence makes the nodes that hear of it check for themselves`() {
     var stage = Self.stage()
     stage.answering.removeAll { $0 == Peer(1) }
     var record = Peer(1).record(.dead, accuser: Peer(2).address)
@@ -232,7 +232,7 @@ import Testing
     #expect(stage.pass(atMost: .milliseconds(450)) { $0.node.probe.attempt?.target == victim.address })
   }
 
-  @Test func `evidence is worth nothing against a member that answers, or whose port is open`() {
+  @Test func `evidence does not count against a member that answers, or whose port is open`() {
     for isOpen in [false, true] {
       var stage = Self.stage()
       if isOpen { stage.answering.removeAll { $0 == Peer(1) } }
@@ -253,7 +253,7 @@ import Testing
     #expect(stage.pass(.milliseconds(11)).changes(of: Peer(1)) == [.dead])
   }
 
-  @Test func `a member that is suspect already is looked at again when there is evidence`() {
+  @Test func `a member that is already suspect is checked again when evidence arrives`() {
     var stage = Self.stage()
     stage.answering.removeAll { $0 == Peer(1) }
     stage.accuse(Peer(1), by: Peer(3))
@@ -261,7 +261,7 @@ import Testing
     #expect(Self.dials(stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])) == [Peer(1).address])
   }
 
-  @Test func `evidence about an earlier process or an address that never answered makes nobody try a port`() {
+  @Test func `evidence against an earlier process, or an address that never answered, causes no dial`() {
     var stage = Self.stage()
     stage.accuse(Peer(1), by: Peer(3))
     let old = Self.accusation(of: Peer(1), incarnation: Peer(1).incarnation - 1)
@@ -284,7 +284,7 @@ import Testing
     #expect((5...10).contains(later), "\(later)")
   }
 
-  @Test func `a suspect that answered before there was evidence is looked at when there is`() {
+  @Test func `a suspect that answered earlier is dialled when evidence arrives`() {
     var stage = Stage.settled(5)
     stage.accuse(Peer(1), by: Peer(3))
     stage.pass(.milliseconds(300))

@@ -50,7 +50,7 @@ import Testing
   }
 
   /// As one behind a satellite, among others in one room.
-  @Test func `a member that is far away is known to be so after a few requests`() throws {
+  @Test func `a distant member's round trip is learnt after a few requests`() throws {
     var context = Context.withPeers(9)
     let index = try #require(context.members.index(of: Peer(9).address))
     var second = 0.0
@@ -130,7 +130,7 @@ import Testing
     #expect(stage.node.counters.deaths == 1)
   }
 
-  @Test func `one accuser that many tell of is one accuser`() throws {
+  @Test func `one accuser counts once, however many members pass its accusation on`() throws {
     var stage = Self.silent()
     stage.accuse(Peer(1), by: Peer(2))
     var effects: [Effect] = []
@@ -176,7 +176,7 @@ import Testing
     #expect(effects.sent(.ping, to: Peer(1).address).allSatisfy { $0.message.rumours.first?.state == .suspect })
   }
 
-  @Test func `a death is declared by nobody's word but after four own pings`() throws {
+  @Test func `a node declares a death only after four pings of its own, whatever others say`() throws {
     var stage = Self.silent()
     let accused = stage.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
     #expect(accused.changes(of: Peer(1)) == [.suspect])
@@ -187,7 +187,7 @@ import Testing
     #expect(pings.count >= Settings().pingsBeforeDeath)
   }
 
-  @Test func `a hearer whose own four pings stayed unanswered confirms the suspicion`() throws {
+  @Test func `a node that hears an accusation confirms it after four unanswered pings of its own`() throws {
     var stage = Self.silent()
     let target = Peer(1).address
     stage.accuse(Peer(1), by: Peer(2))
@@ -203,7 +203,7 @@ import Testing
     #expect(died < 1_100, "\(died) ms")
   }
 
-  @Test func `a hearer whom the suspect answers confirms nothing`() {
+  @Test func `a node that hears an accusation does not confirm it while the suspect answers`() {
     var stage = Stage()
     stage.join((1...5).map { Peer($0) })
     var effects = stage.accuse(Peer(1), by: Peer(2))
@@ -222,7 +222,7 @@ import Testing
 
   /// Otherwise a liar could have the whole cluster post to any port of a member's machine.
   @Test(arguments: [Record.State.alive, .suspect, .dead])
-  func `the name and the port of a member's next life are taken from itself alone`(state: Record.State) throws {
+  func `the name and port of a new incarnation are taken only from the member itself`(state: Record.State) throws {
     for accusedBefore in [false, true] {
       var stage = Stage()
       stage.join((1...5).map { Peer($0) }, answering: false)
@@ -246,7 +246,7 @@ import Testing
   }
 
   @Test(arguments: [Record.State.suspect, .dead, .left])
-  func `within a life nobody's word changes a name or a port`(state: Record.State) {
+  func `no claim changes a name or a port within one incarnation`(state: Record.State) {
     var stage = Stage()
     stage.join((1...5).map { Peer($0) })
     var record = Peer(1).record(state, accuser: state == .left ? nil : Peer(3).address)
@@ -258,7 +258,7 @@ import Testing
     #expect(held?.name == "p1" && held?.httpPort == 8080)
   }
 
-  @Test func `any number of confirmations shortens a suspicion, and none makes it end in a trap`() {
+  @Test func `forty confirmations neither trap nor shorten a suspicion below the minimum`() {
     let settings = Settings()
     var suspicion = Suspicion(
       of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isConfirmed: false, unanswered: 0,
@@ -268,7 +268,7 @@ import Testing
     #expect(suspicion.expiry(wanted: 100, settings) >= start + settings.suspicionMinimum)
   }
 
-  @Test func `a suspicion ends the sooner with each of eight confirmations, by their logarithm`() {
+  @Test func `each of eight confirmations shortens a suspicion logarithmically`() {
     var settings = Settings()
     (settings.suspicionMaximum, settings.suspicionMinimum) = (.seconds(10), .seconds(1))
     var suspicion = Suspicion(

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct SuspicionsTests {
   @Test(arguments: [0, 1, 2, 3])
-  func `a suspicion ends the sooner the more members confirm it, and never before four pings`(accusers: Int) {
+  func `more confirmations end a suspicion sooner, but never before four pings`(accusers: Int) {
     var (suspicions, generator) = (Suspicions(at: Instant(microseconds: 0)), Generator(seed: 1))
     var context = Context.withPeers(8)
     let member = context.members[context.members.index(of: Peer(1).address)!]
@@ -61,7 +61,7 @@ import Testing
     #expect(stage.status.counters.suspicions == 1)
   }
 
-  @Test func `a suspect that another says is dead has no more time than one that everybody accuses`() throws {
+  @Test func `a rumour of death shortens a suspicion as much as full confirmation does`() throws {
     var stage = Stage.settled(5)
     stage.answering.removeFirst()
     stage.accuse(Peer(1), by: Peer(2))
@@ -72,7 +72,7 @@ import Testing
     #expect((500...600).contains(died), "\(died) ms")
   }
 
-  @Test func `a death that we hear of is told as its accuser's word, or as the teller's where nobody is named`() {
+  @Test func `a rumour of death is attributed to its accuser, or to its sender if it names none`() {
     for (accuser, teller) in [(Peer(3).address, Peer(3).address), (nil, Peer(1).address)] as [(Address?, Address)] {
       var stage = Stage()
       stage.join([Peer(1), Peer(2), Peer(3)])

@@ -58,7 +58,7 @@ import Testing
     #expect(got.filter { $0 != Peer(0).address } == expected)
   }
 
-  @Test func `a folded digest is the sum of those that fall together`() {
+  @Test func `a folded digest is the sum of the buckets that were folded into it`() {
     let list = Self.stage(1...60).node.context.members
     for count in [64, 32, 16] {
       for (bucket, digest) in list.buckets(foldedTo: count).enumerated() {
@@ -79,7 +79,7 @@ import Testing
     #expect(got.filter { $0 != Peer(0).address } == expected)
   }
 
-  @Test func `a difference that stands for two seconds is asked about, and then pulled`() throws {
+  @Test func `a node checks a mismatch that lasts two seconds, and then pulls`() throws {
     var stage = Self.stage(1...3)
     stage.digests[Peer(2).address] = 1
     stage.receive(from: Peer(2))
@@ -100,7 +100,7 @@ import Testing
     #expect((100...1_000).contains(pull.at), "\(pull.at) ms")
   }
 
-  @Test func `a difference that ended meanwhile is not pulled`() {
+  @Test func `a mismatch that has ended causes no pull`() {
     var stage = Self.stage(1...3)
     stage.receive(from: Peer(2), digest: 1)
     #expect(stage.pass(.seconds(10)).sent(.pull).isEmpty)
@@ -109,7 +109,7 @@ import Testing
   /// A stage that has just sent a pull to peer 2.
   private static func pulling(_ peers: ClosedRange<Int>) -> (Stage, Sent?) {
     var stage = stage(peers)
-    // By then it is not new here any more.
+    // By then the node is no longer a newcomer.
     stage.pass(.seconds(11))
     stage.digests[Peer(2).address] = 1
     // The node probes each of six within 4.8 s, and the difference then lasts for two.
@@ -119,7 +119,7 @@ import Testing
     return (stage, nil)
   }
 
-  @Test func `a page is merged, and while there is more the next is asked of another member`() throws {
+  @Test func `a node merges a page, and asks another member for the next one`() throws {
     var (stage, pull) = Self.pulling(1...4)
     let nonce = try #require(pull).message.nonce
     let news = [Peer(50).record(), Peer(51).record()]
@@ -132,7 +132,7 @@ import Testing
     #expect(after == Peer(51).address)
   }
 
-  @Test func `the pull goes on after the page's own records, whatever the page says of ourselves`() throws {
+  @Test func `the next pull continues after the page's records, whatever the page says about us`() throws {
     var (stage, pull) = Self.pulling(1...4)
     let nonce = try #require(pull).message.nonce
     // Both come before us in address order, so those between them and us are still to come.
@@ -162,15 +162,15 @@ import Testing
     return stage.node.antiEntropy.notBefore - stage.node.context.time
   }
 
-  @Test func `a page teaches by what it says of members alone, not by the stamp that came with it`() throws {
+  @Test func `a page counts as useful only if it has news of members, whatever its stamp`() throws {
     let newer = Stamp(generation: 5, value: 1)
     #expect(try Self.wait(after: [], stamp: .initial) == .seconds(2))
     #expect(try Self.wait(after: [], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [Peer(3).record()], stamp: newer) == .seconds(2))
-    // A hint teaches nothing yet: whoever answers makes the wait short again.
+    // A hint does not count yet: the wait gets short again once that address answers.
     #expect(try Self.wait(after: [Peer(50).record()], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [Peer(3).record(.left)], stamp: newer) == .seconds(1))
-    // An accusation of ourselves teaches nothing, either, though we refute it at once. With other news it takes nothing away.
+    // Nor does an accusation against us, though we refute it at once. Other news on the same page still counts.
     let accusation = Peer(0).record(.suspect, incarnation: Stage.wall, accuser: Peer(2).address)
     #expect(try Self.wait(after: [accusation], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [accusation, Peer(3).record(.left)], stamp: newer) == .seconds(1))
@@ -178,7 +178,7 @@ import Testing
     #expect(try Self.wait(after: [Peer(3).record(.suspect, accuser: Peer(2).address)], stamp: newer) == .seconds(1))
   }
 
-  @Test func `a lost page is asked for three times, then of another peer, and is given up after the third`() throws {
+  @Test func `a node asks three times for a lost page, then tries another peer, and gives up after three`() throws {
     var (stage, pull) = Self.pulling(1...6)
     var asked = [try #require(pull).to]
     asked += stage.pass(.milliseconds(2_500)).sent(.pull).map(\.to)
@@ -189,8 +189,8 @@ import Testing
     #expect(asked.count > 6 && asked[0] != asked[3] && asked[3] != asked[6])
   }
 
-  @Test func `pulls for nothing become rare, down to one a minute, and a change makes them quick again`() {
-    // It is not new here any more.
+  @Test func `fruitless pulls back off to one a minute, and a change resets the wait`() {
+    // The node is no longer a newcomer.
     var machine = AntiEntropy(at: Instant(microseconds: -20_000_000), Settings())
     var now = Instant(microseconds: 0)
     var waits: [Int64] = []
@@ -207,7 +207,7 @@ import Testing
     #expect(machine.notBefore == now + .seconds(1))
   }
 
-  @Test func `the tombstone that never dies: a dead record of an unknown address is not stored`() throws {
+  @Test func `a dead record of an unknown address is not stored, or tombstones would live for ever`() throws {
     for state in [Record.State.dead, .left] {
       var (stage, pull) = Self.pulling(1...4)
       let nonce = try #require(pull).message.nonce
@@ -228,7 +228,7 @@ import Testing
     #expect(stage.member(Peer(1)) == nil)
   }
 
-  @Test func `a full list takes a newcomer in place of its oldest tombstone, and of nobody who lives`() {
+  @Test func `a full list evicts its oldest tombstone for a newcomer, but never an active member`() {
     var stage = Stage { $0.maximumMembers = 4 }
     stage.join([Peer(1), Peer(2), Peer(3)])
     stage.meet([Peer(9)], toldBy: Peer(1))
@@ -260,7 +260,7 @@ import Testing
     #expect(pulls <= 12)
   }
 
-  @Test func `a difference from a member that no longer answers makes room for that from another`() {
+  @Test func `a mismatch with a member that stopped answering gives way to one with another member`() {
     let settings = Settings()
     var antiEntropy = AntiEntropy(at: start, settings)
     func differs(from peer: Peer, at now: Instant) {
@@ -280,7 +280,7 @@ import Testing
     #expect(asked == Peer(2).address)
   }
 
-  @Test func `a difference is pulled at once from the member that was asked about it, from others later`() {
+  @Test func `a mismatch is pulled at once from the member that we asked about it, and later from others`() {
     let settings = Settings()
     let moment = start + .milliseconds(1)
     for (isOnRequest, at, isTime) in [
@@ -304,7 +304,7 @@ import Testing
     #expect(stage.node.counters.pulls == UInt64(pulls))
   }
 
-  @Test func `pulls for nothing are not asked for sooner because a difference is old`() {
+  @Test func `an old mismatch does not shorten the backoff after fruitless pulls`() {
     var antiEntropy = AntiEntropy(at: start - .seconds(20), Settings())
     for _ in 0..<5 { antiEntropy.ended(learnt: false, at: start, Settings()) }
     _ = antiEntropy.isTimeToPull(from: Peer(1).address, isEqual: false, isOnRequest: false, at: start, Settings())
@@ -320,7 +320,7 @@ import Testing
   }
 
   /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for the seal.
-  @Test func `a pull as long as any datagram may be is answered with what we may send`() {
+  @Test func `a pull of the maximum size is answered with a page that leaves room for the seal`() {
     var stage = Stage.settled(60)
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.
@@ -344,7 +344,7 @@ import Testing
       for pull in stage.pass(.milliseconds(1)).sent(.pull) {
         guard pages < 50 else { break }
         pages += 1
-        // Tombstones of nobody: nothing of them is stored, and each is further on than the last.
+        // Tombstones of unknown addresses: none is stored, and each comes after the last in address order.
         stage.receive(
           .page(more: true), from: Peer(1), nonce: pull.message.nonce, digest: 1,
           rumours: [Peer(1_000 + pages).record(.left)])

@@ -32,7 +32,7 @@ import Testing
     #expect(receipt.waited < .milliseconds(20))
   }
 
-  /// Two of four are none, or both sides of a partition would be one.
+  /// Two of four are no majority, or both sides of a partition would have one.
   @Test(arguments: 1...6) func `a majority is more than half of all`(members: Int) throws {
     var stage = members == 1 ? Stage() : Stage.settled(members - 1)
     stage.answering = []
@@ -56,7 +56,7 @@ import Testing
     #expect(slowest <= .milliseconds(4))
   }
 
-  /// Whoever waits in vain wants to know for whom.
+  /// A client that times out wants to know which members were missing.
   @Test func `dead members are named if they count`() throws {
     var stage = Stage.settled(3)
     stage.answering = [Peer(1), Peer(2)]
@@ -70,7 +70,7 @@ import Testing
     }
   }
 
-  @Test func `when too few answer, the client learns after its time how many do`() throws {
+  @Test func `a client that times out learns how many members hold its write`() throws {
     var (receipts, stage) = write(.majority, answering: 1, for: .milliseconds(500))
     #expect(receipts.isEmpty)
     receipts = self.receipts(stage.pass(.milliseconds(500)))
@@ -88,7 +88,7 @@ import Testing
     #expect(try #require(receipts(effects).first).isReached)
   }
 
-  @Test func `a receipt does not say that a write was kept whose fate nobody knows`() throws {
+  @Test func `a receipt does not call a write kept when its fate is unknown`() throws {
     var (_, stage) = write(.count(9), answering: 4, for: .seconds(1))
     // The original program says nothing of what came before.
     _ = stage.handle(.notified(stamp(100, 9), by: "it", RequestID(3)))
@@ -105,7 +105,7 @@ import Testing
     #expect(stage.handle(.copiesUnwanted(RequestID(2))).answers.isEmpty)
   }
 
-  @Test func `a node that is cut off is no majority, also once it holds the others for dead`() throws {
+  @Test func `a node that is cut off is no majority, even after it declares the others dead`() throws {
     var stage = Stage.settled(4)
     stage.answering = []
     stage.pass(.seconds(20))
@@ -133,7 +133,7 @@ import Testing
     #expect(one >= 4 && one < 200 && pings(1000) == one)
   }
 
-  @Test func `only so many may wait`() {
+  @Test func `the number of waiting clients is limited`() {
     var stage = Stage.settled(1) { $0.maximumCopyWaits = 1 }
     stage.answering = []
     #expect(stage.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).answers.isEmpty)
@@ -180,7 +180,7 @@ import Testing
     #expect((100...160).contains(pings))
   }
 
-  @Test func `in a stream of writes it is enough that the disk has passed the wanted one`() throws {
+  @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() throws {
     var stage = waiting(.all)
     var peer = Peer(1)
     peer.stamp = stamp(9, 5)
@@ -234,7 +234,7 @@ import Testing
     return try #require(receipts(effects).first)
   }
 
-  /// It is a seed and was lost, and is one node all the same.
+  /// It is both a seed and a lost member, but only one node.
   @Test func `a lost seed counts once in a majority`() throws {
     for lost in [nil, Stage.wall - 7_200_000_000, Stage.wall] {
       let receipt = try receiptOfOneAlone(lastSeen: [LastSeen(address: Peer(2).address, lost: lost)])

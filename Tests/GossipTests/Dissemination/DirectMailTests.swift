@@ -32,7 +32,7 @@ import Testing
     return rounds.filter { $0.value > 0 }
   }
 
-  @Test func `a write goes to all members at once, and says so`() {
+  @Test func `a write goes to all members at once, marked as direct mail`() {
     var stage = Self.stage()
     let sent = Self.write(7, to: &stage)
     #expect(Set(sent.map(\.to)) == Set(Self.others.map(\.address)) && sent.count == 8)
@@ -87,7 +87,7 @@ import Testing
     #expect(effects.sent(.gossip).count == 4 && effects.sent(.directMail).isEmpty)
   }
 
-  /// Without that, a busy cluster would go over to fan-out, and be busier still.
+  /// Otherwise a busy cluster would switch to fan-out, and get even busier.
   @Test func `a late answer is no loss`() {
     var stage = Self.stage()
     stage.answering = []
@@ -129,7 +129,7 @@ import Testing
     }
   }
 
-  @Test func `members that hold the write already get none`() {
+  @Test func `members that already hold the write get no mail`() {
     var stage = Self.stage()
     _ = Self.write(7, to: &stage)
     // The next round has to wait a millisecond, and meanwhile a member shows that it holds a newer stamp.
@@ -142,7 +142,7 @@ import Testing
   }
 
   /// Direct mail until the limit is nearly used up, and then fan-out, which needs less.
-  @Test func `a storm of writes keeps to the limit`() {
+  @Test func `a storm of writes stays within the rate limit`() {
     var stage = Self.stage()
     var sent: [Int] = []
     for value in 0..<100 {
@@ -168,7 +168,7 @@ import Testing
     #expect(effects.sent(.gossip).count == 4 && effects.sent(.directMail).isEmpty)
   }
 
-  @Test func `mail that a newer write overtook is not answered, and other news from behind is`() {
+  @Test func `outdated direct mail draws no reply if a newer write overtook it, but outdated gossip does`() {
     var stage = Self.stage()
     for value in 1...2 as ClosedRange<Int64> { _ = Self.write(value, to: &stage) }
     stage.pass(.seconds(2))

@@ -38,14 +38,14 @@ import Testing
     effects.count { if case .notify = $0 { true } else { false } }
   }
 
-  @Test func `a stamp above what others accept by notify is not posted to them, but travels by datagram`() {
+  @Test func `a stamp above the ceiling for notifies is not posted, but still travels by datagram`() {
     var stage = Stage.settled(2)
     let ceiling = Ceiling(wall: stage.now.wall + 10_000_000, released: 0).forStrangers
     var peer = Peer(1)
     for (generation, isPosted) in [(ceiling - 60_000_000, true), (ceiling, false)] {
       peer.stamp = Stamp(generation: generation, value: 1)
       #expect(stage.receive(from: peer).published == [peer.stamp])
-      // By the end of this time the clock has not reached it, for one; and long has, for the other.
+      // After this time the clock is well past the first stamp, and has not reached the second.
       let effects = stage.pass(.seconds(5))
       #expect((Self.notifies(effects) > 0) == isPosted, "\(generation)")
       #expect(effects.sent.allSatisfy { $0.message.stamp == peer.stamp })

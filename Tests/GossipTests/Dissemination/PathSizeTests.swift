@@ -29,7 +29,7 @@ import Testing
     return stage.introduce(rumours.map { Peer(Int($0.address.low & 0xFFFF)) }, after: effects)
   }
 
-  @Test func `a pull that is not answered is asked again in 500 bytes, with a quarter of the digests`() throws {
+  @Test func `an unanswered pull is repeated in 500 bytes, with a quarter of the digests`() throws {
     var (stage, pull) = try Self.pulling()
     #expect(pull.size == 1184)
     guard case .pull(_, let all) = pull.message.body else { return }
@@ -45,7 +45,7 @@ import Testing
     #expect(other.size == 1184 && other.to != pull.to)
   }
 
-  @Test func `when the small one was answered all pulls are small for a minute, and then large again`() throws {
+  @Test func `once a small pull is answered, pulls stay small for a minute and then grow again`() throws {
     var (stage, _) = try Self.pulling()
     let again = try Self.nextPull(&stage, within: 201)
     let next = Self.page(&stage, for: again, more: true, [Peer(50).record()]).sent(.pull)
@@ -71,7 +71,7 @@ import Testing
     #expect(Self.page(&stage, for: pull, more: true, [Peer(50).record()]).sent(.pull).map(\.size) == [1184])
   }
 
-  @Test func `probes and answers are small with all the news of the world on them, and gossip is large`() {
+  @Test func `probes and answers stay small however much news there is, and gossip is large`() {
     var stage = Stage()
     stage.join((1...4).map { Peer($0) })
     stage.pass(.seconds(2))
@@ -89,7 +89,7 @@ import Testing
     #expect(sizes(.gossip).contains { $0 > 1_100 } && sizes(.gossip).allSatisfy { $0 <= 1_184 })
   }
 
-  @Test func `gossip is small where large pages do not come`() throws {
+  @Test func `gossip is small when large pages do not arrive`() throws {
     var (stage, _) = try Self.pulling()
     let again = try Self.nextPull(&stage, within: 201)
     _ = Self.page(&stage, for: again, more: false)

@@ -39,7 +39,7 @@ import Testing
   }
 
   /// Random members alone miss a node now and then; its neighbour does not.
-  @Test func `each first round goes to both neighbours in address order, and to others by chance`() {
+  @Test func `each first round goes to both neighbours in address order, and to random others`() {
     var others: Set<Address> = []
     for seed in 1...20 as ClosedRange<UInt64> {
       var stage = Stage(seed: seed) { ($0.notifyInterval, $0.directMailLimit) = (.seconds(1000), 0) }
@@ -69,7 +69,7 @@ import Testing
     }
   }
 
-  @Test func `of writes that waited together only the last is pushed`() {
+  @Test func `when several writes arrive together, only the last is pushed`() {
     var stage = Self.stage()
     let peers = (1...3).flatMap { Self.holding(UInt64($0), $0...$0) }
     let pushed = Self.handleTogether(peers, on: &stage).sent(.gossip)
@@ -94,7 +94,7 @@ import Testing
     #expect(pushed.count == 5)
   }
 
-  @Test func `what one member sends twice saves no second push`() {
+  @Test func `a member that sends the write twice saves only one push`() {
     var stage = Self.stage()
     let (one, other) = (Self.holding(5, 1...1)[0], Self.holding(5, 2...2)[0])
     #expect(Self.handleTogether([one, other, other, one], on: &stage).sent(.gossip).count == 3)
@@ -141,7 +141,7 @@ import Testing
     #expect(Self.rounds(&stage, for: 300) == [10: 4, 30: 4])
   }
 
-  @Test func `repeats leave the limit to the first rounds of newer stamps`() {
+  @Test func `repeats leave room in the rate limit for the first rounds of newer stamps`() {
     // First rounds of fifty writes a second are 200 pushes, and with one repeat of each they are 400: above the limit.
     var stage = Self.stage { $0.pushRate = 220 }
     var firsts = 0
@@ -165,7 +165,7 @@ import Testing
     #expect(toHolder <= 3, "\(toHolder)")
   }
 
-  @Test func `a write ends no rounds about members: these still go to those who hold the stamp`() {
+  @Test func `a write does not end the rounds of member news, even to those who hold the stamp`() {
     var stage = Self.stage()
     #expect(stage.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)]).sent(.gossip).count == 4)
     for var peer in Self.others where peer != Self.others[2] {
@@ -230,7 +230,7 @@ import Testing
     #expect(stage.pass(.seconds(1)).sent.allSatisfy { $0.message.stamp.generation == 5_000 })
   }
 
-  @Test func `to two peers a storm of writes brings as many pushes as to many`() {
+  @Test func `a storm of writes causes as many pushes with two peers as with many`() {
     var stage = Stage()
     stage.join(Array(Self.others.prefix(2)))
     stage.pass(.seconds(1))
@@ -290,7 +290,7 @@ import Testing
     #expect(news.contains { $0.message.rumours.contains { $0.address == Peer(50).address } })
   }
 
-  @Test func `a change of members is pushed like a stamp, also to who holds the stamp`() {
+  @Test func `a change of members is pushed like a stamp, even to members that hold the stamp`() {
     var stage = Self.stage()
     let effects = stage.accuse(Peer(1), by: Peer(2))
     #expect(effects.sent(.gossip).count == 4)
@@ -319,7 +319,7 @@ import Testing
     #expect((220...262).contains(replies), "\(replies)")
   }
 
-  @Test func `news of a newcomer that is accused before it was told is no accusation without an accuser`() {
+  @Test func `a newcomer that is accused before its news has spread is gossiped with its accuser`() {
     var stage = Stage.settled(2)
     stage.join([Peer(3)])
     stage.accuse(Peer(3), by: Peer(2))

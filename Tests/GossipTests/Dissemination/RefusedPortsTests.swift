@@ -21,7 +21,7 @@ import Testing
     }
   }
 
-  @Test func `a refused port lets a probe that is under way take its time, and ends no suspicion`() {
+  @Test func `a refused port shortens neither a running probe nor a suspicion`() {
     var stage = Self.stage(5)
     stage.answering.removeFirst()
     #expect(stage.pass(atMost: .seconds(8)) { $0.node.probe.attempt?.target == Peer(1).address })
@@ -30,7 +30,7 @@ import Testing
     let line = stage.timeline(.seconds(3)).flatMap { at, effect in [effect].changes(of: Peer(1)).map { (at, $0) } }
     #expect(line.map(\.1) == [.suspect, .dead])
     #expect(line.first?.0 == 350)
-    // As without it, the suspicion takes its whole time.
+    // The suspicion takes its full time, as it would without the refusal.
     #expect((1_650...1_850).contains(line.last?.0 ?? 0), "\(line)")
     for _ in 0..<20 { #expect(stage.handle(.connectionRefused(Peer(1).address)).changes(of: Peer(1)) == []) }
   }
@@ -44,7 +44,7 @@ import Testing
     #expect(stage.status.localHealth == 0)
   }
 
-  @Test func `a refused port of a member that nobody probes is a reason to probe it at once, and only once`() {
+  @Test func `a refused port makes a node probe that member at once, and only once`() {
     var stage = Self.stage(8)
     let refused = Event.connectionRefused(Peer(8).address)
     for isNews in [true, false, false] {
@@ -107,7 +107,7 @@ import Testing
     #expect(Self.notified(&stage, for: .seconds(20)).count { $0.member == Peer(1).address } == 10)
   }
 
-  @Test func `of many ports that refuse as many are remembered as rest at once, the oldest dropped`() {
+  @Test func `the list of refused ports is bounded, and drops the oldest`() {
     var ports = RefusedPorts()
     let at = { (second: Int) in Instant(microseconds: Int64(second) * 1_000_000) }
     let areNews = (1...601).map { ports.refused(Peer($0).address, incarnation: 1, at: at(0)) }
@@ -118,7 +118,7 @@ import Testing
     #expect(!ports.isResting(Peer(601).address, incarnation: 2, at: at(1)))
   }
 
-  @Test func `a node does not doubt itself when another process answers in place of its target`() throws {
+  @Test func `local health stays the same when another process answers in place of the target`() throws {
     var stage = Self.stage(5)
     stage.answering.removeAll { $0 == Peer(1) }
     var probing: Sent?

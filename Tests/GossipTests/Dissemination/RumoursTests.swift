@@ -56,7 +56,7 @@ import Testing
     #expect(sent == Dictionary(uniqueKeysWithValues: (1...9).map { ($0, 3) }))
   }
 
-  @Test func `a claim that is no longer believed is dropped instead of sent`() {
+  @Test func `an outdated claim is dropped instead of sent`() {
     var rumours = Self.rumours(1...3)
     #expect(Self.take(&rumours, stale: [2]) == [1, 3])
     #expect(rumours.count == 2)
@@ -69,7 +69,7 @@ import Testing
     #expect(rumours.count == 3)
   }
 
-  @Test func `where there are too many rumours, the most-sent are given up`() {
+  @Test func `when there are too many rumours, the most-sent are dropped`() {
     var rumours = Self.rumours(1...3, limit: 3)
     #expect(Self.take(&rumours, room: 1) == [1])
     rumours.add(Self.claim(4), limit: 3)

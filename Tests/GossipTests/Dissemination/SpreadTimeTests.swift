@@ -8,14 +8,14 @@ import Testing
   private static let before = Stamp(generation: 6, value: 60)
   private static let write = Stamp(generation: 7, value: 70)
 
-  /// What a member's word about a stamp comes to, in a cluster of five.
+  /// Passes on the stamp that a member showed, in a cluster of five.
   private static func hear(
     _ spread: inout SpreadTime, _ stamp: Stamp = write, before: Stamp? = before, after time: Duration
   ) -> Duration? {
     spread.heard(stamp, before: before, of: 5, at: Instant(microseconds: 0) + time)
   }
 
-  @Test func `the third of five that has a write ends its time, whoever says it twice`() {
+  @Test func `the spread time ends when three of five hold the write, and repeats do not count`() {
     var spread = SpreadTime()
     #expect(Self.hear(&spread, after: .milliseconds(1)) == nil)
     spread.wrote(Self.write, at: Instant(microseconds: 0))

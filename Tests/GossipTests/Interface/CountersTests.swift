@@ -20,7 +20,7 @@ import Testing
     #expect(after.bytesSent == before.bytesSent + UInt64(sent.reduce(0) { $0 + $1.size }))
   }
 
-  @Test func `a datagram from an address that nobody can have is counted, and so is nothing before any came`() {
+  @Test func `counters start at zero, and a datagram from an impossible address is counted and dropped`() {
     var stage = Stage()
     #expect(Message.Kind.allCases.allSatisfy { stage.status.counters.datagrams($0, .received) == 0 })
     stage.receive(from: Peer(1), source: Peer(1).address.with(port: 0))

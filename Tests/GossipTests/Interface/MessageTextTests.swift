@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct MessageTextTests {
-  @Test func `a trace tells whether a page is the last`() {
+  @Test func `a trace shows whether a page is the last`() {
     #expect(Peer(1).message(.page(more: true)).inWords.hasSuffix("; more follows"))
     #expect(Peer(1).message(.page(more: false)).inWords.hasSuffix("; that is all"))
   }

@@ -29,7 +29,7 @@ import Testing
     #expect(pending.find(probe) != nil)
   }
 
-  @Test func `an answer after five seconds is nobody's`() {
+  @Test func `an answer after five seconds matches no request`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let old = pending.ask(Peer(1).address, for: .probe, at: at(0))
     let young = pending.ask(Peer(1).address, for: .probe, at: at(5))
@@ -39,7 +39,7 @@ import Testing
     #expect(pending.find(young) != nil)
   }
 
-  @Test func `a flood of pending gives up the oldest and keeps the list short`() {
+  @Test func `a flood of requests evicts the oldest, so the list stays short`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let nonces = (0..<5_000).map { _ in
       pending.ask(Peer(1).address, for: .probe, at: at(0))
@@ -57,7 +57,7 @@ import Testing
     #expect(!nonces.contains(0))
   }
 
-  @Test func `an answer with a guessed nonce, or from somebody else than asked, is refused`() throws {
+  @Test func `an answer with a guessed nonce, or from the wrong sender, is refused`() throws {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)], answering: false)
     let before = stage.node.counters.dropped(.unsolicited)
@@ -73,7 +73,7 @@ import Testing
     #expect(stage.member(Peer(1))?.roundTrip != trip)
   }
 
-  @Test func `an answer that is not understood names the contact that it answers, and a header alone its source`() {
+  @Test func `a foreign answer is matched to its join by hash, and a bare header by its source`() {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let (contact, header) = ([1, 2, 3] as [UInt8], Header(cluster: 7))
     pending.sent(contact, nonce: pending.ask(Peer(1).address, for: .join, at: at(0)))

@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct StatusSnapshotTests {
-  @Test func `a dead member whose name lives elsewhere with a higher incarnation is listed as replaced`() {
+  @Test func `a dead member is listed as replaced when a newer process runs elsewhere under its name`() {
     var stage = Stage()
     var (old, new) = (Peer(1), Peer(2))
     old.name = "db-0"
@@ -27,12 +27,12 @@ import Testing
     #expect(stage.node.changedMembers)
   }
 
-  @Test func `members are current, behind, or not heard since, and never more than is known`() {
+  @Test func `members count as current, behind or unheard, by what they sent since the write`() {
     var stage = Stage { $0.pushes = [] }
     stage.join([Peer(1), Peer(2), Peer(3)], answering: false)
     stage.pass(.milliseconds(1_600))
     #expect(stage.status.convergence.current == 3)
-    // Heard in the very instant of the write is not heard since.
+    // A datagram in the very instant of the write does not count as heard since.
     stage.receive(from: Peer(3))
     _ = stage.handle(.setRequested(7, RequestID(1)))
     #expect(stage.status.convergence.unheard == 3)
@@ -47,7 +47,7 @@ import Testing
     #expect(stage.status.members.first { $0.isSelf }?.convergence == nil)
   }
 
-  @Test func `copies that are current, behind and unheard of are counted apart`() {
+  @Test func `current, behind and unheard copies are counted separately`() {
     var stage = Stage()
     stage.join((1...3).map { Peer($0) }, answering: false)
     _ = stage.handle(.setRequested(7, RequestID(1)))
@@ -60,7 +60,7 @@ import Testing
     #expect((count.current, count.behind, count.unheard) == (1, 1, 1))
   }
 
-  @Test func `it is shown how long ago a member was heard`() throws {
+  @Test func `the status shows how long ago a member was heard`() throws {
     var stage = Stage()
     stage.join([Peer(1)], answering: false)
     stage.time += 300_000
@@ -69,7 +69,7 @@ import Testing
   }
 
   @Test(arguments: [(UInt64(0), MemberStatus.dead), (1, .replaced)])
-  func `a dead address is replaced when its name lives elsewhere with a higher incarnation`(
+  func `a dead member is replaced only by a higher incarnation under its name`(
     above: UInt64, status: MemberStatus
   ) {
     var stage = Stage.settled(3)

@@ -6,7 +6,7 @@ import Testing
   private static let settings = Settings()
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
 
-  @Test func `the book has room for 64, seeds first, and of single losses gives up who is gone for longest`() {
+  @Test func `the book holds 64 entries, seeds first, and evicts the single loss that is oldest`() {
     var (generator, book) = (Generator(seed: 1), AddressBook(seeds: 4, at: at(0)))
     for number in 1...100 {
       book.add(Peer(number).address, at: at(Int64(number) * 100), Self.settings, using: &generator)
@@ -22,7 +22,7 @@ import Testing
     #expect(full.gone.isEmpty)
   }
 
-  @Test func `each entry has its turn, and those gone an hour a tenth as often`() {
+  @Test func `each entry gets its turn, and members lost an hour ago get a tenth as many`() {
     var (generator, drawn, seeds) = (Generator(seed: 1), [Address: Int](), 0)
     var book = AddressBook(seeds: 1, at: at(0))
     book.add(Peer(1).address, at: at(0), Self.settings, using: &generator)
@@ -44,7 +44,7 @@ import Testing
   }
 
   @Test(arguments: [[], ["gone"]])
-  func `members of the last run are looked for, with seeds and without`(seeds: [String]) {
+  func `a node looks for the members of its last run, with or without seeds`(seeds: [String]) {
     var stage = Stage(lastSeen: [LastSeen(address: Peer(3).address, lost: nil)]) { $0.seeds = seeds }
     #expect(!stage.pass(.seconds(10)).sent(.join, to: Peer(3).address).isEmpty)
   }
@@ -56,13 +56,13 @@ import Testing
     #expect(later == 3_600)
   }
 
-  @Test func `that no seed answers is told after 3 s and then more and more rarely`() {
+  @Test func `a node reports after 3 s that no seed answers, and then more and more rarely`() {
     var stage = Stage { $0.seeds = ["seed"] }
     let told = stage.pass(.seconds(3_600)).reports.count { if case .noSeedAnswered = $0 { true } else { false } }
     #expect((8...16).contains(told), "\(told)")
   }
 
-  @Test func `a seed that does not resolve is told of more and more rarely, and never given up`() {
+  @Test func `a seed that does not resolve is reported more and more rarely, and never given up`() {
     var stage = Stage { $0.seeds = ["seed"] }
     var told = 0
     for _ in 0..<64 {
@@ -73,7 +73,7 @@ import Testing
     #expect(!Self.resolves(stage.timeline(.seconds(2))).isEmpty)
   }
 
-  @Test func `a seed's address is never an identity, only who answers there is`() throws {
+  @Test func `a seed is known by the process that answers, not by the address that was configured`() throws {
     var stage = Stage { $0.seeds = ["service"] }
     let service = Address(ipv4: 0x0A63_0001, port: 7946)
     let contact = try #require(stage.handle(.resolved(seed: 0, [service], failure: nil)).sent(.join).first)
@@ -114,7 +114,7 @@ import Testing
     }
   }
 
-  @Test func `a seed whose addresses are all active members is asked about rarely, its name may come to mean others`() {
+  @Test func `a seed whose addresses are all active members is still looked up now and then`() {
     var stage = Stage { $0.seeds = ["seed"] }
     let contact = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)).sent(.join)
     stage.answering = [Peer(1)]
@@ -123,7 +123,7 @@ import Testing
     #expect((8...35).contains(resolves), "\(resolves) in 200 s")
   }
 
-  @Test func `nothing is sent to seeds that cannot be reached, nor to ourselves once we are in`() {
+  @Test func `a node contacts no unusable seed address, nor itself once it has joined`() {
     var stage = Stage { $0.seeds = ["seed"] }
     stage.join([Peer(2)])
     let addresses = [
@@ -134,7 +134,7 @@ import Testing
     #expect(stage.handle(.resolved(seed: 7, [Peer(1).address], failure: nil)).sent.isEmpty)
   }
 
-  @Test func `a seed's address that once led to ourselves is asked for ever`() throws {
+  @Test func `a seed address that once led back to this node is still contacted for ever`() throws {
     var stage = Stage { $0.seeds = ["balancer"] }
     let balancer = Peer(77).address
     let first = try #require(stage.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join).first)
@@ -179,7 +179,7 @@ import Testing
     #expect(!book.mayMissWriters(Context.withPeers(2, at: wait + .seconds(6))))
   }
 
-  @Test func `members of the last run are taken in as they were lost, and those that were there to the end last`() {
+  @Test func `members of the last run are restored in the order they were lost, active ones last`() {
     let members = [(9, 500), (2, nil), (7, 100), (1, 300)].map { (peer: Int, lost: UInt64?) in
       LastSeen(address: Peer(peer).address, lost: lost)
     }
@@ -200,7 +200,7 @@ import Testing
     #expect(Set(stage.node.lastSeen.map(\.address)) == Set((1...40).map { Peer($0).address }))
   }
 
-  @Test func `a lost member that answers is in the book no more`() throws {
+  @Test func `a lost member that answers leaves the address book`() throws {
     var stage = Stage.settled(2)
     stage.answering.removeAll { $0 == Peer(1) }
     #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
@@ -213,7 +213,7 @@ import Testing
     #expect(stage.member(returned)?.status == .alive && stage.node.book.gone.isEmpty)
   }
 
-  @Test func `to meet ourselves at one address again and again takes no room`() {
+  @Test func `a node that meets itself at one address again and again stores it once`() {
     var (once, often) = (AddressBook(seeds: 1, at: start), AddressBook(seeds: 1, at: start))
     once.metOurselves(at: Peer(1).address)
     for _ in 0..<100 { often.metOurselves(at: Peer(1).address) }
@@ -221,7 +221,7 @@ import Testing
   }
 
   /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.
-  @Test func `a node that is alive only by hearsay is no member, and stays in the book`() throws {
+  @Test func `a node that is alive only by hearsay is not listed, and stays in the address book`() throws {
     var stage = Stage.settled(2) { $0.tombstoneLifetime = .seconds(600) }
     stage.answering = []
     stage.time += 700_000_000

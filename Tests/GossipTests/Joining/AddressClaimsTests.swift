@@ -1,4 +1,4 @@
-// What others claim as their address: where that would lead us, and whom it would let in.
+// Addresses that others claim: where a claim makes a node send datagrams, and whom it lets in.
 
 import Testing
 
@@ -25,7 +25,7 @@ import Testing
   @Test(arguments: [
     loopback, Address(high: 0, low: 1, port: 7999), Address(high: 0xFD00 << 48, low: 9, port: 7946),
   ])
-  func `a claim from elsewhere to be on our machine, or in a family that we have not, sends nothing there`(
+  func `a remote claim to a loopback address or an unsupported family gets nothing sent there`(
     claimed: Address
   ) {
     var stage = Stage { $0.reach = .ipv4 }
@@ -50,7 +50,7 @@ import Testing
     #expect(stage.member(peer)?.status == .alive)
   }
 
-  @Test func `a node that answers our contact from elsewhere can't name our machine either`() {
+  @Test func `a remote node that answers our join cannot claim a loopback address either`() {
     var stage = Stage { $0.seeds = ["seed"] }
     let contact = stage.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
     let peer = Self.claiming(Self.loopback)
@@ -68,7 +68,7 @@ import Testing
     #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
   }
 
-  /// A member tells something implausible of another, so that we ask that one, and a stranger claims to be it.
+  /// A member makes an implausible claim about another, so we ping that one, and a stranger claims to be it.
   @Test(arguments: [false, true])
   func `a stranger's short claim does not cut short a request of our own`(isDisturbed: Bool) {
     var stage = Stage()

@@ -24,7 +24,7 @@ import Testing
     )
   }
 
-  @Test func `a newcomer without room is challenged, and in when it has answered`() throws {
+  @Test func `a newcomer that finds no room is challenged, and admitted when it answers`() throws {
     var stage = flooded()
     let asked = contact(&stage, from: Peer(1)).sent
     #expect(asked.map(\.message.body) == [.ping(target: Peer(1).address)])
@@ -42,7 +42,7 @@ import Testing
     #expect(sent.map(\.to) == [Peer(1).address])
   }
 
-  @Test func `a challenge is one to one address, and for a few seconds`() throws {
+  @Test func `a challenge is valid for one address, and for a few seconds`() throws {
     var stage = flooded()
     let nonce = try #require(contact(&stage, from: Peer(1)).sent.first).message.nonce
     stage.receive(.ack, from: Peer(2), nonce: nonce, rumours: [Peer(2).record()])
@@ -56,13 +56,13 @@ import Testing
       #expect((later.member(Peer(1)) != nil) == isValid, "\(time)")
     }
     stage.pass(.seconds(9))
-    // It is another one then, and another node's is another as well.
+    // A later challenge has another nonce.
     flood(&stage)
     #expect(contact(&stage, from: Peer(1)).sent.first?.message.nonce != nonce)
     #expect(stage.receive(.ack, from: Peer(1), nonce: 0).sent.isEmpty)
   }
 
-  @Test func `only contacts of full length are challenged, and so many a second`() {
+  @Test func `only full-length joins are challenged, and only so many a second`() {
     var stage = flooded { $0.challengeRate = 1000 }
     let (long, short) = (Peer(1), Peer(2))
     for body in [
@@ -81,7 +81,7 @@ import Testing
     #expect((2_900...3_500).contains(sent), "\(sent)")
   }
 
-  @Test func `whoever claims one address again and again has it pinged a few times a second`() {
+  @Test func `an address that is claimed again and again is pinged only a few times a second`() {
     var stage = Stage()
     let victim = Peer(1)
     var pings = 0
@@ -96,7 +96,7 @@ import Testing
     #expect((5...80).contains(pings), "\(pings)")
   }
 
-  @Test func `what is forged for a challenge is no answer that anybody gets twice`() {
+  @Test func `a forged join in a member's name draws no challenge`() {
     // A member is not challenged, so a flood in its name makes nobody ping it.
     var stage = Stage()
     stage.join([Peer(1)])
@@ -106,7 +106,7 @@ import Testing
     #expect(contact(&stage, from: impostor, source: Peer(77).address).sent.isEmpty)
   }
 
-  @Test func `answers that nobody asked for take nothing from anybody`() {
+  @Test func `unsolicited answers use up nobody's share`() {
     var stage = Stage()
     for number in 0..<1000 {
       for body in [Message.Body.ack, .nack, .misdirected, .page(more: true), .notice(.taken)] {
@@ -130,7 +130,7 @@ import Testing
     }
   }
 
-  @Test func `dead members and seeds are heard whatever a flood from elsewhere takes`() {
+  @Test func `dead members and seeds get through during a flood from elsewhere`() {
     var stage = Stage { $0.seeds = ["seed"] }
     stage.join([Peer(1), Peer(2)])
     stage.answering.removeAll { $0 == Peer(1) }
@@ -154,7 +154,7 @@ import Testing
     #expect(contact(&stage, from: liar, source: Peer(1).address).sent(.ack).isEmpty)
   }
 
-  @Test func `a member that left and comes back is heard, whatever a flood from elsewhere takes`() {
+  @Test func `a member that left and returns gets through during a flood from elsewhere`() {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)])
     stage.receive(.gossip, from: Peer(1), nonce: 0, rumours: [Peer(1).record(.left)])
@@ -165,7 +165,7 @@ import Testing
     #expect(effects.sent(.ack, to: Peer(1).address).count == 1)
   }
 
-  @Test func `forging a known address keeps no other out`() {
+  @Test func `a flood from one known address does not lock out the others`() {
     var stage = Stage { $0.seeds = ["seed"] }
     _ = stage.handle(.resolved(seed: 0, (1...3).map { Peer($0).address }, failure: nil))
     for _ in 0..<3000 {
@@ -173,11 +173,11 @@ import Testing
       stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
     }
     #expect(stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack).count == 1)
-    // And those whom nobody knows are another matter.
+    // Unknown senders have a share of their own.
     #expect(stage.receive(.join, from: Peer(9), nonce: 1).sent(.ack).count == 1)
   }
 
-  @Test func `claims of the unknown leave room for our own requests`() {
+  @Test func `claims from unknown addresses leave room to verify a seed`() {
     var stage = Stage { $0.seeds = ["seed"] }
     _ = stage.handle(.resolved(seed: 0, [Peer(3).address], failure: nil))
     for number in 0..<200 { _ = contact(&stage, from: Peer(20_000 + number)) }
@@ -201,7 +201,7 @@ import Testing
     #expect(stage.member(Peer(2))?.status == .alive)
   }
 
-  @Test func `after a flood and a stop no event has more to do than any other, and all of it is done at once`() {
+  @Test func `the backlog after a flood and a pause is done at once, in events of limited size`() {
     var stage = Stage()
     for number in 0..<100 { _ = contact(&stage, from: Peer(20_000 + number)) }
     // The pause is shorter than a stall, so all second pings are due.
@@ -216,7 +216,7 @@ import Testing
     #expect(pings == 100 && events <= 8, "\(pings) in \(events)")
   }
 
-  @Test func `keys for other purposes are no nonces`() {
+  @Test func `derived keys never coincide with nonces`() {
     let key = SecretKey(low: 5, high: 6)
     var nonces = Nonces(key: key)
     let made = Set((0..<1000).map { _ in nonces.next() })
@@ -227,7 +227,7 @@ import Testing
     }
   }
 
-  @Test func `a challenge is answered by its own nonce, from its own address, within seconds`() throws {
+  @Test func `a challenge needs its own nonce, from its own address, within seconds`() throws {
     var admission = AdmissionControl(key: SecretKey(low: 1, high: 2), at: start, Settings())
     let (address, port) = (Peer(1).address, Peer(1).address.with(port: 7947))
     let challenge = admission.challenge(address, from: address, at: start)
@@ -239,7 +239,7 @@ import Testing
     #expect(!admission.isChallenge(nonce &+ 1, to: address, at: start))
   }
 
-  @Test func `a second's flood of newcomers draws twice the challenges of a second at most`() {
+  @Test func `a one-second flood of newcomers draws at most two seconds' worth of challenges`() {
     var stage = Stage()
     var challenges = 0
     for number in 0..<12_000 {

@@ -1,4 +1,4 @@
-// What a node says to those that it cannot understand: ten bytes of its own, and no more often than strangers may have.
+// How a node answers datagrams that it cannot understand: with its ten-byte header, within the strangers' rate limit.
 
 import Testing
 
@@ -13,7 +13,7 @@ import Testing
     effects.compactMap { if case .send(let bytes, address) = $0 { bytes } else { nil } }
   }
 
-  @Test func `a node that we cannot understand gets only our header, and a header alone gets none`() {
+  @Test func `a node that we cannot understand gets only our header, and a bare header gets no answer`() {
     var stage = Stage()
     let stranger = Peer(7).address
     for bytes in [Self.longOtherVersion, Self.otherCluster] {
@@ -40,7 +40,7 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .alive)
   }
 
-  @Test func `a flood of them draws no more answers than strangers may have`() {
+  @Test func `a flood of foreign datagrams is answered within the strangers' rate limit`() {
     var stage = Stage()
     var answers = 0
     for number in 0..<5_000 {

@@ -54,7 +54,7 @@ import Testing
     #expect(ack.map(\.message.sender.isReady) == [false], "it vouches for nothing")
   }
 
-  @Test func `it is ready once a node that it understands vouches for a stamp, and not before`() {
+  @Test func `a node becomes ready only when a peer that it understands vouches for a stamp`() {
     var stage = Self.stage()
     _ = Self.receiveTwice(Self.otherVersion, on: &stage)
     var newcomer = Peer(2)
@@ -137,13 +137,13 @@ import Testing
     #expect(stage.node.readinessState == .ready(.alone))
   }
 
-  @Test func `only a seed counts, and the operator may say that nothing does`() {
+  @Test func `only seeds hold a node back, and the operator can turn that off`() {
     var stage = Self.stage()
     for _ in 0..<2 { _ = stage.handle(.received(Self.otherVersion, from: Peer(2).address)) }
     stage.pass(.seconds(4))
     #expect(stage.node.readinessState == .ready(.alone))
     var alone = Self.stage { $0.startsAlone = true }
-    // Each contact of the seed is answered like this.
+    // The seed answers each join like this.
     var told: [Report] = []
     for _ in 0..<3 {
       told += alone.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
@@ -174,7 +174,7 @@ import Testing
     #expect(stage.node.readinessState.isReadyInAnyWay)
   }
 
-  @Test func `two datagrams that say different things may be damaged ones of our own cluster`() {
+  @Test func `two headers that disagree may be damaged datagrams of our own cluster`() {
     var stage = Self.stage()
     for version in UInt8(3)...9 {
       _ = stage.handle(.received(Header(version: version, cluster: 0).bytes, from: Self.seed.address))
@@ -218,7 +218,7 @@ import Testing
     #expect(later.answers.count == 1)
   }
 
-  @Test func `it is reported at first, and then more and more rarely`() {
+  @Test func `an obstacle is reported at once, and then more and more rarely`() {
     var stage = Self.stage()
     var times: [Int64] = []
     for second in 0..<600 {
@@ -229,7 +229,7 @@ import Testing
     #expect(times == [1, 11, 31, 71, 151, 311])
   }
 
-  @Test func `a seed that answers in another version is not reported as silent, and is once it is gone`() {
+  @Test func `a seed of another version is reported as silent only once it is gone`() {
     var stage = Self.stage()
     var reports: [Report] = []
     for _ in 0..<60 {
@@ -254,7 +254,7 @@ import Testing
     return harness
   }
 
-  @Test func `an upgrade that the others do not understand stops, and after going back all have the value`() {
+  @Test func `an incompatible upgrade stalls, and after a rollback all nodes have the value`() {
     var harness = Self.clusterBeforeItsUpgrade()
     for name in Self.names.prefix(2) {
       harness.crash(name)
@@ -281,7 +281,7 @@ import Testing
   }
 
   /// With the last of the old nodes the value is gone, and everybody says that it goes on alone.
-  @Test func `where all are replaced one by one, none is ready before the last of the others is gone`() {
+  @Test func `when all nodes are replaced one by one, no new one is ready until the last old one is gone`() {
     var harness = Self.clusterBeforeItsUpgrade()
     for name in Self.names.prefix(2) {
       harness.crash(name)
@@ -300,7 +300,7 @@ import Testing
     }
   }
 
-  @Test func `a seed that can be understood after all is no obstacle any more, but others are`() {
+  @Test func `a seed that we understand after all is no longer an obstacle, but the others still are`() {
     var stage = Stage { $0.seeds = ["one", "two"] }
     for number in 0..<2 { _ = stage.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
     for number in [1, 2, 1] { _ = stage.handle(.received(Self.otherVersion, from: Peer(number).address)) }
@@ -315,7 +315,7 @@ import Testing
     #expect(stage.node.readinessState == .ready(.alone))
   }
 
-  @Test func `a node that waits because a member does goes on when that member no longer says so`() {
+  @Test func `a node that waits for a held-back member goes on when that member is no longer held back`() {
     var stage = Self.stage()
     var member = Peer(3)
     member.isReady = false
@@ -333,7 +333,7 @@ import Testing
     #expect(stage.node.readinessState == .ready(.alone))
   }
 
-  @Test func `who is held back by a seed says so in its datagrams, and forged sources do not`() {
+  @Test func `a node that a seed holds back says so in its datagrams, and a forged flag is ignored`() {
     var held = Self.stage()
     _ = Self.receiveTwice(Self.otherVersion, on: &held)
     let ack = held.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)

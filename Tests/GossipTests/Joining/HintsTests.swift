@@ -1,4 +1,4 @@
-// What members tell of others, and what a liar among them can do with it.
+// What members say about others, and what a lying member can do with that.
 
 import Testing
 
@@ -28,7 +28,7 @@ import Testing
   }
 
   /// A process that ended 20 ms after its start was known to a single member of twenty, which noticed up to thirty seconds later.
-  @Test func `a member that does not answer when another asks for it is probed next`() {
+  @Test func `a member that does not answer a relayed ping is probed next`() {
     for isSilent in [false, true] {
       var stage = Stage.settled(30)
       if isSilent { stage.answering.removeAll { $0 == Peer(9) } }
@@ -54,7 +54,7 @@ import Testing
   }
 
   /// A liar among them could send indirect acks for ghosts.
-  @Test func `of members that only others reach, a quarter is listed`() {
+  @Test func `members that only others can reach fill at most a quarter of the list`() {
     var stage = Stage.settled(8)
     stage.elsewhere = (1000..<1040).map { Peer($0) }
     stage.receive(from: Peer(1), rumours: stage.elsewhere.map { $0.record() })
@@ -63,7 +63,7 @@ import Testing
     #expect((1...3).contains(ghosts), "\(ghosts)")
   }
 
-  @Test func `of a cluster of three, a node also lists the one that only the other reaches`() {
+  @Test func `in a cluster of three, a node lists the member that only the other one reaches`() {
     var stage = Stage.settled(1)
     stage.elsewhere = [Peer(20)]
     stage.receive(from: Peer(1), rumours: [Peer(20).record()])
@@ -123,7 +123,7 @@ import Testing
     #expect(stage.member(Peer(20))?.name == "p20")
   }
 
-  @Test func `while one member lies, another one's word still has newcomers asked`() {
+  @Test func `while one member lies, a node still pings the newcomers that another one mentions`() {
     var stage = Stage.settled(3)
     for batch in 0..<100 {
       stage.receive(from: Peer(1), rumours: (0..<40).map { Peer(1000 + 40 * batch + $0).record() })
@@ -135,7 +135,7 @@ import Testing
   }
 
   /// Its sender answers our nonce, and so is no stranger; for each outdated record of ourselves we owe it ours.
-  @Test func `the longest datagram that there can be draws none that is too long`() throws {
+  @Test func `the longest possible datagram draws no answer that is too long`() throws {
     var stage = Stage()
     let asked = stage.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
@@ -151,8 +151,8 @@ import Testing
     #expect(effects.sent.allSatisfy { $0.size <= Wire.maximumPlainSize })
   }
 
-  /// Its mapping has changed, say. It learns that it is gone for the others, who have no other way to tell it.
-  @Test func `a member that we hold dead and that contacts us from elsewhere is answered there`() {
+  /// Its port mapping has changed, say. This is the only way for it to learn that the others consider it dead.
+  @Test func `a member that we consider dead and that joins from another address is answered there`() {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(1) }
     #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
@@ -165,7 +165,7 @@ import Testing
   }
 
   /// It knows nobody, and to it our short datagrams are a stranger's. A long ping pays for its requests.
-  @Test func `a member that restarted with its clock turned back hears of us by a long ping`() {
+  @Test func `a member that restarted with its clock set back learns about us from a long ping`() {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(1) }
     var restarted = Peer(1)
@@ -185,32 +185,32 @@ import Testing
     #expect(stage.receive(from: liar, source: Peer(77).address).reports.isEmpty)
   }
 
-  @Test func `a member that tells the truth can introduce a thousand others in a moment`() {
+  @Test func `an honest member can introduce a thousand others in a moment`() {
     var stage = Stage.settled(3)
     for batch in 0..<50 { stage.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, toldBy: Peer(1)) }
     #expect(stage.status.members.count == 1004)
   }
 
-  @Test func `somebody unknown who is accused is asked like any other`() {
+  @Test func `an unknown address is pinged even if the hint about it is an accusation`() {
     var stage = Stage()
     stage.join([Peer(1)])
     let told = stage.receive(from: Peer(1), rumours: [Peer(2).record(.suspect, accuser: Peer(3).address)])
     #expect(told.sent(.ping, to: Peer(2).address).count == 1 && told.changes(of: Peer(2)) == [])
   }
 
-  @Test func `a member's word of an address that nobody but its own machine can reach is dropped and counted`() {
+  @Test func `a hint about a loopback address is dropped and counted`() {
     var stage = Stage.settled(1)
     var loopback = Peer(9)
     loopback.address = Address(ipv4: 0x7F00_0009, port: 7946)
     var effects = stage.receive(from: Peer(1), rumours: [loopback.record()])
     #expect(stage.node.counters.dropped(.address) == 1)
-    // The second reason is that no clock can have come to this incarnation.
+    // The second drop reason: no clock can have reached this incarnation.
     effects += stage.receive(from: Peer(1), rumours: [loopback.record(incarnation: Wire.maximumIncarnation)])
     #expect(stage.node.counters.dropped(.address) == 2 && stage.node.counters.dropped(.incarnation) == 1)
     #expect(!effects.sent.contains { $0.to == loopback.address })
   }
 
-  @Test func `a member that we hold dead and another holds alive is asked at once, so that it can object`() throws {
+  @Test func `a dead member that another one calls alive is pinged at once, so that it can refute`() throws {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(1) }
     #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })

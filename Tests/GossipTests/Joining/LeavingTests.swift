@@ -19,7 +19,7 @@ import Testing
     #expect(Self.left(stage.handle(.leaveRequested)) == [0])
   }
 
-  @Test func `a node that knows none but the dead leaves at once`() {
+  @Test func `a node that knows only dead members leaves at once`() {
     var stage = Self.stage(1)
     stage.answering = []
     #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
@@ -27,7 +27,7 @@ import Testing
   }
 
   @Test(arguments: [(1, 1), (2, 2), (3, 3), (8, 3)])
-  func `a node has left when three members, or all there are, know of it`(peers: Int, confirmed: Int) {
+  func `a node has left once three members, or all if there are fewer, confirm it`(peers: Int, confirmed: Int) {
     var stage = Self.stage(peers)
     let first = stage.handle(.leaveRequested)
     #expect(Self.left(first) == [])
@@ -37,7 +37,7 @@ import Testing
     #expect(rest.compactMap { Self.left([$0.effect]).first } == [confirmed])
   }
 
-  @Test func `a member that hears the goodbye often counts once, and is not told again`() {
+  @Test func `a member that confirms the goodbye repeatedly counts once, and is not told again`() {
     var stage = Self.stage(3)
     stage.answering = [Peer(1)]
     var effects = stage.handle(.leaveRequested)
@@ -49,7 +49,7 @@ import Testing
     #expect(effects.sent(.ping, to: Peer(2).address).count == 10)
   }
 
-  @Test func `an answer to what was asked before the goodbye does not count for it`() throws {
+  @Test func `an answer to a ping from before the goodbye does not confirm it`() throws {
     var stage = Self.stage(1, answering: false)
     let asked = try #require(stage.pass(.milliseconds(500)).sent(.ping, to: Peer(1).address).last)
     #expect(Self.left(stage.handle(.leaveRequested)) == [])
@@ -57,7 +57,7 @@ import Testing
     #expect(Self.left(stage.pass(.seconds(3))) == [0])
   }
 
-  @Test func `a node whom nobody hears stops after a second, having announced ten times`() {
+  @Test func `a node that nobody hears says goodbye ten times, and stops after a second`() {
     var stage = Self.stage(5, answering: false)
     var effects = stage.handle(.leaveRequested)
     let rest = stage.timeline(.seconds(3))
@@ -83,7 +83,7 @@ import Testing
     var accusation = stage.own
     accusation.state = .suspect
     let before = stage.own
-    // Of the same incarnation, left outranks it already: the accuser is told.
+    // At the same incarnation, left already outranks the accusation, so the node only tells the accuser.
     #expect(stage.receive(from: Peer(1), rumours: [accusation]).told(of: before.address).contains(before))
     accusation.incarnation += 5
     stage.receive(from: Peer(1), rumours: [accusation])
@@ -125,7 +125,7 @@ import Testing
       let effects = stage.receive(from: Peer(2), rumours: [Peer(1).record(state, accuser: Peer(3).address)])
       #expect(effects.sent(.gossip, to: Peer(2).address).first?.message.rumours.first == Peer(1).record(.left))
     }
-    // Who knows it already is not told again.
+    // A member that already knows is not told again.
     let effects = stage.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
     #expect(effects.sent(.gossip, to: Peer(2).address).isEmpty)
   }
@@ -134,7 +134,7 @@ import Testing
 
   private var generator = Generator(seed: 1)
 
-  @Test mutating func `a node that leaves goes on telling others until enough of them know, or its time is over`() {
+  @Test mutating func `a leaving node says goodbye until enough members confirm it, or its time is up`() {
     for knowing in [0, 3] {
       var leaving = Leaving()
       leaving.begin(at: start, Settings())

@@ -1,4 +1,4 @@
-// Who stays in the address book: the other side of a partition, whatever else is lost meanwhile.
+// Which lost members stay in the address book: the other side of a partition, whatever else is lost meanwhile.
 
 import Testing
 
@@ -42,7 +42,7 @@ import Testing
   }
 
   @Test(arguments: [64, 640, 6400])
-  func `the other half of a hundred stays, however many crash one by one`(crashes: Int) {
+  func `the other half of a partition of a hundred stays, however many others crash one by one`(crashes: Int) {
     var book = Book()
     book.lose(1...50, within: 8)
     book.seconds += 100
@@ -55,7 +55,7 @@ import Testing
     arguments: [
       (1, 5, 3), (1, 1, 2), (2, 100, 25), (4, 100, 12), (10, 100, 5), (50, 100, 2),
     ] as [(Int, Int64, Int)])
-  func `it keeps its part, whether others crash in a row, by pairs or by racks`(
+  func `a partition keeps its share of the book, whether others crash singly, in pairs or by racks`(
     atOnce: Int, every: Int64, part: Int
   ) {
     var book = Book()
@@ -91,13 +91,13 @@ import Testing
     }
   }
 
-  @Test func `both sides of a loss that was two at once stay`() {
+  @Test func `two groups that are lost at the same time both keep entries`() {
     var book = Book()
     book.lose(1...200, within: 10)
     #expect(book.held(1...100) > 5 && book.held(101...200) > 5)
   }
 
-  @Test func `a member that comes back is no loss any more, and makes room`() {
+  @Test func `a member that returns leaves the book, and makes room`() {
     var book = Book()
     book.lose(1...50, within: 8)
     book.seconds += 100

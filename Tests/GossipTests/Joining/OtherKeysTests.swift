@@ -34,7 +34,7 @@ import Testing
     #expect(stage.node.counters.dropped(reason) == 22)
   }
 
-  @Test(arguments: reasons) func `somebody who forges a seed's address cannot stop a node that serves`(
+  @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
     _ reason: DropReason, _ why: Obstacle.Why
   ) {
     var stage = Self.stage()
@@ -45,7 +45,7 @@ import Testing
   }
 
   /// As when one of many has a wrong key, or somebody forges the address of a seed that is down.
-  @Test func `a node that understands a member waits for nobody's key`() {
+  @Test func `a node that understands one member does not wait for seeds with another key`() {
     var stage = Self.stage()
     for _ in 0..<2 { _ = stage.handle(.dropped(.sealed, from: Self.seed.address)) }
     #expect(stage.node.readinessState == .heldBack(Obstacle(.otherKey, Self.seed.address)))
@@ -59,7 +59,7 @@ import Testing
     #expect(stage.node.readinessState == .ready(.alone))
   }
 
-  @Test func `a node waits no longer once nobody says so any more`() {
+  @Test func `a node stops waiting once the unreadable datagrams stop`() {
     var stage = Self.stage()
     for _ in 0..<2 { _ = stage.handle(.dropped(.sealed, from: Self.seed.address)) }
     for _ in 0..<90 {
@@ -69,8 +69,8 @@ import Testing
     #expect(stage.node.readinessState == .ready(.alone))
   }
 
-  /// A contact is longer than what came, and the address may be forged.
-  @Test func `a seed hears of it once a second, and a stranger never`() {
+  /// A join is longer than the datagram that caused it, and the address may be forged.
+  @Test func `a seed with another key is contacted once a second, and a stranger never`() {
     var stage = Self.stage()
     stage.pass(.seconds(11))
     func contacts(_ address: Address) -> Int {

@@ -34,7 +34,7 @@ import Testing
     return line
   }
 
-  @Test func `a notice counts that comes behind the ack of the same contact, and only once`() {
+  @Test func `a notice that follows the ack of the same join counts, but only once`() {
     var stage = Self.stage()
     let nonces = (0..<2).map { _ in
       stage.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
@@ -45,7 +45,7 @@ import Testing
     #expect(effects.reports == [.advertisedAddressRefused(by: Peer(2).address, .unreachable)])
     #expect(effects.contains(.readiness(.unreachable(.unreachable, by: Peer(2).address))))
     #expect(stage.status.counters.addressNotices == 2)
-    // One that answers no contact of ours is worth nothing.
+    // A notice that answers no join of ours is ignored.
     #expect(stage.receive(.notice(.taken), from: Peer(2), nonce: 99).reports == [])
   }
 
@@ -64,17 +64,17 @@ import Testing
     #expect(stage.handle(.setRequested(5, RequestID(1))).published.count == 1)
   }
 
-  @Test func `a member's ping ends it at once, and people are told`() {
+  @Test func `a member's ping clears the address problem at once, and the node reports that`() {
     var stage = Self.stage()
     _ = Self.refused(&stage, for: .seconds(4))
     #expect(stage.status.addressProblem == .unreachable)
-    // A stranger's does not, nor a ping of somebody else, nor one in the member's name without its cookie.
+    // A stranger's ping does not, nor a ping meant for another node, nor one in the member's name without its cookie.
     stage.receive(.ping(target: Peer(0).address), from: Peer(9), nonce: 1)
     stage.receive(.ping(target: Peer(5).address), from: Peer(1), nonce: 1)
     var impostor = Peer(1)
     impostor.cookie = 1
     stage.receive(.ping(target: Peer(0).address), from: impostor, nonce: 1)
-    // A contact goes to a seed's address as well, which need not be the one that we advertise.
+    // A join also goes to a seed's address, which need not be the one that we advertise.
     stage.receive(.join, from: Peer(1), nonce: 1, wantsIntroduction: true, padded: Wire.introductionSize)
     #expect(stage.status.addressProblem == .unreachable)
     let effects = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
@@ -83,13 +83,13 @@ import Testing
     #expect(effects.contains { if case .readiness(let told) = $0 { told == state } else { false } })
     #expect(stage.status.addressProblem == nil)
     #expect(stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).reports == [])
-    // Refused again, it is told again at once.
+    // If the address is refused again, the node reports that at once.
     stage.pass(.seconds(6))
     let again = Self.refused(&stage, for: .seconds(15)).filter { $0.effect == .report(Self.told) }
     #expect(!again.isEmpty)
   }
 
-  @Test func `it ends half a minute after it was last said`() {
+  @Test func `an address problem ends half a minute after the last notice`() {
     var stage = Self.stage()
     _ = Self.refused(&stage, for: .seconds(4))
     stage.answering = []
@@ -113,7 +113,7 @@ import Testing
     #expect(stage.status.counters.addressNotices == 40)
   }
 
-  @Test func `one notice alone, after three lost pings, is not believed; that another answers is, at once`() {
+  @Test func `a single notice of an unreachable address is ignored, but one of a taken address counts`() {
     for (why, isBelieved) in [(RefusedAddress.unreachable, false), (.taken, true)] {
       var stage = Self.stage()
       let contact = stage.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
@@ -124,7 +124,7 @@ import Testing
   }
 
   @Test(arguments: [RefusedAddress.unreachable, .taken])
-  func `one liar among members that list us is not believed, however often it says so`(why: RefusedAddress) {
+  func `one liar among the members that list us is ignored, however often it sends a notice`(why: RefusedAddress) {
     var stage = Self.stage()
     stage.join([Peer(2)])
     var (refusals, unready) = (0, 0)
@@ -138,7 +138,7 @@ import Testing
     #expect(refusals > 1 && unready == 0, "\(refusals) refusals, unready for \(unready) ms")
   }
 
-  @Test func `refused by two, a single answer without a refusal does not end it, three in a row do`() {
+  @Test func `after two members refuse our address, it takes three answers without a notice to clear it`() {
     var reachability = Reachability(at: Instant(microseconds: 0))
     func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
     for (second, member) in [(1, 1), (2, 2)] {
@@ -153,7 +153,7 @@ import Testing
     }
   }
 
-  @Test func `people are told at most every ten minutes in the long run`() {
+  @Test func `reports of an address problem back off to one every ten minutes`() {
     var reachability = Reachability(at: Instant(microseconds: 0))
     let told = (1...40_000).filter { second in
       let now = Instant(microseconds: Int64(second) * 1_000_000)
@@ -163,7 +163,7 @@ import Testing
     #expect(gaps.prefix(9) == [5, 10, 20, 40, 80, 160, 320, 600, 600] && gaps.allSatisfy { $0 <= 600 })
   }
 
-  @Test func `people are told at once that a mended address is wrong again, however long it was wrong before`() {
+  @Test func `an address problem that returns is reported at once, however long it lasted before`() {
     var (reachability, outbox) = (Reachability(at: Instant(microseconds: 0)), Outbox())
     func isTold(at second: Int64) -> Bool {
       let now = Instant(microseconds: second * 1_000_000)
@@ -174,7 +174,7 @@ import Testing
     #expect((1_001...1_010).contains { isTold(at: $0) })
   }
 
-  @Test func `a node that knows nobody asks nobody, nor one that leaves`() {
+  @Test func `a node that is alone or leaving does not check its address`() {
     var stage = Stage()
     #expect(stage.pass(.seconds(30)).sent(.join).isEmpty)
     stage.join([Peer(1)])
@@ -183,13 +183,13 @@ import Testing
     #expect(stage.node.readinessState == .leaving)
   }
 
-  @Test func `a node that no member pings costs at most a contact in five seconds`() {
+  @Test func `a node that no member pings sends at most one join every five seconds`() {
     var stage = Self.stage()
     let contacts = stage.timeline(.seconds(60)).filter { ![$0.effect].sent(.join, to: Peer(1).address).isEmpty }
     #expect((5...14).contains(contacts.count), "\(contacts.map(\.at))")
   }
 
-  @Test func `what readyz says is told at each change, and at none else`() {
+  @Test func `readiness is published at each change, and only then`() {
     var stage = Stage { $0.seeds = ["seed"] }
     let said = { (effects: [Effect]) in
       effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
@@ -201,11 +201,11 @@ import Testing
     #expect(said(stage.pass(.seconds(4))) == [])
   }
 
-  @Test func `whether our address leads to us is first looked at after a second`() {
+  @Test func `a node first checks its advertised address after a second`() {
     #expect(Reachability(at: start).deadline == start + .seconds(1))
   }
 
-  @Test func `where no member pings us, three are asked in quick succession, and then one every five seconds`() {
+  @Test func `a node that no member pings asks three members a second apart, then one every five seconds`() {
     var reachability = Reachability(at: start)
     var gaps: [Int64] = []
     for _ in 1...6 {

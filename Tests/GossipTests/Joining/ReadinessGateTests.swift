@@ -18,7 +18,7 @@ import Testing
 
   /// Others may know it from before its start, and bring the cluster's value; until then a joiner must not start from
   /// (0, 42).
-  @Test func `a node without seeds vouches for its value after 1.5 s, or once it heard somebody who does`() {
+  @Test func `a node without seeds vouches for its value after 1.5 s, or once it hears a node that does`() {
     var stage = Self.stage(seeds: 0)
     let early = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
     #expect(early.map(\.message.sender.isReady) == [false])
@@ -53,7 +53,7 @@ import Testing
     }
   }
 
-  @Test func `a seed and a joiner that start together do not write behind the back of who is left`() {
+  @Test func `a seed and a joiner that start together write on top of the surviving member's stamp`() {
     var harness = Harness()
     harness.start("a")
     harness.run(.seconds(2))
@@ -73,7 +73,7 @@ import Testing
     for name in ["a", "b", "c"] { #expect(harness[name].stamp == Stamp(generation: 6, value: 77)) }
   }
 
-  @Test func `a node whose seeds are all itself is ready as soon as it met itself there`() throws {
+  @Test func `a node that is its own only seed is ready as soon as it meets itself`() throws {
     var stage = Self.stage(seeds: 2)
     #expect(stage.status.readiness == nil)
     let contact = try #require(stage.handle(.resolved(seed: 0, [Peer(0).address], failure: nil)).sent(.join).first)
@@ -106,7 +106,7 @@ import Testing
     #expect(stage.status.members.count == 1)
   }
 
-  @Test func `a node with seeds is ready at the first stamp of a ready peer, not of one that is itself new`() throws {
+  @Test func `a node with seeds is ready at the first stamp from a ready peer, but not from a new one`() throws {
     var stage = Self.stage(seeds: 1)
     var peer = Self.seed
     peer.isReady = false
@@ -154,7 +154,7 @@ import Testing
     #expect(stage.handle(.setRequested(8, RequestID(2))).answers == [.accepted(Stamp(generation: 2, value: 8))])
   }
 
-  @Test func `a stamp of a peer that is not ready lets no write go`() {
+  @Test func `a stamp from a peer that is not ready releases no waiting write`() {
     var stage = Self.stage(seeds: 1)
     _ = stage.handle(.setRequested(7, RequestID(1)))
     var peer = Self.seed
@@ -164,7 +164,7 @@ import Testing
     #expect(stage.receive(from: peer).answers == [.accepted(Stamp(generation: 1, value: 7))])
   }
 
-  @Test func `more writes than can wait are told to come back`() {
+  @Test func `writes beyond the waiting limit are told to retry`() {
     var stage = Stage { $0.maximumWaitingWrites = 2 }
     _ = stage.handle(.setRequested(1, RequestID(1)))
     _ = stage.handle(.setRequested(2, RequestID(2)))
@@ -180,9 +180,9 @@ import Testing
     #expect(stage.pass(.seconds(2)).answers == [.accepted(Stamp(generation: 6, value: 7))])
   }
 
-  /// Before two headers say the same, the first is answered with one more contact.
+  /// Until two headers agree, the node answers the first with one more join.
   @Test(arguments: Register.Origin.allCases, [Duration.seconds(1), .seconds(11)])
-  func `what a node holds and for how long it runs decide whether others hold it back`(
+  func `a node's stamp and uptime decide whether others can hold it back`(
     origin: Register.Origin, age: Duration
   ) {
     let isNew = age < .seconds(10)
@@ -200,7 +200,7 @@ import Testing
     #expect(answer == (origin == .initial ? .wait(isReported: true) : .nothing))
   }
 
-  @Test func `a node waits for one member that is held back, whoever else says the same of itself`() {
+  @Test func `a node waits for one held-back member, however many others say the same`() {
     var gate = ReadinessGate(at: Instant(microseconds: 0), Settings())
     let now = Instant(microseconds: 0) + .seconds(1)
     #expect(gate.heard(from: Peer(1).address, isHeldBack: true, .initial, at: now) == .wait(isReported: true))
@@ -208,7 +208,7 @@ import Testing
     #expect(gate.heard(from: Peer(1).address, isHeldBack: false, .initial, at: now) == .askAll)
   }
 
-  @Test func `a node waits for whichever comes first, being alone or its first writes`() {
+  @Test func `the join timeout and the wait for first writes each end at their own deadline`() {
     var settings = Settings()
     settings.seeds = ["seed"]
     var gate = ReadinessGate(at: start, settings)
@@ -226,10 +226,10 @@ import Testing
     #expect(answered?.at == Int(settings.seedTimeout.microseconds / 1_000))
   }
 
-  @Test func `a stamp that nobody may believe makes no node ready`() throws {
+  @Test func `a stamp above the ceiling does not make a node ready`() throws {
     var stage = Stage { $0.seeds = ["seed"] }
     var seed = Peer(1)
-    /// The seed answers our contact, or our next one.
+    /// The seed answers our latest join.
     func answered(_ stage: inout Stage, _ effects: [Effect]) throws {
       let contact = try #require(effects.sent(.join, to: seed.address).last)
       stage.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])

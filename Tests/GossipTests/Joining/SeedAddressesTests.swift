@@ -8,7 +8,7 @@ import Testing
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
   private func addresses(_ numbers: ClosedRange<Int>) -> [Address] { numbers.map { Peer($0).address } }
 
-  @Test func `each address has its turn before any has another, in an order of its own`() {
+  @Test func `every address is tried once before any is tried again, in shuffled order`() {
     var (generator, seed) = (Generator(seed: 1), SeedAddresses())
     seed.learnt(addresses(1...40), at: at(0), using: &generator)
     let rounds = (0..<3).map { _ in (0..<10).flatMap { _ in seed.next(4, using: &generator) { _ in true } } }
@@ -19,7 +19,7 @@ import Testing
     #expect(seed.next(50, using: &generator) { _ in true }.sorted() == addresses(1...40))
   }
 
-  @Test func `what comes in the middle of a round has its turn in it`() {
+  @Test func `an address that is learnt during a round is tried in that round`() {
     var (generator, seed) = (Generator(seed: 1), SeedAddresses())
     seed.learnt(addresses(1...20), at: at(0), using: &generator)
     let before = seed.next(10, using: &generator) { _ in true }
@@ -28,7 +28,7 @@ import Testing
     #expect((before + after).sorted() == addresses(1...30))
   }
 
-  @Test func `what a name stood for is tried for an hour longer`() {
+  @Test func `an address that a name no longer resolves to is tried for another hour`() {
     var (generator, seed) = (Generator(seed: 1), SeedAddresses())
     seed.learnt(addresses(1...3), at: at(0), using: &generator)
     seed.learnt(addresses(4...5), at: at(100), using: &generator)
@@ -43,7 +43,7 @@ import Testing
     #expect(!SeedAddresses().allListed { _ in true })
   }
 
-  @Test func `a name server that lists others each time displaces its own lies, and never too many are kept`() {
+  @Test func `ever-changing answers from a name server displace only each other, and the list is bounded`() {
     var (generator, seed) = (Generator(seed: 1), SeedAddresses())
     seed.learnt(addresses(1...40), at: at(0), using: &generator)
     for round in 1...30 {
@@ -54,7 +54,7 @@ import Testing
     #expect(addresses(1...40).allSatisfy { seed.contains($0) })
   }
 
-  @Test func `of a name with thousands all have their turn in the course of time`() {
+  @Test func `all of a name's thousands of addresses are tried in the end`() {
     var (generator, seed) = (Generator(seed: 1), SeedAddresses())
     let all = addresses(1...1500)
     var tried: Set<Address> = []
@@ -100,7 +100,7 @@ import Testing
     #expect(contacts(stage.handle(.resolved(seed: 0, addresses(1...250), failure: nil))).count == 4)
   }
 
-  @Test func `a node whose name stands for 40 comes to try the last of them`() {
+  @Test func `a node whose seed resolves to 40 addresses eventually tries the last one`() {
     var stage = Stage { $0.seeds = ["service"] }
     stage.join((1...20).map { Peer($0) })
     var tried: Set<Address> = []
@@ -120,7 +120,7 @@ import Testing
     #expect(contacts(stage.handle(.resolved(seed: 0, impossible, failure: nil))).sorted() == addresses(1...3))
   }
 
-  @Test func `a name that comes to mean others is tried at both, the old and the new`() {
+  @Test func `a name that resolves to new addresses is tried at both the old and the new`() {
     var stage = Stage { $0.seeds = ["service"] }
     _ = stage.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
     let both = contacts(stage.handle(.resolved(seed: 0, addresses(4...6), failure: nil)))
@@ -136,7 +136,7 @@ import Testing
     #expect(contacts(stage.pass(.milliseconds(20))).sorted() == addresses(1...3))
   }
 
-  @Test func `a node is the first only when all that its name stands for are itself, however many`() {
+  @Test func `a node is the first only if every address of its seed leads back to itself`() {
     for others in [0, 1] {
       var stage = Stage { $0.seeds = ["service"] }
       let own = addresses(1...40)
@@ -152,7 +152,7 @@ import Testing
     }
   }
 
-  @Test func `of a name that stands for very many addresses some are taken, others at the next look-up`() {
+  @Test func `a name with very many addresses yields some now, and others at the next look-up`() {
     var (generator, seed) = (Generator(seed: 1), SeedAddresses())
     let addresses = (1...2_000).map { Peer($0).address }
     seed.learnt(addresses, at: start, using: &generator)

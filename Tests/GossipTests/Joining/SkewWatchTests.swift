@@ -16,7 +16,7 @@ import Testing
     #expect(seconds == [0, 10, 30, 70, 150, 310])
   }
 
-  @Test func `bytes are counted from nothing, and how far a clock is off by the clock's own ceiling`() {
+  @Test func `byte counters start at zero, and a stamp from the future reports how far the clock is off`() {
     #expect(Counters().bytesReceived == 0 && Counters().bytesSent == 0)
     var stage = Stage.settled(1)
     var far = Peer(1)

@@ -15,7 +15,7 @@ import Testing
   ]
 
   @Test(arguments: requests.indices)
-  func `what a stranger is answered is no larger than what it sent, or we would be a reflector`(index: Int) {
+  func `an answer to a stranger is no larger than its request, or we would be a reflector`(index: Int) {
     let (body, padded) = Self.requests[index]
     var stage = Stage()
     stage.join((2...40).map { Peer($0) }, answering: false)
@@ -36,7 +36,7 @@ import Testing
 
   /// Whoever can forge a source address would have the member flooded.
   @Test(arguments: [false, true])
-  func `what comes in a member's name without its cookie draws no more bytes than it brought`(wantsIntroduction: Bool) {
+  func `a datagram in a member's name without its cookie draws no more bytes than it brought`(wantsIntroduction: Bool) {
     let bodies: [Message.Body] = [
       .ping(target: Peer(0).address), .ping(target: Peer(2).address), .join, .gossip,
       .pull(after: nil, buckets: .init(repeating: 1, count: 16)),
@@ -54,7 +54,7 @@ import Testing
   }
 
   /// With the cookie that the member knows us by, a liar could speak to it in our name.
-  @Test func `a cookie is for the address that it goes to, whoever asks`() throws {
+  @Test func `a cookie depends on the address that it is sent to, whoever asks`() throws {
     var stage = Stage.settled(3)
     let liar = Peer(90).address
     var claimed = Peer(1)
@@ -67,9 +67,11 @@ import Testing
     #expect(stage.node.cookie(for: liar) != stage.node.cookie(for: Peer(1).address))
   }
 
-  /// A long ping may have us ping the address that it claims, as a contact does.
+  /// A long ping may make us ping the address that it claims, as a join does.
   @Test(arguments: [(.join, 0), (.ping(target: Peer(0).address), Wire.introductionSize)] as [(Message.Body, Int)])
-  func `strangers are answered a hundred times a second, and the rest is a counter`(body: Message.Body, padded: Int) {
+  func `strangers are answered a hundred times a second, and the rest is dropped and counted`(
+    body: Message.Body, padded: Int
+  ) {
     var stage = Stage()
     let effects = (0..<1_000).flatMap { number in
       stage.receive(body, from: Peer(10 + number % 200), nonce: 1, padded: padded)
@@ -89,7 +91,7 @@ import Testing
     for body in [Message.Body.gossip, .ping(target: Peer(0).address), .join, .ack, .page(more: false)] {
       let accusations = [Peer(2).record(.dead), Peer(3).record(), stage.own]
       stage.receive(body, from: stranger, nonce: 1, rumours: accusations)
-      // Nor what somebody says in a member's name, from its very address or from another one, who does not know its cookie.
+      // Nor is anything sent in a member's name without its cookie, from its address or any other.
       var forged = Peer(2)
       forged.stamp = stranger.stamp
       forged.cookie = 1
@@ -100,7 +102,7 @@ import Testing
     #expect(stage.status.members.map(\.status) == [.alive, .alive])
   }
 
-  /// An address, our own, what our socket can send to, and whether the node looks there when a member tells of it.
+  /// An address, our own, what our socket can send to, and whether the node pings it when a member mentions it.
   private static let told: [(Address, Address, Settings.Reach, Bool)] = {
     let (lan, loopback) = (Address(ipv4: 0x0A00_0009, port: 7946), Address(ipv4: 0x7F00_0001, port: 7946))
     let (ipv6, loopback6) = (Address(high: 0xFD00 << 48, low: 9, port: 7946), Address(high: 0, low: 1, port: 7946))
@@ -114,7 +116,7 @@ import Testing
   }()
 
   @Test(arguments: told.indices, [Record.State.alive, .suspect])
-  func `an address that we can't reach is not asked, whoever tells of it`(index: Int, state: Record.State) {
+  func `an address that we cannot reach is not pinged, whoever mentions it`(index: Int, state: Record.State) {
     let (address, own, reach, isTaken) = Self.told[index]
     var stage = Stage(address: own) { $0.reach = reach }
     // The speaker is of our socket's address family.
@@ -133,7 +135,7 @@ import Testing
     #expect(stage.receive(from: teller, rumours: [absurd]).sent(.ping, to: address).isEmpty == !isTaken)
   }
 
-  @Test func `a member at a loopback address that speaks for itself from there is one`() {
+  @Test func `a node that joins from its own loopback address becomes a member`() {
     var stage = Stage()
     var peer = Peer(1)
     peer.address = Address(ipv4: 0x7F00_0001, port: 7946)
@@ -145,7 +147,7 @@ import Testing
     #expect(stage.member(peer)?.status == .suspect)
   }
 
-  @Test func `indirect pings go to members and for members only, or we would ping anyone for anyone`() {
+  @Test func `pings are relayed only between members, or we would ping anyone for anyone`() {
     var stage = Stage()
     stage.join([Peer(1)], answering: false)
     let victim = Peer(50).address
@@ -159,7 +161,7 @@ import Testing
     #expect(stage.node.counters.dropped(.notMember) == refused + 1)
   }
 
-  @Test func `a ping is answered "not me" by every process but the one that it names`() {
+  @Test func `a ping meant for another process is answered as misdirected`() {
     var stage = Stage()
     stage.join([Peer(1)], answering: false)
     for peer in [Peer(1), Peer(9)] {
@@ -170,7 +172,7 @@ import Testing
     }
   }
 
-  @Test func `our own packets coming back change nothing and are not answered`() {
+  @Test func `our own datagrams change nothing when they come back, and are not answered`() {
     var stage = Stage()
     stage.join([Peer(1)])
     stage.pass(.seconds(2))
@@ -186,7 +188,7 @@ import Testing
 
   /// An answer with our nonce may come from another address than the one we asked. That does not prove that anybody at
   /// that address wants what we send there.
-  @Test func `a node that answers a contact from where nobody was asked gets no more than it sent`() {
+  @Test func `an answer to our join from an address that we did not ask draws no more bytes than it brought`() {
     var stage = Stage { $0.seeds = ["seed"] }
     let peers = (1...6).map { number in
       var peer = Peer(number)

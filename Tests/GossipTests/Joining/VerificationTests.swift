@@ -26,7 +26,7 @@ import Testing
 
   /// Our answers reach it, so that it lists us, and may ping us while we still ask at the address that it claims.
   @Test(arguments: [[], [6, 7, 8]] as [[UInt64]])
-  func `a member that advertises a dead address gets into no list, and is told, whether it pings us meanwhile or not`(
+  func `a newcomer that advertises a dead address gets a notice and is not listed, even if it pings us`(
     pings: [UInt64]
   ) {
     var stage = Stage()
@@ -49,7 +49,7 @@ import Testing
     #expect(notices.first?.body == .notice(.unreachable) && notices.first?.nonce == 5)
   }
 
-  @Test func `a newcomer that advertises a member's address does not replace it, and is told`() throws {
+  @Test func `a newcomer that advertises a member's address does not replace it, and gets a notice`() throws {
     var stage = Stage()
     stage.join([Peer(1)])
     var liar = Peer(1)
@@ -67,7 +67,7 @@ import Testing
     #expect(Self.notices(effects).first?.body == .notice(.taken))
   }
 
-  @Test func `a newcomer whose address another process answers with "not me" is told that it is taken`() throws {
+  @Test func `a newcomer is told that its address is taken if a ping there is misdirected`() throws {
     var stage = Stage()
     let contact = stage.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
@@ -90,7 +90,7 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .alive && Self.notices(effects).isEmpty)
   }
 
-  @Test func `of a node's own address nobody else is told to be the owner`() throws {
+  @Test func `a newcomer that claims the node's own address gets a notice`() throws {
     var stage = Stage()
     var impostor = Peer(0)
     impostor.incarnation = stage.own.incarnation - 5
@@ -109,11 +109,11 @@ import Testing
     owner.incarnation = stage.own.incarnation - 5
     let effects = stage.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
     #expect(effects.reports == [.advertisedAddressRefused(by: Peer(5).address, .taken)])
-    // A notice that answers no contact of ours is worth nothing.
+    // A notice that answers no join of ours is ignored.
     #expect(stage.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99).reports == [])
   }
 
-  @Test func `a claim that did not pay with a long datagram makes us ask nobody, and tell nobody`() {
+  @Test func `a claim in a short datagram draws neither a ping nor a notice`() {
     for (body, padded, isSelf, pings) in [
       (Message.Body.gossip, 0, false, 0), (.join, 0, false, 0), (.join, Wire.introductionSize, false, 1),
       (.gossip, 0, true, 0),
@@ -142,7 +142,7 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .alive)
   }
 
-  @Test func `a node that advertises the address of its own seed finds out that it is another's`() throws {
+  @Test func `a node that advertises its seed's address finds out that the address is taken`() throws {
     var stage = Stage { $0.seeds = ["seed"] }
     let resolved = stage.handle(.resolved(seed: 0, [Peer(0).address], failure: nil))
     let contact = try #require(resolved.sent(.join, to: Peer(0).address).first)
@@ -176,8 +176,8 @@ import Testing
     #expect(answer.message.rumours.contains { $0.address == restarted.address && $0.state == .suspect })
   }
 
-  /// Our record and the accusation could take all that its contact pays for.
-  @Test func `a member that restarts is asked at its first contact, however long the names are`() {
+  /// Our record and the accusation could use up all the bytes that its join pays for.
+  @Test func `a member that restarts is pinged at its first join, however long the names are`() {
     var (stage, peer) = (Stage(name: String(repeating: "s", count: Wire.maximumName)), Peer(1))
     peer.name = String(repeating: "p", count: Wire.maximumName)
     stage.join([peer], answering: false)
@@ -188,7 +188,7 @@ import Testing
     #expect(effects.sent(.ping, to: peer.address).count == 1)
   }
 
-  @Test func `a newcomer that does not answer is asked twice in 0.4 s, also by a node with nothing else to do`() {
+  @Test func `a silent newcomer is pinged twice in 0.4 s, even by an otherwise idle node`() {
     var stage = Stage()
     let first = stage.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
@@ -199,7 +199,7 @@ import Testing
     #expect(line.filter { ![$0.effect].sent(.notice).isEmpty }.map(\.at) == [400])
   }
 
-  @Test func `who is claimed by a newer process at its own address is told nothing`() throws {
+  @Test func `a newcomer that restarts while it is verified is admitted without a notice`() throws {
     var stage = Stage()
     var newer = Peer(1)
     let contact = stage.receive(
@@ -211,7 +211,7 @@ import Testing
     #expect(stage.member(newer)?.incarnation == newer.incarnation)
   }
 
-  @Test func `that another process answers counts only from the address that was asked`() throws {
+  @Test func `a misdirected answer counts only from the address that was pinged`() throws {
     var stage = Stage()
     let contact = stage.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
@@ -227,13 +227,13 @@ import Testing
     #expect(real.sent(.notice).map(\.to) == [Peer(2).address])
   }
 
-  @Test func `a member that speaks with a newer incarnation is asked at once who it is`() throws {
+  @Test func `a member that sends a newer incarnation is asked for its record at once`() throws {
     var stage = Stage.settled(3)
     var peer = Peer(1)
     peer.incarnation += 1_000
     let ping = try #require(stage.receive(from: peer).sent(.ping, to: peer.address).first)
     #expect(ping.message.sender.wantsIntroduction)
-    // It says so of itself: an incarnation without a name and a port makes no record.
+    // The member must send its record: an incarnation without a name and a port is not one.
     #expect(stage.member(peer)?.incarnation == Peer(1).incarnation)
     stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
     #expect(stage.member(peer)?.incarnation == peer.incarnation)
@@ -242,7 +242,7 @@ import Testing
 
   // MARK: Without a node
 
-  /// Verifies an address that two members claim, and returns what the node says if nobody answers there.
+  /// Verifies an address that two senders claim, and returns the notices that go out if nobody answers there.
   private static func notices(after claims: [(source: Address, join: UInt64)]) -> [(to: Address, nonce: UInt64)] {
     var context = Stage.settled(1).node.context
     var verifications = Verifications()
@@ -261,7 +261,7 @@ import Testing
     }
   }
 
-  @Test func `of two who claim one address the first is told, with the nonce of its last join`() {
+  @Test func `when two senders claim one address the first gets the notice, with its last join's nonce`() {
     let told = Self.notices(after: [(Peer(7).address, 1), (Peer(8).address, 2), (Peer(7).address, 3)])
     #expect(told.map(\.to) == [Peer(7).address] && told.map(\.nonce) == [3])
     let unmoved = Self.notices(after: [(Peer(7).address, 1), (Peer(8).address, 2)])

@@ -1,4 +1,4 @@
-// What a node shows of others' copies is what they said themselves, in the listed incarnation.
+// A node shows of each member's copy only what that member said itself, in its listed incarnation.
 
 import Testing
 
@@ -24,14 +24,14 @@ import Testing
     return peer
   }
 
-  @Test func `a datagram that was overtaken takes nothing back`() {
+  @Test func `a late datagram does not roll back what we know of a member's copy`() {
     var stage = Self.stage()
     stage.receive(from: Peer(1))
     #expect(stage.member(Peer(1))?.convergence == .current)
     #expect(stage.member(Peer(1))?.stamp == Self.written)
   }
 
-  @Test func `what an earlier life held says nothing of the next`() {
+  @Test func `the copy of an earlier incarnation does not count for the next`() {
     var stage = Self.stage()
     var restarted = Peer(1)
     restarted.incarnation += 1_000
@@ -45,7 +45,7 @@ import Testing
     #expect(stage.member(Peer(1))?.convergence == .behind)
   }
 
-  @Test func `what a life says that is not listed yet says nothing of the one that is`() {
+  @Test func `the copy of an incarnation that is not listed yet does not count for the listed one`() {
     var stage = Self.stage()
     var restarted = Peer(2)
     restarted.incarnation += 1_000
@@ -56,7 +56,7 @@ import Testing
   }
 
   /// Behind a port mapping it answers from an address at which it cannot be asked.
-  @Test func `a member that answers from elsewhere gets what it lacks where it was asked`() {
+  @Test func `a member that answers from elsewhere gets the newer stamp at the address we pinged`() {
     var stage = Self.stage()
     let elsewhere = Address(ipv4: 0xCB00_7101, port: 40_000)
     guard let asked = stage.pass(.milliseconds(450)).sent(.ping).last,
@@ -71,7 +71,7 @@ import Testing
     #expect(stage.member(peer)?.lastHeard == .zero)
   }
 
-  @Test func `what another process says in a member's name says nothing of the member`() {
+  @Test func `a stamp that another process sends in a member's name does not count as its copy`() {
     var stage = Self.stage()
     // Another process now has this address, and answers as if it were this member.
     stage.accuse(Peer(3), by: Peer(2))

@@ -54,7 +54,7 @@ import Testing
   }
 
   @Test(arguments: [1, 3, 4, 20, 21])
-  func `as many are found as there are, however many tombstones stand between them`(wanted: Int) {
+  func `as many active members are found as are wanted, however many tombstones lie between them`(wanted: Int) {
     let list = Self.list(Self.rollout)
     var generator = Generator(seed: 1)
     for _ in 0..<500 {
@@ -77,7 +77,7 @@ import Testing
   /// Chi-square of how often each eligible member is chosen, alone and together with each other one. 99.9 % of honest
   /// runs stay below the limit, and the seeds are fixed.
   @Test(arguments: [(220, 11), (220, 2), (1000, 90), (40, 1)])
-  func `each that qualifies is chosen as often as each other, and in any company`(members: Int, every: Int) {
+  func `every eligible member, and every pair of them, is chosen equally often`(members: Int, every: Int) {
     let qualified = (0..<members).filter { $0.isMultiple(of: every) }
     // In the first half of the cases the others are tombstones; in the second they are alive and the filter excludes
     // them.
@@ -117,7 +117,7 @@ import Testing
     return Double(degrees) * root * root * root
   }
 
-  @Test func `the live are counted off as a scan counts them, after whatever happened to the list`() {
+  @Test func `the index of active members agrees with a scan after any changes to the list`() {
     var generator = Generator(seed: 4)
     var list = Self.list([])
     for step in 0..<2000 {
@@ -137,7 +137,7 @@ import Testing
         live.indices.allSatisfy({ list.active($0) == live[$0] }),
         Self.walks(list, from: generator.below(list.count), places: UInt64(step), live)
       else {
-        Issue.record("step \(step): \(list.activeCount) live for \(live.count)")
+        Issue.record("step \(step): \(list.activeCount) active for \(live.count)")
         return
       }
     }

@@ -21,7 +21,7 @@ import Testing
     }
   }
 
-  @Test func `the digest is the sum of its buckets, and of live addresses and incarnations alone`() {
+  @Test func `the digest is the sum of its buckets, and covers only active addresses and incarnations`() {
     let records = (1...50).map { Peer($0).record() }
     var list = Self.list(records)
     let before = list.digest
@@ -54,7 +54,7 @@ import Testing
     #expect(MemoryLayout<RoundTrip>.size == 16)
   }
 
-  @Test func `what is believed and seen of a member comes out as it went in`() {
+  @Test func `a member's record and observations are read back as they were stored`() {
     let record = Peer(3).record()
     var member = Member(record: record, since: Instant(microseconds: 5))
     #expect(member.record == record && member.address == record.address && member.state == .alive)
@@ -79,7 +79,7 @@ import Testing
     #expect(member.record == other && member.isActive && member.since == Instant(microseconds: 6))
   }
 
-  @Test func `a list that grows has room for an eighth more at most`() {
+  @Test func `a growing list reserves at most an eighth more room than it needs`() {
     var list = Self.list([])
     var most = 0.0
     for number in 1...2000 {
@@ -102,7 +102,7 @@ import Testing
     #expect(list.activeCount == 51)
   }
 
-  @Test func `the live are counted through every change of state`() {
+  @Test func `the count of active members follows every change of state`() {
     var list = Self.list((1...3).map { Peer($0).record() })
     #expect(list.activeCount == 4)
     for (state, live) in [(Record.State.suspect, 4), (.dead, 3), (.left, 3), (.alive, 4), (.left, 3), (.suspect, 4)] {
@@ -112,7 +112,7 @@ import Testing
     }
   }
 
-  @Test func `the walk goes round in address order past the dead and ourselves`() {
+  @Test func `the walk goes round in address order, and skips dead members and this node`() {
     let dead = Peer(3).record(.dead)
     let list = Self.list([1, 2, 4, 5].map { Peer($0).record() } + [dead])
     let walked = (0..<6).map { list.active($0, after: Peer(0).address) }
@@ -123,7 +123,7 @@ import Testing
     #expect(Self.list([dead]).active(3, after: Peer(0).address) == nil)
   }
 
-  @Test func `at any number of places all walk to different members, with tombstones or without`() {
+  @Test func `at any step of the walk all nodes reach different members, with or without tombstones`() {
     let all = [1, 2, 4, 5].map { Peer($0).record() }
     for others in [all, [Peer(1).record(), Peer(3).record(.dead), Peer(5).record()]] {
       let list = Self.list(others)
@@ -136,7 +136,7 @@ import Testing
     }
   }
 
-  @Test func `random members are different, qualify, and are all found in a short list`() {
+  @Test func `random members are distinct and eligible, and a short list yields all of them`() {
     var generator = Generator(seed: 3)
     let list = Self.list((1...60).map { Peer($0).record($0 % 20 == 0 ? .suspect : .alive) })
     var counts: [Address: Int] = [:]
@@ -160,7 +160,7 @@ import Testing
     #expect(counts.allSatisfy { (1...25).contains($0) })
   }
 
-  @Test func `all hold a stamp when everybody who has not left was seen with it, and never when we are alone`() {
+  @Test func `a stamp is held by all once every member that has not left showed it, but never on a lone node`() {
     let stamp = Stamp(generation: 3, value: 1)
     var list = Self.list((1...3).map { Peer($0).record() })
     let ourselves = list.index(of: Peer(0).address)!
@@ -188,7 +188,7 @@ import Testing
     #expect(list.mayListUnreached == mayList)
   }
 
-  @Test func `a member's copy is current for ever, and behind only if it was heard since ours changed`() {
+  @Test func `a member's copy stays current, and is behind only if we heard it since our stamp changed`() {
     let (ours, older) = (Stamp(generation: 3, value: 1), Stamp(generation: 2, value: 1))
     func convergence(_ held: Stamp?, heardAt time: Int64, _ state: Record.State = .alive) -> Convergence? {
       var member = Member(record: Peer(1).record(state), since: Instant(microseconds: 0))
@@ -201,7 +201,7 @@ import Testing
     #expect(convergence(ours, heardAt: 6, .dead) == nil)
   }
 
-  @Test func `the digest's number of changes moves with each member that goes`() throws {
+  @Test func `removing a member moves the list's change counter`() throws {
     var members = try #require(Membership(of: (0...3).map { Peer($0).record() }))
     let before = members.changes
     members.remove(at: 2)

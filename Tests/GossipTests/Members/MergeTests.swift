@@ -29,7 +29,7 @@ import Testing
     Merge(claim, over: held, isOwnWord: isOwnWord, ceiling: ceiling, isReachable: true)
   }
 
-  @Test func `a claim changes the list exactly when it outranks what is held, and no death is hearsay`() {
+  @Test func `a claim changes the list exactly when it outranks the record held, and hearsay never kills`() {
     for (claim, held) in Self.pairs() {
       let merge = Self.merge(claim, over: held)
       let isChange: Bool
@@ -38,7 +38,7 @@ import Testing
       case .known, .outdated, .outdatedButAlive, .implausible, .unreachable, .newcomer, .introduced, .hint, .confirmed:
         isChange = false
       }
-      // Whoever is gone here and runs elsewhere is asked, and only its own word changes the list.
+      // If we list a member as gone and others say that it runs, we ping it. Only its own word changes the list.
       let isReturn = held.state >= .dead && claim.state < .dead && (claim.outranks(held) || claim.state == .alive)
       let isAccusation = claim.state == .suspect || claim.state == .dead
       let missedGoodbye = isAccusation && held.state == .left && claim.incarnation == held.incarnation
@@ -60,7 +60,7 @@ import Testing
     #expect(Self.merge(Self.record(.suspect, 3), over: Self.record(.left, 2)) == .hint)
   }
 
-  @Test func `accusers of a suspect count, one death confirms it fully, and nobody's accusation says nothing`() {
+  @Test func `an accuser confirms a suspicion, a death confirms it fully, and an anonymous claim does not`() {
     let held = Self.record(.suspect, 2, accuser: nil)
     #expect(Self.merge(Self.record(.suspect, 2), over: held) == .confirmed(by: Peer(9).address))
     #expect(Self.merge(Self.record(.suspect, 2, accuser: nil), over: held) == .known)
@@ -78,7 +78,7 @@ import Testing
     #expect(Self.merge(Self.record(.alive, 2), over: Self.record(.suspect, 2)) == .known)
   }
 
-  @Test func `a name and a port that the member says itself replace what we had from an earlier incarnation`() {
+  @Test func `a member's own name and port replace those of an earlier incarnation`() {
     for change: (inout Record) -> Void in [{ $0.name = "new" }, { $0.httpPort += 1 }] {
       var claim = Self.record(.alive, 2)
       change(&claim)
@@ -88,8 +88,7 @@ import Testing
     }
   }
 
-  @Test func `of somebody unknown a live record is a hint from others, where it can be reached, and news from itself`()
-  {
+  @Test func `an active record of an unknown address is a hint from others, and a newcomer from itself`() {
     for state in Record.State.allCases {
       #expect(Self.merge(Self.record(state, 2), over: nil) == (state < .dead ? .hint : .known))
       #expect(Self.merge(Self.record(state, 2), over: nil, isOwnWord: true) == (state < .dead ? .newcomer : .known))
@@ -101,7 +100,7 @@ import Testing
     }
   }
 
-  @Test func `what no clock can have reached is asked, unless the member says it or said it before`() {
+  @Test func `an incarnation above the ceiling is implausible, unless the member itself states it`() {
     let claim = Self.record(.alive, 3)
     #expect(Self.merge(claim, over: nil, ceiling: 2) == .implausible)
     #expect(Self.merge(claim, over: Self.record(.alive, 2), ceiling: 2) == .implausible)

@@ -18,7 +18,7 @@ import Testing
     }
   }
 
-  @Test func `accusers and contents stand outside the order of claims`() {
+  @Test func `accusers, names and ports do not affect the order of claims`() {
     for record in Self.records {
       var other = record
       other.accuser = Peer(7).address

@@ -14,7 +14,7 @@ import Testing
     #expect(trip.bound == 24_000)
   }
 
-  @Test func `an eighth of each further measurement is taken in, and a quarter of its deviation`() {
+  @Test func `each further measurement moves the estimate by an eighth, and the deviation by a quarter`() {
     var trip = RoundTrip()
     trip.measured(.milliseconds(8))
     trip.measured(.milliseconds(16))
@@ -22,7 +22,7 @@ import Testing
     #expect(trip.bound == 9_000 + 4 * 5_000)
   }
 
-  @Test func `an earlier one moves the estimate half of the way, and is no deviation`() {
+  @Test func `a quicker answer moves the estimate halfway, and does not count as deviation`() {
     var trip = RoundTrip()
     trip.measured(.milliseconds(16))
     trip.measured(.milliseconds(8))
@@ -60,7 +60,7 @@ import Testing
     #expect(trip.bound < 520)
   }
 
-  @Test func `a round trip of no time, or of less, still counts as measured`() {
+  @Test func `a round trip of zero or less still counts as measured`() {
     for duration in [Duration.zero, .microseconds(-5)] {
       var trip = RoundTrip()
       for _ in 0..<50 { trip.measured(duration) }
@@ -83,7 +83,7 @@ import Testing
     #expect(slow.bound <= 300_000_000)
   }
 
-  @Test func `of a member that never answered we wait as long as for the others, and of one that did no longer`() {
+  @Test func `slow answers stretch the timeouts for unmeasured members, and the wait for a page`() {
     var stage = Stage.settled(2)
     let index = stage.node.context.members.index(of: Peer(1).address)!
     for second in 1...50 {

@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct TombstonesTests {
-  @Test func `a member that left or died is listed for an hour, and then no more`() {
+  @Test func `a member that left or died is listed for an hour, and then forgotten`() {
     var stage = Stage.settled(4)
     stage.answering.removeAll { [Peer(1), Peer(2)].contains($0) }
     stage.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
@@ -17,7 +17,7 @@ import Testing
     #expect(stage.status.members.map(\.address) == [0, 3, 4].map { Peer($0).address })
   }
 
-  @Test func `one member alone that left is forgotten after an hour as well`() {
+  @Test func `a single member that left is also forgotten after an hour`() {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)])
     stage.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
@@ -26,7 +26,7 @@ import Testing
     #expect(stage.member(Peer(1)) == nil)
   }
 
-  @Test func `a member that comes to an end with an incarnation no clock reaches stays no longer than any other`() {
+  @Test func `a member that leaves with an impossible incarnation is listed no longer than any other`() {
     var stage = Stage { $0.tombstoneLifetime = .seconds(20) }
     var peer = Peer(1)
     peer.incarnation = Stage.wall + 400 * 86_400_000_000

@@ -30,7 +30,7 @@ private struct Said {
       for state in 0...3 {
         for sayer in sayers where sayer != .itself || state == 0 || state == 3 {
           let claim = TwinClaim(incarnation: incarnation, state: state)
-          // Who is believed may name a member or anybody as the accuser; of a stranger nothing counts, whoever it names.
+          // A member may name anybody as the accuser; a stranger's claim never counts, whoever it names.
           let named: [Address?] = sayer == .member ? [third.address, stranger.address] : [third.address]
           let accusers = claim.accuses ? named : [nil]
           all += accusers.map { Said(claim: claim, sayer: sayer, accuser: $0) }
@@ -92,7 +92,7 @@ private struct Said {
   }
 
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
-  func `after every two claims of whomever a node holds of a member what its twin does`(state: Int?) {
+  func `a node and its twin hold the same record of a member after any two claims`(state: Int?) {
     let said = Self.all(incarnations: (0...3).map { Self.first - 1 + $0 }, sayers: TwinSayer.allCases)
     let start = Self.stage(holding: state)
     #expect(Self.held(Self.subject, by: start.0) == start.1.held)
@@ -112,7 +112,7 @@ private struct Said {
   }
 
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
-  func `claims far ahead of our clock are believed of the member alone`(state: Int?) {
+  func `a claim far ahead of our clock is accepted only from the member itself`(state: Int?) {
     let borders = [Self.limit, Self.limit + 1_100_000, 1 << 60, 1 << 62]
     for said in Self.all(incarnations: borders, sayers: TwinSayer.allCases) {
       // Our clock goes on a second or more until the case is reached: the second border is clear of that.
@@ -124,7 +124,7 @@ private struct Said {
   }
 
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
-  func `a member that acks our nonce is held as its twin holds it, whatever it was before`(state: Int?) throws {
+  func `a node and its twin hold the same record of a member that acks our nonce`(state: Int?) throws {
     for incarnation in (0...3).map({ Self.first - 1 + $0 }) {
       var (stage, twin) = Self.stage(holding: state)
       var peer = Self.subject
@@ -132,7 +132,7 @@ private struct Said {
       let asked = stage.receive(
         .join, from: peer, nonce: 1, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
       if twin.held != nil {
-        // Who has answered us before needs no nonce.
+        // A member that has answered us before needs no nonce.
         _ = twin.hears(TwinClaim(incarnation: incarnation, state: 0), from: .itself, limit: Self.limit)
       } else {
         #expect(Self.held(peer, by: stage) == twin.held)
@@ -144,7 +144,7 @@ private struct Said {
     }
   }
 
-  @Test func `after every two claims about itself a node is what its twin is`() {
+  @Test func `a node and its twin have the same incarnation after any two claims about the node`() {
     let own = Int(Stage.wall)
     let said = Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member, .stranger])
     var (start, _) = Self.stage(holding: nil)
@@ -167,7 +167,7 @@ private struct Said {
     }
   }
 
-  @Test func `a node that leaves outbids what is said of it with its leave`() {
+  @Test func `a leaving node outbids claims about itself with a left record`() {
     var (start, _) = Self.stage(holding: nil)
     _ = start.handle(.leaveRequested)
     let own = Int(start.own.incarnation)

@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct RecorderTests {
-  /// Some of everything: members, writes, one that dies, noise. Each event is recorded as a running node does it.
+  /// Plays a bit of everything: members, writes, a death, noise. Each event is recorded as in a running node.
   private static func played(seconds: Int64, limit: Int = 8 << 20) -> (stage: Stage, recorder: Recorder) {
     var (stage, recorder) = (Stage.settled(4), Recorder(limit: limit))
     func happen(_ event: Event) {
@@ -57,7 +57,7 @@ import Testing
     #expect(recorder.replay(since: stage.now.monotonic) { _, _ in }.map { "\($0)" } != "\(stage.node)")
   }
 
-  @Test func `what is older than ten minutes or more than its memory is forgotten, and nothing is kept with none`() {
+  @Test func `a recorder forgets events after ten minutes or when it is full, and keeps none at limit 0`() {
     func events(_ recorder: Recorder) -> Int {
       var events = 0
       _ = recorder.replay(since: Instant(microseconds: .min / 2)) { _, _ in events += 1 }

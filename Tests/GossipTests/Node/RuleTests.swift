@@ -19,7 +19,7 @@ import Testing
     #expect(run(seed: 5) != run(seed: 6))
   }
 
-  @Test func `confirmations are passed on, though the order of claims calls them known`() {
+  @Test func `confirmations are passed on, although they do not outrank the record held`() {
     var stage = Stage.settled(8)
     let peers = stage.answering
     stage.answering = []
@@ -56,7 +56,7 @@ import Testing
     #expect(stage.receive(from: Peer(2), rumours: [Peer(1).record(.alive)]).sent(.gossip).isEmpty)
   }
 
-  @Test func `an incarnation that no clock can have reached is asked about, not believed`() {
+  @Test func `an incarnation that no clock can have reached is checked with the member, not merged`() {
     let limit = Stage.wall + 86_400_000_000
     for state in Record.State.allCases {
       var stage = Stage.settled(3)
@@ -82,16 +82,16 @@ import Testing
     #expect(stage.member(peer)?.incarnation == Wire.maximumIncarnation)
   }
 
-  @Test func `a forged goodbye is told to the accused, who can object`() {
+  @Test func `a forged goodbye is passed to the member itself, so that it can refute it`() {
     var stage = Stage.settled(5)
     let effects = stage.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
     let ping = effects.sent(.ping, to: Peer(1).address).first
     #expect(ping?.message.rumours.first == Peer(1).record(.left))
-    // Whoever says it of itself needs no asking.
+    // A member that says goodbye itself is not pinged.
     #expect(stage.receive(from: Peer(3), rumours: [Peer(3).record(.left)]).sent(.ping, to: Peer(3).address).isEmpty)
   }
 
-  @Test func `in a large cluster sixteen tell the accused of a goodbye, not everybody`() {
+  @Test func `in a large cluster only sixteen members pass a goodbye to the member it names`() {
     var told = 0
     for seed in 1...40 as ClosedRange<UInt64> {
       var stage = Stage(seed: seed)
@@ -139,7 +139,7 @@ import Testing
     }
   }
 
-  @Test func `the accused is told in the next packet to it`() {
+  @Test func `the next datagram to a suspect carries the accusation`() {
     var stage = Stage.settled(5)
     stage.accuse(Peer(1), by: Peer(2))
     for effect in stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack) {
@@ -186,7 +186,7 @@ import Testing
     #expect(stage.node.counters.dropped(.notify) > 10)
   }
 
-  @Test func `a stamp of a member above the ceiling for members is as if not sent`() {
+  @Test func `a member's stamp above the ceiling is ignored`() {
     var stage = Stage.settled(2)
     var liar = Peer(1)
     liar.stamp = Stamp(generation: stage.node.context.ceiling.forMembers + 1, value: 1)
@@ -214,7 +214,7 @@ import Testing
     #expect(DropReason.allCases.reduce(0) { $0 + stage.node.counters.dropped($1) } == 1_300)
   }
 
-  @Test func `people are told of an own write within a second, not only of what peers wrote`() {
+  @Test func `a node reports its own write within a second, as it does those of peers`() {
     var stage = Stage.settled(2)
     let isSummary = { (report: Report) in if case .summary = report { true } else { false } }
     #expect((0..<6_000).contains { _ in stage.pass(.milliseconds(1)).reports.contains(where: isSummary) })

@@ -6,7 +6,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct StallTests {
-  @Test func `a stall of our own accuses nobody`() {
+  @Test func `a node accuses nobody because of its own stall`() {
     for late in [201, 350, 1_000, 30_000] as [Int64] {
       var stage = Stage.settled(5)
       #expect(stage.pass(atMost: .seconds(5)) { $0.node.probe.attempt != nil })
@@ -28,7 +28,7 @@ import Testing
     #expect(stage.node.counters.stalls == 0)
   }
 
-  @Test func `a stall lets a suspect have its time to refute, counted from our waking`() {
+  @Test func `a suspect gets its full time to refute, counted from the end of our stall`() {
     var stage = Stage.settled(5)
     stage.answering.removeFirst()
     #expect(stage.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
@@ -59,7 +59,7 @@ import Testing
     #expect(stage.status.localHealth == 1)
   }
 
-  @Test func `while we stood still nobody was silent: it is no time that a member was not heard in`() throws {
+  @Test func `a stall does not count towards the time since a member was last heard`() throws {
     var stage = Stage.settled(2)
     stage.time = stage.node.nextDeadline.microseconds + 60_000_000
     _ = stage.handle(.timePassed)
@@ -72,7 +72,7 @@ import Testing
     }
   }
 
-  @Test func `a node that slept longer than others remember joins anew, and at first answers no pull`() {
+  @Test func `a node that slept past the tombstone lifetime joins again, and at first answers no pull`() {
     var stage = Stage.settled(3) { $0.seeds = ["seed"] }
     stage.answering = []
     stage.time += Settings().tombstoneLifetime.microseconds + 10_000_000
@@ -82,7 +82,7 @@ import Testing
     #expect(stage.pass(.milliseconds(200)).contains { if case .resolve = $0 { true } else { false } })
   }
 
-  @Test func `stalls that are short each are no long sleep, however long they are together`() {
+  @Test func `many short stalls do not add up to a long sleep`() {
     var stage = Stage.settled(3) { $0.tombstoneLifetime = .seconds(600) }
     for _ in 1...3 {
       stage.time += 250_000_000
@@ -93,7 +93,7 @@ import Testing
     #expect(stage.node.counters.stalls == 3)
   }
 
-  @Test func `two that slept for longer than any memory find each other again, though neither trusts its list`() {
+  @Test func `two nodes that slept past the tombstone lifetime find each other again`() {
     var harness = Harness()
     harness.change = { $0.tombstoneLifetime = .seconds(10) }
     harness.start("a", seeds: ["b"])
@@ -109,7 +109,7 @@ import Testing
     #expect(isWhole)
   }
 
-  @Test func `a probe that a long sleep interrupted ends with it`() {
+  @Test func `a long sleep cancels the probe that it interrupted`() {
     var stage = Stage.settled(3)
     stage.answering = []
     #expect(stage.pass(atMost: .seconds(5)) { $0.node.probe.attempt != nil })
@@ -118,7 +118,7 @@ import Testing
     #expect(stage.node.probe.attempt == nil)
   }
 
-  @Test func `a node that slept longer than others remember asks all that it knew, even without seeds`() {
+  @Test func `a node that slept past the tombstone lifetime contacts all former members, even without seeds`() {
     var stage = Stage.settled(5) { $0.tombstoneLifetime = .seconds(600) }
     stage.answering = []
     stage.time += 700_000_000
@@ -128,7 +128,7 @@ import Testing
     #expect(Set(effects.sent(.join).map(\.to)) == Set((1...5).map { Peer($0).address }))
   }
 
-  @Test func `after a long sleep a member with the lowest address is asked as well`() {
+  @Test func `after a long sleep a node also contacts the member with the lowest address`() {
     var stage = Stage { $0.tombstoneLifetime = .seconds(600) }
     var lowest = Peer(1)
     lowest.address = Address(ipv4: 0x0900_0001, port: 7946)

@@ -9,12 +9,12 @@ import Testing
     }
   }
 
-  @Test func `members and state are told every five seconds`() {
+  @Test func `members and state are reported every five seconds`() {
     var stage = Stage()
     #expect(Self.summaries(stage.timeline(.seconds(16))).map(\.at) == [5_000, 10_000, 15_000])
   }
 
-  @Test func `changes are told within a second, and at most one summary a second`() {
+  @Test func `changes are reported within a second, in at most one summary a second`() {
     var stage = Stage()
     stage.pass(.milliseconds(5_500))
     stage.join([Peer(1)])
@@ -32,7 +32,7 @@ import Testing
     #expect(at.count == 4)
   }
 
-  @Test func `an interval of zero is never`() {
+  @Test func `an interval of zero turns summaries off`() {
     var stage = Stage { $0.reportInterval = .zero }
     stage.join([Peer(1)])
     #expect(Self.summaries(stage.timeline(.seconds(12))).isEmpty)
@@ -59,7 +59,7 @@ import Testing
     #expect(!summaries.isEmpty && summaries.allSatisfy { $0 == 32 }, "\(summaries)")
   }
 
-  @Test func `a summary that is wanted more often than once a second comes after each change`() {
+  @Test func `an interval below a second is kept after a change`() {
     var stage = Stage { $0.reportInterval = .milliseconds(300) }
     stage.pass(.milliseconds(1_000))
     stage.join([Peer(1)])

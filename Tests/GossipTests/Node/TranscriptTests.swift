@@ -11,7 +11,7 @@ import Testing
     .filter { $0.hasSuffix(".txt") }.sorted()
 
   @Test(arguments: names)
-  func `a transcript is what happens`(name: String) throws {
+  func `each scenario runs as its transcript says`(name: String) throws {
     let path = "\(Self.folder)/\(name)"
     let expected = try String(contentsOfFile: path, encoding: .utf8)
     let actual = Transcript.rewritten(expected)

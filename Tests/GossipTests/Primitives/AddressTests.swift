@@ -51,7 +51,7 @@ import Testing
     #expect(address.isReachable == isReachable)
   }
 
-  @Test func `only 127 and ::1 are loopback`() {
+  @Test func `only 127.x.x.x and ::1 are loopback`() {
     #expect(Address(ipv4: 0x7F00_0001, port: 1).isLoopback)
     #expect(Address(ipv4: 0x7FFF_FFFF, port: 1).isLoopback)
     #expect(Address(high: 0, low: 1, port: 1).isLoopback)

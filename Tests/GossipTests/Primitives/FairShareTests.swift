@@ -11,7 +11,7 @@ import Testing
     FairShare.Source(machineAt: Address(ipv4: number, port: 7946))
   }
 
-  @Test func `a source that is alone may take all, a burst and then the rate`() {
+  @Test func `a single source may take everything: the burst, and then the rate`() {
     var share = FairShare(perSecond: 100, key: Self.key, at: at(0))
     var taken = 0
     for millisecond in 0..<10_000 where share.take(for: machine(1), at: at(Int64(millisecond))) { taken += 1 }
@@ -19,7 +19,7 @@ import Testing
   }
 
   @Test(arguments: [1, 10, 40] as [UInt32])
-  func `a source that takes little gets its share, whatever one, ten or forty others take`(floods: UInt32) {
+  func `a modest source gets its share, however much one, ten or forty others take`(floods: UInt32) {
     var share = FairShare(perSecond: 100, key: Self.key, at: at(0))
     var (asked, taken) = (0, 0)
     for tick in 0..<30_000 {
@@ -33,7 +33,7 @@ import Testing
     #expect(taken == asked)
   }
 
-  @Test func `a flood from everywhere takes what there is and no more`() {
+  @Test func `a flood from everywhere gets no more than the total rate`() {
     var share = FairShare(perSecond: 100, key: Self.key, at: at(0))
     let taken = (0..<30_000).count { tick in
       share.take(for: machine(UInt32(tick) &* 2_654_435_761), at: Instant(microseconds: Int64(tick) * 333))

@@ -26,7 +26,7 @@ import Testing
     }
   }
 
-  @Test func `there is nothing below 0, and asking is no trap`() {
+  @Test func `a bound of zero or less gives 0, and does not trap`() {
     var generator = Generator(seed: 1)
     #expect(generator.below(0) == 0)
     #expect(generator.below(-3) == 0)

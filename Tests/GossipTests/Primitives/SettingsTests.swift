@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct SettingsTests {
   /// What the documents promise for a node that nobody configures.
-  @Test func `limits are those that the README and the design state`() {
+  @Test func `the default limits are those that the README and the design state`() {
     let settings = Settings()
     #expect(settings.maximumMembers == 10_000)
     #expect(settings.strangerRate == 100)

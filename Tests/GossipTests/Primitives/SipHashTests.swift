@@ -23,7 +23,7 @@ import Testing
     #expect(SipHash.hash(of: 0x0706_0504_0302_0100, key: Self.key) == 0x93F5_F579_9A93_2462)
   }
 
-  @Test func `keys for different purposes differ, and from their origin`() {
+  @Test func `keys for different purposes differ from each other and from their parent`() {
     let keys = [Self.key] + (0..<100).map { Self.key.derived(for: $0) }
     let halves = keys.flatMap { [$0.low, $0.high] }
     #expect(Set(halves).count == halves.count)
@@ -42,7 +42,7 @@ import Testing
     return unshift(z &* inverse(0xBF58_476D_1CE4_E5B9), 30)
   }
 
-  @Test func `the state of the generator follows from one output, so nonces are made otherwise`() {
+  @Test func `one output reveals the generator's state, so nonces do not come from it`() {
     var generator = Generator(seed: 77)
     var foretold = Generator(seed: Self.state(after: generator.next()))
     #expect(foretold.next() == generator.next())

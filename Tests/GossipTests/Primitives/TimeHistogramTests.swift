@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct TimeHistogramTests {
-  @Test func `a time falls into the range of its length`() {
+  @Test func `a duration is counted in the range that it falls into`() {
     var histogram = TimeHistogram()
     histogram.add(.zero)
     histogram.add(.seconds(3600))

@@ -16,7 +16,7 @@ import Testing
     #expect(bucket.take(at: at(10_000)) == false)
   }
 
-  @Test func `quiet fills a bucket to its burst and no further`() {
+  @Test func `an idle bucket fills up to its burst and no further`() {
     var bucket = TokenBucket(perSecond: 100, burst: 10, at: at(0))
     #expect(bucket.take(10, at: at(0)) == true)
     #expect(bucket.take(10, at: at(3_600_000_000_000)) == true)
@@ -32,7 +32,7 @@ import Testing
     #expect(bucket.take(at: at(1_000_200)) == true)
   }
 
-  @Test func `more than the burst costs the whole burst, instead of being for ever too much`() {
+  @Test func `a request larger than the burst costs the whole burst, instead of failing for ever`() {
     var bucket = TokenBucket(perSecond: 1, burst: 2, at: at(0))
     #expect(bucket.take(5, at: at(0)) == true)
     #expect(bucket.take(5, at: at(1_999_999)) == false)

@@ -1,11 +1,11 @@
-// Which numbered datagrams a node takes: each once, and none that is too old to know.
+// Which numbered datagrams a node accepts: each one once, and none that is too old to check.
 
 import Testing
 
 @testable import Gossip
 
 @Suite struct ReplayWindowTests {
-  /// The same by the book: a set of everything that came.
+  /// The naive model: a set of every number that arrived.
   private struct Model {
     var floor: UInt64 = 0
     var isSoon = false
@@ -25,7 +25,7 @@ import Testing
 
   /// Steps of all sizes, back and forth, from several places in a block and near the end of the range.
   @Test(arguments: [1, 63, 64, 1000, 1 << 40] as [UInt64])
-  func `it says the same as a set of all numbers`(first: UInt64) {
+  func `the window agrees with a set of all numbers`(first: UInt64) {
     var generator = Generator(seed: first)
     for _ in 0..<50 {
       var (window, model) = (ReplayWindow(at: first), Model(at: first))
@@ -46,7 +46,7 @@ import Testing
   private static func time(_ step: Int) -> Instant { Instant(microseconds: Int64(200 * step)) }
 
   /// Networks deliver a few datagrams out of order. A recorded one comes later, or was sent much earlier.
-  @Test func `what was sent before a proven one is refused, unless it is only late`() {
+  @Test func `a datagram from before a proven one is refused, unless it is only slightly late`() {
     var window = ReplayWindow(at: 500)
     let proof = Self.time(100)
     #expect([499, 0].map { window.take($0, at: proof) } == [true, false])

@@ -47,7 +47,7 @@ import Testing
 
   private static let queue = DispatchQueue(label: "images")
 
-  @Test func `what was written last is read, with its lineage`() throws {
+  @Test func `the last record written is read back, with its lineage`() throws {
     for records in 0..<5 {
       let (store, file) = store(records)
       #expect(file.count == StoreFile.size)
@@ -125,7 +125,7 @@ import Testing
     return nil
   }
 
-  @Test func `no lost bit brings back an older stamp`() async {
+  @Test func `no flipped bit brings back an older stamp`() async {
     #expect(await beside { loseBits() } == nil)
   }
 

@@ -6,7 +6,7 @@
 let start = Instant(microseconds: 0)
 
 extension Context {
-  /// What a part may read in a cluster of so many other peers, so long after the start.
+  /// What a part may read in a cluster with this many peers, this long after the start.
   static func withPeers(_ peers: Int, at time: Duration = .zero, _ change: (inout Settings) -> Void = { _ in })
     -> Context
   {
@@ -36,7 +36,7 @@ extension Outbox {
 }
 
 extension Sentinels {
-  /// A part that watches three of five members since the first second.
+  /// Sentinels that have watched three of five members since the first second.
   static func watching() -> Sentinels {
     var sentinels = Sentinels()
     var outbox = Outbox()

@@ -225,7 +225,7 @@ struct Stage {
     return effects
   }
 
-  /// Makes peers members of whom another member tells: each answers the ping that follows.
+  /// Makes peers members through another member's hint: each answers the ping that follows.
   @discardableResult
   mutating func meet(_ peers: [Peer], toldBy teller: Peer) -> [Effect] {
     introduce(peers, after: receive(from: teller, rumours: peers.map { $0.record() }))

@@ -25,7 +25,7 @@ struct TwinValue {
   static let day = 24 * 60 * 60 * 1_000_000
   static let year = 365 * day
   /// What members may show and nodes may write, above the clock. The words say a year; but what a notify may bring to a
-  /// node whose clock is a year ahead must be believed where it is a year behind, and be written on top of.
+  /// node whose clock is a year ahead must be accepted where it is a year behind, and be written on top of.
   static let members = 2 * year + 2 * day
 
   /// "max(wall clock, build date)", in microseconds since 1970.
@@ -65,7 +65,7 @@ struct TwinValue {
 
   /// "Lost writes are told, exactly or not at all": a write is certainly lost if another one of the same generation
   /// takes its place. Nobody can say what came before that, as nothing here has a lineage (`OwnWritesTests` has them): all
-  /// other writes are unknown, and so are those that had been told as lost.
+  /// other writes are unknown, and so are those that had been reported as lost.
   private mutating func merge(_ generation: Int, _ value: Int) {
     guard TwinValue.isGreater(generation, value, than: self.generation, self.value) else { return }
     var stillLost: [Int] = []
@@ -133,22 +133,22 @@ struct TwinMember: Equatable {
     var asks = false
   }
 
-  /// - Parameter limit: our effective clock plus a day, above which others are not believed; the member's own word is.
+  /// - Parameter limit: our effective clock plus a day. Above it, only the member's own word is accepted.
   mutating func hears(_ claim: TwinClaim, from sayer: TwinSayer, limit: Int) -> Reply {
     switch sayer {
     case .stranger:
       // "Nothing else is merged."
       return Reply()
     case .itself:
-      // "With the right cookie a datagram is M's own word wherever it comes from": who never answered us has none, and
+      // "With the right cookie a datagram is M's own word wherever it comes from": a sender that never answered has none, and
       // draws nothing with a short datagram.
       guard held != nil else { return Reply() }
       take(claim)
       return Reply()
     case .member:
-      // Not in the words: what the member said itself others may repeat, or whose clock is behind believed nobody.
+      // Not in the words: others may repeat what the member said itself, or a node whose clock is behind would accept nothing.
       if claim.incarnation > limit, claim.incarnation > held?.incarnation ?? 0 { return Reply(asks: true) }
-      // "What a member tells of an unknown address is a hint." Who is gone here is as good as unknown.
+      // "What a member tells of an unknown address is a hint." A member that is gone here counts as unknown.
       guard let held else { return Reply(asks: claim.isActive) }
       let isAliveElsewhere = claim.state == 0 && claim.incarnation == held.incarnation
       if !held.isActive, claim.isActive, claim.outranks(held) || isAliveElsewhere { return Reply(asks: true) }

@@ -22,7 +22,7 @@ import Testing
     #expect(ceiling(Self.released + 1_000_000).forStrangers - ceiling(Self.released).forStrangers == 1_000_000)
   }
 
-  @Test func `what a stranger can bring in leaves room to write above it, also where the clock is two years behind`() {
+  @Test func `a stranger's highest stamp leaves room for writes, even on a clock two years behind`() {
     for wall in Self.walls {
       let room = ceiling(wall).forMembers - ceiling(wall).forStrangers
       #expect(room == 731 * 86_400_000_000)
@@ -33,7 +33,7 @@ import Testing
     for wall in Self.walls { #expect(ceiling(wall).forMembers < 1 << 53) }
   }
 
-  @Test func `a clock that says 1970 is taken as the day of the release`() {
+  @Test func `a clock that says 1970 is read as the release date`() {
     #expect(ceiling(0).effectiveClock == Self.released)
     #expect(ceiling(Self.released + 5).effectiveClock == Self.released + 5)
   }

@@ -27,7 +27,7 @@ import Testing
     return (stage, lie)
   }
 
-  @Test func `a node that was years ahead is written to at once when its clock is set right`() {
+  @Test func `a node that was years ahead accepts writes as soon as its clock is corrected`() {
     var (stage, lie) = ahead(by: 3)
     stage.wallAtStart = Stage.wall
     let effects = stage.handle(.setRequested(5, RequestID(2)))
@@ -39,7 +39,7 @@ import Testing
     #expect(!stage.pass(.seconds(10)).reports.contains(where: isGivenUp))
   }
 
-  @Test func `it takes up what members hold, and tells them nothing that they would refuse`() {
+  @Test func `a node whose clock is corrected adopts the members' stamp, and sends none that they refuse`() {
     var (right, wrong) = (Peer(1), Peer(2))
     right.stamp = Stamp(generation: 7, value: 70)
     var (stage, lie) = ahead(by: 3, knowing: [right])
@@ -54,13 +54,13 @@ import Testing
     #expect(stage.node.stamp == right.stamp)
     let effects = stage.pass(.milliseconds(20))
     #expect(effects.sent.allSatisfy { $0.message.stamp == right.stamp } && !effects.sent.isEmpty)
-    // What the other still holds is not believed any more, and people are told whose clock to look at.
+    // The node now drops the other's stamp, and reports whose clock is off.
     #expect(differences(stage.receive(from: wrong)).count == 1)
     #expect(stage.node.stamp == right.stamp && stage.node.counters.dropped(.stamp) == 1)
     #expect(stage.member(wrong)?.convergence != .current)
   }
 
-  @Test func `after a stamp was given up a member was not heard since, and our own clock is not one that is ahead`() {
+  @Test func `after a node gives up its stamp, members count as unheard and no clock counts as ahead`() {
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
     var (stage, _) = ahead(by: 3, knowing: [right])
@@ -79,7 +79,7 @@ import Testing
     #expect(stage.status.clocksAhead == 0)
   }
 
-  @Test func `a write that was given up is not told as lost when others write later`() {
+  @Test func `a write that was given up is not reported as lost when others write later`() {
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
     var (stage, _) = ahead(by: 3, knowing: [right])
@@ -92,7 +92,7 @@ import Testing
     #expect(stage.node.stamp == right.stamp && stage.status.contestedWrites == 0)
   }
 
-  /// It takes its clock for that of the release, and once called this a month.
+  /// It uses the release date in place of its clock, and once reported the difference as a month.
   @Test func `a node whose clock is 300 days behind says so`() {
     var stage = Stage(wall: Stage.wall - 300 * Self.day)
     // A month after the release.
@@ -103,7 +103,7 @@ import Testing
   }
 
   @Test(arguments: [1, 2] as [UInt64])
-  func `what was taken within the tolerance stays, and is written on top of`(years: UInt64) {
+  func `a stamp accepted within the tolerance stays, and later writes go on top of it`(years: UInt64) {
     // From a year ahead of the truth to a year behind.
     var (stage, lie) = ahead(by: years)
     stage.wallAtStart = Stage.wall
@@ -115,7 +115,7 @@ import Testing
   }
 
   @Test(arguments: [(day - 1_000_000, true), (day + 1_000_000, false)])
-  func `an unknown member is asked itself, however far ahead others say that its clock is`(
+  func `a node pings an unknown member, however far ahead others say its clock is`(
     ahead: UInt64, isPlausible: Bool
   ) {
     var stage = Stage()
@@ -144,7 +144,7 @@ import Testing
     #expect(stage.member(one)?.status == .alive)
   }
 
-  @Test func `a clock that is too far ahead is told of at once and then more and more rarely`() {
+  @Test func `a clock that is too far ahead is reported at once, and then more and more rarely`() {
     var stage = Stage()
     var early = one
     early.incarnation = Stage.wall + 3 * Self.day
@@ -159,7 +159,7 @@ import Testing
     #expect(fine.status.clocksAhead == 0)
   }
 
-  @Test func `what a member at the lowest address holds is taken up when our stamp is given up`() {
+  @Test func `a node that gives up its stamp adopts a member's, even from the lowest address`() {
     let years: UInt64 = 3 * 365 * 86_400_000_000
     var stage = Stage(wall: Stage.wall + years, address: Peer(9).address)
     var right = Peer(1)

@@ -12,7 +12,7 @@ import Testing
     effects.compactMap { if case .store(let stamp, _) = $0 { stamp } else { nil } }
   }
 
-  @Test func `a write is not seen before the disk has it`() {
+  @Test func `a write is not visible before the disk has it`() {
     var stage = stage()
     let asked = stage.handle(.setRequested(5, RequestID(1)))
     #expect(stored(asked) == [stamp(1, 5)])
@@ -39,7 +39,7 @@ import Testing
     #expect(stage.status.sets == 5)
   }
 
-  @Test func `what others bring is shown at once, and stored soon`() {
+  @Test func `a stamp from another node is published at once, and stored soon`() {
     var stage = stage()
     let brought = stage.handle(.notified(stamp(3, 9), by: "it", RequestID(1)))
     #expect(brought.published == [stamp(3, 9)] && brought.answers.count == 1 && stored(brought) == [stamp(3, 9)])
@@ -59,7 +59,7 @@ import Testing
     #expect(stage.node.stamp == stamp(1, 8))
   }
 
-  @Test func `the next write is made on top of what came meanwhile`() {
+  @Test func `the next write goes on top of a stamp that arrived meanwhile`() {
     var stage = stage()
     _ = stage.handle(.setRequested(5, RequestID(1)))
     _ = stage.handle(.notified(stamp(100, 9), by: "it", RequestID(2)))
@@ -77,8 +77,8 @@ import Testing
     #expect(stage.status.contestedWrites == 0 && stage.status.unknownWrites == 0)
   }
 
-  /// Prometheus takes a counter that falls for one that began anew.
-  @Test func `a write counts once the disk has it`() {
+  /// Prometheus reads a counter that falls as one that was reset.
+  @Test func `a write is counted once the disk has it`() {
     var stage = stage()
     _ = stage.handle(.setRequested(5, RequestID(1)))
     #expect(stage.status.sets == 0)
@@ -89,7 +89,7 @@ import Testing
     #expect(stage.status.sets == 1)
   }
 
-  @Test func `a disk that failed is not asked again, and everything but writes goes on`() {
+  @Test func `a failed disk is not used again, and everything except writes keeps working`() {
     var stage = stage()
     for request in 1...3 as ClosedRange<UInt64> { _ = stage.handle(.setRequested(5, RequestID(request))) }
     let failed = stage.handle(.storeFailed("Input/output error"))
@@ -103,7 +103,7 @@ import Testing
     #expect(brought.sent.contains { $0.message.stamp == stamp(3, 9) })
   }
 
-  @Test func `a disk that is never idle does not hang`() {
+  @Test func `a disk that is always busy does not count as hanging`() {
     var stage = stage()
     _ = stage.handle(.setRequested(5, RequestID(1)))
     for request in 2...100 as ClosedRange<UInt64> {
@@ -121,7 +121,7 @@ import Testing
     #expect(stage.handle(.stored).published.isEmpty)
   }
 
-  @Test func `only so many writes wait for the disk`() {
+  @Test func `the number of writes that wait for the disk is limited`() {
     var stage = Stage.settled(2) { ($0.hasDisk, $0.maximumWaitingWrites) = (true, 2) }
     for request in 1...2 as ClosedRange<UInt64> { _ = stage.handle(.setRequested(5, RequestID(request))) }
     #expect(stage.handle(.setRequested(5, RequestID(3))).answers == [.overloaded])

@@ -16,7 +16,7 @@ import Testing
     return register
   }
 
-  /// What the register makes of another one's stamp.
+  /// Merges another register's stamp, and returns the verdict.
   private func hear(_ other: Register, _ register: inout Register) -> OwnWrites.Verdict? {
     guard case .adopted(_, let verdict) = register.merge(other.stamp, other.lineage, at: now, wall: 1) else {
       return nil
@@ -28,7 +28,9 @@ import Testing
     generations.map { Stamp(generation: $0, value: value) }
   }
 
-  @Test(arguments: 1...8) func `of up to eight writes on each side of a partition all that lose are known`(count: Int) {
+  @Test(arguments: 1...8) func `all losing writes are identified when each side of a partition made up to eight`(
+    count: Int
+  ) {
     let base = register(Array(repeating: 7, count: 20))
     for others in 1...8 {
       var loser = register(Array(repeating: 1, count: count), onTopOf: base)
@@ -39,13 +41,13 @@ import Testing
     }
   }
 
-  @Test func `what is written on top of ours loses nothing, also eight generations later`() {
+  @Test func `a write on top of ours is no loss, even eight generations later`() {
     var own = register([1, 2, 3])
     for _ in 0..<5 { #expect(hear(register(Array(repeating: 9, count: 8), onTopOf: own), &own) == nil) }
     #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.unknown == 0 && own.stamp.generation == 43)
   }
 
-  @Test func `nine generations later nobody knows, unless all members held ours`() {
+  @Test func `a write's fate is unknown nine generations later, unless all members held it`() {
     var own = register([1, 2, 3])
     var settled = own
     settled.settle()
@@ -58,7 +60,7 @@ import Testing
   }
 
   @Test
-  func `another write in the same generation is a loss without any lineage, and the writes before it are unknown`() {
+  func `a rival in the same generation contests a write without a lineage, and earlier ones are unknown`() {
     var own = register([1, 2, 3])
     let verdict = OwnWrites.Verdict(contested: [Stamp(generation: 3, value: 3)], unknown: 2)
     #expect(
@@ -66,7 +68,7 @@ import Testing
         == .adopted(after: Stamp(generation: 3, value: 3), verdict))
   }
 
-  @Test func `a contested write comes back with all that led to it if somebody had written on top of it`() {
+  @Test func `a contested write and its ancestors come back if somebody wrote on top of it`() {
     let base = register([7])
     var own = register([1, 1, 1], onTopOf: base)
     let lost = own
@@ -101,7 +103,7 @@ import Testing
     #expect(outcome == .adopted(after: Stamp(generation: 20, value: 1), verdict))
   }
 
-  @Test func `writes that were settled by mistake are unknown once, however often that happens`() {
+  @Test func `writes that were settled by mistake are counted as unknown only once`() {
     var own = register([1, 2, 3])
     own.settle()
     #expect(hear(register(Array(repeating: 9, count: 9), onTopOf: own), &own) == nil)
@@ -120,7 +122,7 @@ import Testing
     #expect(hear(register([5, 8], onTopOf: other), &own)?.contested == [Stamp(generation: 4, value: 6)])
   }
 
-  @Test func `a liar's lineage ends no process`() {
+  @Test func `a forged lineage cannot crash a node`() {
     let lies = [
       Lineage.unknown, Lineage(recent: .max, older: .max), Lineage(recent: .max, older: 0),
       Lineage(recent: 1, older: 0),
@@ -139,7 +141,7 @@ import Testing
   }
 
   /// Lineages that name some of what was really held, in any order, are what a liar would try.
-  @Test func `no history with lies ends a process, or counts a write twice`() {
+  @Test func `no history with lies crashes a node or counts a write twice`() {
     var generator = Generator(seed: 4)
     for _ in 0..<20_000 {
       var own = register([])
@@ -182,8 +184,9 @@ import Testing
     return register.latest
   }
 
-  /// A write that nobody may see yet keeps those before it from being lost, unless it comes to nothing itself.
-  @Test(arguments: [true, false]) func `what was shown while a write waited for the disk is judged if the disk fails`(
+  /// A write that is not visible yet keeps earlier ones from being lost, unless it fails itself.
+  @Test(arguments: [true, false])
+  func `a stamp that arrived while a write waited for the disk is judged if the disk fails`(
     fails: Bool
   ) {
     var own = register([1])
@@ -199,7 +202,7 @@ import Testing
   }
 
   /// A disk that is slow, and then fails.
-  @Test func `a write on top of another stamp is judged by that, whatever the disk had before`() {
+  @Test func `a write on top of another stamp is judged by that stamp, whatever the disk had before`() {
     var own = register([1, 1, 1])
     let lost = hide(4, &own)
     var other = register([9], onTopOf: register([1, 1, 1]))
@@ -214,7 +217,7 @@ import Testing
     #expect(verdict == nil && own.ownWrites.losses.contested == 1 && own.ownWrites.unknown == 0)
   }
 
-  @Test func `while a write waits for the disk, what all members hold settles nothing`() {
+  @Test func `nothing is settled while a write waits for the disk`() {
     var own = register([1])
     let hidden = hide(2, &own)
     _ = hear(register([9]), &own)
@@ -225,7 +228,7 @@ import Testing
 
   // MARK: Families
 
-  /// A register, and the whole way to its stamp.
+  /// A register, and the full history of its stamp.
   private struct Relative {
     var register: Register
     var way: [Stamp] = [.initial]
@@ -280,7 +283,7 @@ import Testing
       lost += family.reduce(0) { $0 + $1.register.ownWrites.losses.contested }
       unknown += family.reduce(0) { $0 + Int($1.register.ownWrites.unknown) }
     }
-    print("twenty thousand families: \(lost) writes told as lost, \(unknown) unknown, \(mistakes.count) mistakes")
+    print("twenty thousand families: \(lost) writes reported as lost, \(unknown) unknown, \(mistakes.count) mistakes")
     #expect(mistakes.isEmpty, "\(mistakes.prefix(5))")
     #expect(lost > 10_000 && unknown > 1_000)
   }

@@ -5,7 +5,7 @@ import Testing
 @testable import Gossip
 
 @Suite struct PendingWritesTests {
-  @Test func `one sync covers all writes up to its stamp, and a failure all others`() {
+  @Test func `one sync covers all writes up to its stamp, and a failure fails all the rest`() {
     var writes = PendingWrites(hasDisk: true, stored: .initial)
     let stamps = (1...3).map { Stamp(generation: UInt64($0), value: 5) }
     for (index, stamp) in stamps.enumerated() {
@@ -23,7 +23,7 @@ import Testing
     #expect(writes.count == 0 && !store(stamps[2]), "nobody tries again")
   }
 
-  @Test func `a write that comes when the time to wait is over goes behind those that waited`() {
+  @Test func `a write that arrives just after the wait has ended queues behind those that waited`() {
     var stage = Stage()
     _ = stage.handle(.setRequested(1, RequestID(1)))
     // The node runs late, but not so late that it counts as a stall.

@@ -45,7 +45,7 @@ import Testing
     #expect(register.ownWrites.losses.contested == 0 && register.ownWrites.unknown == 1)
   }
 
-  @Test func `a lineage that comes later than its stamp is taken over`() {
+  @Test func `a lineage that arrives after its stamp is adopted`() {
     var register = register(after: 7)
     let stamp = Stamp(generation: 2, value: 0)
     _ = register.merge(stamp, at: now, wall: 1)
@@ -64,7 +64,7 @@ import Testing
     #expect(register.ownWrites.losses.contested == 0)
   }
 
-  @Test func `a write that our own clients replaced is not lost to what would have won against it`() {
+  @Test func `a write that our own clients replaced is not contested by a rival of its generation`() {
     var register = register(after: 7, 8)
     #expect(register.merge(Stamp(generation: 1, value: 99), at: now, wall: 1) == .known)
     #expect(register.ownWrites.losses.contested == 0)
@@ -72,7 +72,7 @@ import Testing
     #expect(register.ownWrites.losses.contested == 1 && register.isSuperseded(Stamp(generation: 2, value: 8)) == true)
   }
 
-  @Test func `what another wrote is not ours to tell of, nor what came back to us`() {
+  @Test func `a node counts no losses for other nodes' writes`() {
     var register = register(after: 7)
     _ = register.merge(Stamp(generation: 5, value: 1), at: now, wall: 1)
     _ = register.merge(Stamp(generation: 5, value: 2), at: now, wall: 1)
@@ -80,7 +80,7 @@ import Testing
     #expect(register.ownWrites.losses.contested == 0 && register.ownWrites.unknown == 1)
   }
 
-  @Test func `two values in one generation are told of once, and never of generation 0`() {
+  @Test func `two values in one generation are reported once, and never for generation 0`() {
     var register = register(after: 7)
     #expect(register.isNewTie(Stamp(generation: 1, value: 7)) == false)
     #expect(register.isNewTie(Stamp(generation: 1, value: 3)) == true)
@@ -90,7 +90,7 @@ import Testing
     #expect(fresh.isNewTie(Stamp(generation: 0, value: 41)) == false)
   }
 
-  @Test func `a stamp became ours when it was adopted, and stays ours when it is heard again`() {
+  @Test func `the time of the last change is set when a stamp is adopted, not when it arrives again`() {
     var register = register()
     let stamp = Stamp(generation: 3, value: 1)
     #expect(register.merge(stamp, at: Instant(microseconds: 10), wall: 1) == .adopted(after: .initial, nil))

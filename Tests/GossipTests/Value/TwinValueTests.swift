@@ -129,7 +129,7 @@ private struct Difference: Error {}
   }
 
   @Test(arguments: [0, -1, 1, 86_400_000_000, 400 * 86_400_000_000])
-  func `at the borders of the ceiling a node refuses what its twin refuses, whatever it holds`(offset: Int) {
+  func `a node and its twin refuse the same stamps at the edges of the ceiling`(offset: Int) {
     let built = Int(Settings().released)
     let wall = offset == 0 ? 0 : built + offset
     let clock = TwinValue.effectiveClock(wall: wall, built: built)
@@ -171,7 +171,7 @@ private struct Difference: Error {}
     #expect(told.stamp.generation == twins[2].generation)
   }
 
-  @Test func `a node at its ceiling takes a write again when the clock has gone on`() {
+  @Test func `a node at its ceiling accepts writes again once the clock has advanced`() {
     var stage = stage
     var peer = Peer(1)
     peer.stamp = Stamp(generation: UInt64(Int(stage.now.wall) + TwinValue.members), value: 1)

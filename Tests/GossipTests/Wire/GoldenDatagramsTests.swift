@@ -116,7 +116,7 @@ import Testing
     bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
   }
 
-  @Test func `each kind of datagram is written as it always was, and read back`() throws {
+  @Test func `each kind of datagram encodes to its golden bytes, and decodes again`() throws {
     #expect(Self.messages.map(\.name) == Message.Kind.allCases.map(\.name))
     #expect(Self.golden.map(\.name) == Self.messages.map(\.name))
     for ((name, bytes), (_, message)) in zip(Self.golden, Self.messages) {
@@ -127,7 +127,7 @@ import Testing
   }
 
   /// The generation that the disk has follows what the kind carries.
-  @Test func `a stamp on its way to the disk is written as it always was`() throws {
+  @Test func `a stamp on its way to the disk encodes to its golden bytes`() throws {
     var message = Self.message(.ping(target: Self.v4))
     message.sender.durability = .storing
     message.sender.storedGeneration = 0x71
@@ -140,12 +140,12 @@ import Testing
     #expect(try Wire.decode(written, cluster: Hash.of("unum")) == message)
   }
 
-  @Test func `the answer to another version is written as it always was`() {
+  @Test func `the answer to another version encodes to its golden bytes`() {
     let answer = Header(cluster: Hash.of("unum")).answer(to: [3, 0] + Hash.of("unum").bigEndianBytes + [1, 2, 3])
     #expect(Self.hex(answer) == "0200f13d9f0db8d079f7a5ce8ea7cbf7d1d4")
   }
 
-  @Test func `a peek sees what decoding sees, and nothing in what is too short`() {
+  @Test func `a peek agrees with the decoder, and finds nothing in a datagram that is too short`() {
     for (name, message) in Self.messages {
       for isReady in [true, false] {
         var message = message

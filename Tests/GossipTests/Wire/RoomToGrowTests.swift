@@ -55,7 +55,7 @@ import Testing
     }
   }
 
-  @Test func `an unknown kind is news and nothing else, and a critical one is refused`() {
+  @Test func `an unknown kind is read as gossip, and a critical one is refused`() {
     for message in Self.messages {
       for kind in UInt8.min...UInt8.max where Message.Kind(rawValue: kind) == nil {
         var news = message
@@ -68,7 +68,7 @@ import Testing
     }
   }
 
-  @Test func `more bytes for a kind are ignored`() {
+  @Test func `extra bytes in a body are ignored`() {
     for message in Self.messages {
       for more in [1, 5, 255] {
         let read = Self.read(message) { bytes in
@@ -92,14 +92,14 @@ import Testing
     }
   }
 
-  @Test func `a notice with an unknown reason is news and nothing else`() throws {
+  @Test func `a notice with an unknown reason is read as gossip`() throws {
     var message = try #require(Self.messages.first { $0.body.kind == .notice })
     let read = Self.read(message) { $0[Self.body] = 3 }
     message.body = .gossip
     #expect(read == .success(message))
   }
 
-  @Test func `more bytes in a record are ignored`() {
+  @Test func `extra bytes in a record are ignored`() {
     for message in Self.messages {
       for (index, start) in Self.records(in: message).enumerated() {
         let read = Self.read(message) { bytes in
@@ -128,7 +128,7 @@ import Testing
     for bit in 4...5 { #expect(Self.read(message) { $0[start + 16] |= 1 << bit } == .success(message)) }
   }
 
-  @Test func `bytes behind the records are ignored, whatever they are`() {
+  @Test func `bytes after the records are ignored, whatever they are`() {
     for message in Self.messages {
       for more in [1, 40] {
         let read = Self.read(message) { $0 += Array(repeating: 0xCD, count: more) }
@@ -139,7 +139,7 @@ import Testing
     }
   }
 
-  @Test func `a datagram says the highest version that its sender understands`() {
+  @Test func `a datagram states the highest version that its sender understands`() {
     for message in Self.messages {
       #expect(Wire.encode(message, cluster: Self.cluster)[Wire.highestVersionOffset] == Wire.version)
       var later = message
@@ -149,7 +149,7 @@ import Testing
   }
 
   /// It may come from a member of a later version, which may ask something that we cannot answer.
-  @Test func `a member's unknown kind brings its stamp and its news, and draws no refusal`() {
+  @Test func `a member's datagram of unknown kind delivers its stamp and news, and is not dropped`() {
     var stage = Stage()
     stage.join([Peer(1)])
     var peer = Peer(1)

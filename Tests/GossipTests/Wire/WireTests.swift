@@ -98,7 +98,7 @@ import Testing
     #expect(dropReason(forged(message, change)) == expected, sourceLocation: location)
   }
 
-  @Test func `every kind of message comes back from its bytes, with every boundary value`() throws {
+  @Test func `every kind of message round-trips, with every boundary value`() throws {
     #expect(Message.Kind.allCases.allSatisfy { kind in Self.bodies.contains { $0.kind == kind } })
     for message in Self.messages {
       let bytes = Wire.encode(message, cluster: Self.cluster)
@@ -109,7 +109,7 @@ import Testing
     }
   }
 
-  @Test func `every record comes back from its bytes, in every state, with and without an accuser`() throws {
+  @Test func `every record round-trips, in every state, with and without an accuser`() throws {
     for record in Self.records {
       var message = Self.small
       message.rumours = [record, record]
@@ -119,7 +119,7 @@ import Testing
     }
   }
 
-  @Test func `requests keep the size that they are filled up to`() throws {
+  @Test func `requests keep the size that they are padded to`() throws {
     for body in Self.bodies {
       for size in [Wire.introductionSize, Wire.maximumPlainSize] {
         var message = Self.small
@@ -156,7 +156,7 @@ import Testing
         message.body = .pull(after: after, buckets: .init(repeating: 7, count: count))
         #expect(Wire.encode(message, cluster: Self.cluster)[offset] == flag | foldings << 1)
       }
-      // Of zeros, which a shorter list of buckets would be filled up with.
+      // Zeros, which are what a shorter list of buckets would be padded with.
       message.body = .pull(after: after, buckets: .init(repeating: 0, count: 128))
       for foldings in 4...7 as ClosedRange<UInt8> {
         let bytes = Self.forged(message) { $0[offset] = flag | foldings << 1 }
@@ -175,7 +175,7 @@ import Testing
     }
   }
 
-  @Test func `every truncation with its checksum made good is refused`() {
+  @Test func `every truncation is refused even with a correct checksum`() {
     for message in Self.messages where message.body.kind != .pull {
       let bytes = Wire.encode(message, cluster: Self.cluster)
       for length in 14..<bytes.count {
@@ -197,7 +197,7 @@ import Testing
     }
   }
 
-  @Test func `each refusal has its reason`() {
+  @Test func `each dropped datagram gets the right drop reason`() {
     let bytes = Wire.encode(Self.small, cluster: Self.cluster)
     #expect(Self.dropReason([]) == .malformed)
     #expect(Self.dropReason([UInt8]("hello".utf8)) == .malformed)
@@ -219,7 +219,7 @@ import Testing
     Self.check(.malformed) { $0[84] = 1 }
   }
 
-  @Test func `an IPv4 address in IPv6 clothes is refused, or one member would have two spellings`() {
+  @Test func `an IPv4-mapped IPv6 address is refused, or one member would have two spellings`() {
     var message = Self.small
     message.body = .ack
     message.sender.address = Self.v6
@@ -255,7 +255,7 @@ import Testing
     }
   }
 
-  @Test func `random bytes are refused and never trap, also when all but the body is right`() throws {
+  @Test func `random bytes are refused and never trap, even with a valid header and checksum`() throws {
     var generator = Generator(seed: 7)
     for _ in 0..<4_000 {
       let random = (0..<generator.below(200)).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
