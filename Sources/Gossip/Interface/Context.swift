@@ -24,6 +24,9 @@ struct Context: Equatable, Sendable {
 
   var ceiling: Ceiling { Ceiling(wall: now.wall, released: settings.released) }
 
+  /// The rules by which tombstones leave the member list now.
+  var retention: Retention { Retention(ourselves: ourselves, settings, ceiling: ceiling.forHearsay) }
+
   /// Our record of ourselves.
   var ownRecord: Record { members[ownIndex].record }
 
@@ -47,38 +50,6 @@ struct Context: Equatable, Sendable {
   func isUnreached(_ address: Address) -> Bool {
     members.index(of: address).map { members[$0].isActive && !members[$0].isReached } ?? false
   }
-
-  /// Whether there is room for one more member. Drops the oldest tombstone if necessary.
-  mutating func makeRoom() -> Bool {
-    guard members.count >= settings.maximumMembers else { return true }
-    let tombstones = (0..<members.count).filter { !members[$0].isActive && members[$0].address != ourselves }
-    guard let oldest = tombstones.min(by: { members[$0].since < members[$1].since }) else { return false }
-    members.remove(at: oldest)
-    return true
-  }
-
-  /// Removes members that have been gone for long enough that we need not list them any more, and returns them.
-  mutating func forgetMembers() -> [Member] {
-    guard members.tombstones > 0 else { return [] }
-    var forgotten: [Member] = []
-    for index in (0..<members.count).reversed() where isForgotten(members[index]) && index != ownIndex {
-      forgotten.append(members[index])
-      members.remove(at: index)
-    }
-    return forgotten
-  }
-
-  private func isForgotten(_ member: Member) -> Bool {
-    // Only the member itself can have claimed an incarnation that no clock can reach. If the member is gone, its next
-    // process starts with a lower one, so we forget the tombstone soon, or it would keep the member out.
-    let isAbsurd = member.incarnation > ceiling.forHearsay
-    let lifetime = isAbsurd ? min(settings.tombstoneLifetime, Context.absurdLifetime) : settings.tombstoneLifetime
-    return !member.isActive && time - member.since > lifetime
-  }
-
-  /// The lifetime of such a tombstone: longer than rumours travel. Such a member is kept out for a minute instead of an
-  /// hour.
-  private static let absurdLifetime: Duration = .seconds(60)
 
   /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
   /// on this machine. It means the same thing to all nodes only if they all advertise one; otherwise only the member's

@@ -97,6 +97,21 @@ package struct Membership: Equatable, Sendable {
     roundTrip.measured(elapsed, at: now)
   }
 
+  /// Forgets that members hold stamps of a generation above this one.
+  /// - Returns: the greatest of the other stamps that active members hold; nil if we know none.
+  mutating func forgetStamps(above ceiling: UInt64) -> Stamp? {
+    var best: Stamp?
+    for index in list.indices {
+      guard let stamp = list[index].stamp else { continue }
+      if stamp.generation > ceiling {
+        list[index].forgetStamp()
+      } else if list[index].isActive {
+        best = max(best ?? stamp, stamp)
+      }
+    }
+    return best
+  }
+
   /// The bucket of an address. It depends on the address alone, so that two nodes look for a member in the same one.
   static func bucket(of address: Address) -> Int { Int(hash(of: address) % UInt64(Membership.bucketCount)) }
 

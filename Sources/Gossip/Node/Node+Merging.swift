@@ -106,7 +106,7 @@ extension Node {
 
   /// Adds a member that was not in the list and has just answered us.
   private mutating func admit(_ record: Record, because reason: Reason) {
-    guard context.makeRoom() else { return counters.drop(.full) }
+    guard context.retention.makePlace(in: &context.members) else { return counters.drop(.full) }
     var alive = record
     alive.state = .alive
     _ = context.members.insert(Member(record: alive, since: context.time))
@@ -163,23 +163,6 @@ extension Node {
   mutating func spread(_ claim: Rumours.Claim, because cause: Push.Cause = .membership) {
     rumours.add(claim, limit: 2 * context.settings.maximumMembers)
     push.changed(cause, at: context.time, context.settings)
-  }
-
-  /// After a stop longer than others remember us, our list is a list of strangers: we join again as at the start.
-  mutating func rejoin() {
-    for index in (0..<context.members.count).reversed() where context.members[index].address != context.ourselves {
-      if context.members[index].isActive {
-        book.add(
-          context.members[index].address, at: context.time, context.settings, using: &generator)
-      }
-      context.members.remove(at: index)
-    }
-    suspicions.removeAll()
-    relays.removeAll()
-    probe.cancel()
-    antiEntropy.restart(at: context.time, context.settings, canJoin: book.count > 0)
-    book.restart(at: context.time)
-    summaries.changed()
   }
 
   // MARK: Suspicion and death
@@ -260,6 +243,31 @@ extension Node {
     spread(Rumours.Claim(record, accuser: context.ourselves, hasEvidence: suspicion.evidence == .seen))
   }
 
+  // MARK: Evidence from connections
+
+  /// A member's HTTP port refused our notify.
+  mutating func noteRefusedConnection(by address: Address) {
+    if ticker.refused(by: address, context) { probe.prioritize(address, context) }
+  }
+
+  /// A member answered our notify, so its process is running.
+  mutating func noteDeliveredNotify(to address: Address) {
+    ticker.delivered(to: address)
+    suspicions.answeredNotify(address)
+  }
+
+  /// The connection to a member that we watch has ended.
+  mutating func noteLostConnection(to address: Address) {
+    sentinels.lostConnection(to: address, context)
+    suspicions.heardOfEvidence(against: address, context)
+  }
+
+  /// A member's port accepted or refused the connection that we dialled.
+  mutating func notePort(at address: Address, isOpen: Bool) {
+    sentinels.portAnswered(address, isOpen: isOpen)
+    suspicions.portAnswered(address, isOpen: isOpen, at: context.time)
+  }
+
   // MARK: Ourselves
 
   /// Another node sent a record of us. Returns our own record if theirs is older, or if we just refuted it.
@@ -284,12 +292,5 @@ extension Node {
     emit(.report(.refuted(record.state.status, incarnation: own.incarnation)))
     spread(Rumours.Claim(own, accuser: nil))
     return true
-  }
-
-  /// An active member pinged us, and so reached us at the address that we advertise.
-  mutating func reached(by member: Address) {
-    reachability.reached(by: member, at: context.time, into: &outbox)
-    flush()
-    announceReadiness()
   }
 }

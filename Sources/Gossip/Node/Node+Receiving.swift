@@ -96,122 +96,98 @@ extension Node {
     }
   }
 
-  // MARK: Connections
-
-  /// A member's HTTP server, or the kernel that closed it, said something about the member's process.
-  mutating func handleConnection(_ event: Event) {
-    switch event {
-    case .connectionRefused(let address):
-      if ticker.refused(by: address, context) { probe.prioritize(address, context) }
-    case .notifyDelivered(let address):
-      ticker.delivered(to: address)
-      suspicions.answeredNotify(address)
-    case .connectionEnded(let address):
-      sentinels.lostConnection(to: address, context)
-      suspicions.heardOfEvidence(against: address, context)
-    case .portAnswered(let address, let isOpen):
-      sentinels.portAnswered(address, isOpen: isOpen)
-      suspicions.portAnswered(address, isOpen: isOpen, at: context.time)
-    default: break
-    }
-  }
-
-  // MARK: Ourselves and strangers
-
-  /// A datagram whose sender names our own address: ours came back, or another process claims our address.
-  private mutating func receivedFromOurselves(_ message: Message, _ source: Address, size: Int) {
-    let request = pending.find(message.nonce)
-    if case .notice(let refused) = message.body, let request, [.join, .reach].contains(request.purpose) {
-      // The owner of the address that we advertise sent the notice, from that very address.
-      receivedNotice(refused, by: source, request.nonce)
-    } else if message.sender.incarnation == context.ownIncarnation {
-      guard message.body == .join, let request else { return }
-      book.metOurselves(at: request.target)
-      readyIfAllSeedsAreOurselves()
-    } else if message.body == .join, size >= Wire.introductionSize, source != context.ourselves,
-      admission.admits(source, isKnown: false, at: context.time)
-    {
-      sendNotice(.taken, to: source, nonce: message.nonce)
-    } else {
-      counters.drop(.address)
-    }
-  }
-
-  /// A datagram from somebody whom we do not recognise: a newcomer, a member that restarted, or a liar.
-  private mutating func receivedFromStranger(_ message: Message, _ source: Address, size: Int) {
-    guard !message.body.isAnswer else { return }
-    let address = message.sender.address
-    let isKnown = source == address && expects(source)
-    // A long one may make us verify its sender, which has a limit of its own.
-    let isPing = message.body.kind == .ping && size < Wire.introductionSize
-    guard admission.admits(source, isKnown: isKnown, isPing: isPing, at: context.time) else {
-      return challenge(message, from: source, size: size)
-    }
-    let isListed = context.members.index(of: address) != nil
-    // What it sent pays for verifying it first, unless it has restarted and verifies us: then our answer is more urgent.
-    let isIntroduction = size >= Wire.introductionSize
-    let join = isIntroduction && message.body == .join ? message.nonce : nil
-    let ping = Wire.pingSize(of: address, from: context.ourselves)
-    var verifying = isListed && !message.sender.wantsIntroduction ? ping : 0
-    if isIntroduction { verifying = Wire.answerSize(from: address) + Node.recordSize(in: message) }
-    let notice = join == nil ? 0 : Wire.answerSize(from: context.ourselves)
-    guard let spent = answerStranger(message, source, room: size - verifying - notice) else { return }
-    guard context.canVerify(address, seenAt: source) else {
-      counters.drop(.address)
-      if let join { sendNotice(.unreachable, to: source, nonce: join) }
-      return
-    }
-    let credit = size - spent - notice
-    let claim = Verifications.Claim(
-      incarnation: message.sender.incarnation, source: source, join: join, credit: credit)
-    if isIntroduction {
-      verifications.verify(
-        address, because: .claimed, claim: claim, expecting: Node.recordSize(in: message), context)
-    } else if isListed, credit >= ping {
-      verifications.verify(address, because: .unrecognised, context)
-    }
-  }
-
-  /// Whether we have reason to expect datagrams from an address that belongs to no active member: it belongs to a seed,
-  /// to another entry that we contact until it answers, or to a member that is dead here and may be alive.
-  private func expects(_ address: Address) -> Bool {
-    context.members.index(of: address) != nil || book.contains(address)
-  }
-
-  /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
-  private mutating func challenge(_ message: Message, from source: Address, size: Int) {
-    let address = message.sender.address
-    guard message.body == .join, size >= Wire.introductionSize, !context.isActive(address),
-      context.canVerify(address, seenAt: source),
-      let nonce = admission.challenge(address, from: source, at: context.time)
-    else { return counters.drop(.flood) }
-    var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
-    ping.isStranger = true
-    // Not the size in the `join`: somebody else may have sent it with a short name, leaving the answer no room.
-    ping.expectedRecord = Wire.largestRecord
-    send(ping)
-  }
-
-  /// The challenge that this answers, as if we had stored it; nil if it answers none, or if too many others answer theirs.
-  private mutating func challengeAnswered(by message: Message) -> PendingRequests.Request? {
-    let address = message.sender.address
-    guard message.body == .ack, !context.isActive(address),
-      admission.isChallenge(message.nonce, to: address, at: context.time)
-    else { return nil }
-    guard admission.admitsProven(address, at: context.time) else {
-      counters.drop(.flood)
-      return nil
-    }
-    return PendingRequests.Request(
-      nonce: message.nonce, target: address, purpose: .verification, asked: context.time)
+  /// A member's datagram came from another address than it advertises: it is behind a port mapping, or has several
+  /// addresses. That does no harm, but explains what an operator sees in a packet capture.
+  private mutating func noteSource(_ source: Address, of member: Address) {
+    guard let index = context.members.index(of: member), !context.members[index].isElsewhere else { return }
+    context.members.observe(at: index) { $0.spokeFromElsewhere() }
+    emit(.report(.memberElsewhere(name: context.members[index].name, member, source: source)))
   }
 }
 
-// MARK: Answers to requests of ours
+// MARK: Requests of members
+
+extension Node {
+  /// Answers the request in a datagram, or else sends what we owe its sender.
+  private mutating func answerRequest(in message: Message, _ reply: Reply, limit: Int) {
+    var reply = reply
+    let sender = message.sender.address
+    if message.sender.wantsIntroduction { reply.records.append(context.ownRecord) }
+    switch message.body {
+    case .ping(let target):
+      respond(target == context.ourselves ? .ack : .misdirected, reply, to: sender)
+      if target == context.ourselves { reached(by: sender) }
+    case .join:
+      respond(.ack, reply, to: sender)
+    case .pingRequest(let target, let deadline):
+      let reason = relays.accept(
+        target, for: sender, deadline: deadline, nonce: message.nonce, context, into: &outbox)
+      if let reason { counters.drop(reason) }
+      flush()
+      sendOwedUpdates(message, reply)
+    case .pull(let after, let buckets):
+      sendPage(to: reply.source, sender, nonce: message.nonce, after: after, buckets, limit: limit)
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice:
+      sendOwedUpdates(message, reply)
+    }
+  }
+
+  private mutating func respond(_ body: Message.Body, _ reply: Reply, to recipient: Address) {
+    var answer = Outgoing(body: body, destination: reply.source, nonce: reply.nonce, recipient: recipient)
+    answer.first = reply.records
+    send(answer)
+  }
+
+  /// Sends what we owe to a sender that gets no other answer now: a newer stamp, or newer claims.
+  private mutating func sendOwedUpdates(_ message: Message, _ reply: Reply) {
+    // A newer write may overtake direct mail, which then says nothing about what its sender holds now. If each receiver answered
+    // it, a stream of writes would cost half as many datagrams again. But whoever is further behind must hear of it at once.
+    let isOvertaken = message.body == .directMail && message.stamp.generation + 2 >= register.stamp.generation
+    let isOlder = message.stamp < register.stamp && !isOvertaken
+    guard isOlder || !reply.records.isEmpty, push.allowsReply(at: context.time) else { return }
+    var news = Outgoing(body: .gossip, destination: reply.source, recipient: message.sender.address)
+    news.first = reply.records
+    news.limit = reply.limit
+    send(news)
+  }
+
+  /// Sends a page: the records of the buckets that differ, in address order.
+  /// - Returns: how many bytes it has.
+  @discardableResult
+  mutating func sendPage(
+    to source: Address, _ recipient: Address, nonce: UInt64, after: Address?, _ buckets: [UInt64], limit: Int
+  ) -> Int {
+    guard !antiEntropy.isRestarting else { return 0 }
+    let limit = min(limit, Wire.maximumPlainSize)
+    // The rest of the page is the longest header, and an accusation of the asker, which goes first.
+    let accusation = accusation(of: recipient).map { Wire.size(of: $0) } ?? 0
+    let suspicions = suspicions
+    let page = AntiEntropy.makePage(
+      for: recipient, after: after, buckets, room: limit - AntiEntropy.pageOverhead - accusation,
+      of: context.members, prepare: { suspicions.withAccuser($0) })
+    var answer = Outgoing(body: .page(more: page.more), destination: source, nonce: nonce, recipient: recipient)
+    answer.first = page.records
+    answer.limit = limit
+    answer.isStranger = true
+    return send(answer)
+  }
+
+  /// What we still owe the sender of the current datagram.
+  private struct Reply {
+    let source: Address
+    let nonce: UInt64
+    /// The size limit of a datagram that it did not ask for; nil means the usual limit for members.
+    let limit: Int?
+    /// The records that we owe it: our own, if it accused us, and those for which its claims are older.
+    var records: [Record] = []
+  }
+}
+
+// MARK: Answers to our requests
 
 extension Node {
   /// An answer came to a request of ours.
-  mutating func answered(
+  private mutating func answered(
     _ request: PendingRequests.Request, _ message: Message, from source: Address, learnt: Bool
   ) {
     let sender = message.sender.address

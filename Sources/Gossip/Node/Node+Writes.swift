@@ -183,15 +183,7 @@ extension Node {
     let ceiling = context.ceiling.forMembers
     guard register.stamp.generation > ceiling else { return }
     let givenUp = register.stamp
-    var best: Stamp?
-    for index in 0..<context.members.count {
-      guard let stamp = context.members[index].stamp else { continue }
-      if stamp.generation > ceiling {
-        context.members.observe(at: index) { $0.forgetStamp() }
-      } else if context.members[index].isActive {
-        best = max(best ?? stamp, stamp)
-      }
-    }
+    let best = context.members.forgetStamps(above: ceiling)
     let stamp = best ?? Stamp(generation: 1, value: givenUp.value)
     let verdict = register.giveUp(for: stamp, at: context.time)
     for request in writes.abandon() { emit(.answer(request, .aboveCeiling(ceiling))) }

@@ -5,10 +5,10 @@
 // in every process, and a thousand nodes run in one simulation.
 //
 // The parts own their state and know nothing about each other. `Node` only joins them: it hands a part what it may read
-// (`Context`), carries its decisions to the parts that they concern, and empties the outbox. Events and timers are
-// handled here, received datagrams in `Node+Receiving`, claims about members in `Node+Merging`, the value in `Node+Writes`, outgoing
-// datagrams in `Node+Sending`, and readiness and queries in `Node+Status`. Rejected: parts that call each other through protocols, which hides
-// that they all change one member list.
+// (`Context`), carries its decisions to the parts that they concern, and empties the outbox. This file dispatches events
+// and timers. `Node+Receiving` handles members' datagrams, `Node+Joining` strangers and readiness, `Node+Merging` claims
+// and suspicions, `Node+Writes` the value, and `Node+Output` everything that comes out. Rejected: parts that call each
+// other through protocols, which hides that they all change one member list.
 
 /// One node of a cluster.
 package struct Node: Equatable, Sendable {
@@ -136,7 +136,10 @@ package struct Node: Equatable, Sendable {
       book.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
       flush()
       noteLookUp()
-    case .connectionRefused, .notifyDelivered, .connectionEnded, .portAnswered: handleConnection(event)
+    case .connectionRefused(let address): noteRefusedConnection(by: address)
+    case .notifyDelivered(let address): noteDeliveredNotify(to: address)
+    case .connectionEnded(let address): noteLostConnection(to: address)
+    case .portAnswered(let address, let isOpen): notePort(at: address, isOpen: isOpen)
     case .copiesWanted(let stamp, let goal, let time, let request):
       handleCopiesWanted(stamp, goal, within: time, request)
     case .copiesUnwanted(let request): copies.end(request, at: context.time)
@@ -280,7 +283,9 @@ extension Node {
 
   private mutating func forget() {
     forgetAt = context.time + Node.forgetInterval
-    for member in context.forgetMembers() { emit(.report(.memberForgotten(name: member.name, member.address))) }
+    for member in context.retention.forgetExpired(in: &context.members, at: context.time) {
+      emit(.report(.memberForgotten(name: member.name, member.address)))
+    }
   }
 
   /// How often we look for tombstones to forget; six seconds more or less do not matter here.
