@@ -181,7 +181,7 @@ class Node(Host):
         return [datetime.datetime.fromisoformat(time.replace("Z", "+00:00")).timestamp() for time in times]
 
     def declared_dead(self, name, since):
-        """When it did after this time. The line comes a moment later than the list changes."""
+        """When it declared this member dead, after `since`. The log line comes a moment after the list changes."""
         until(lambda: self.deaths(name)[-1:] > [since], 60, f"{self.name} logs that {name} is dead")
         return self.deaths(name)[-1]
 

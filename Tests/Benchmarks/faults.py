@@ -1,4 +1,4 @@
-"""What the network and the machine do to a cluster, and what shows then."""
+"""Faults of the network and the machine, and their visible effects on a cluster."""
 
 import contextlib
 import signal
@@ -69,7 +69,7 @@ def false_alarms(cluster, minutes, what):
 
 @contextlib.contextmanager
 def busy_processes(count):
-    """So many busy processes beside the cluster."""
+    """Runs `count` busy processes beside the cluster."""
     burning = [subprocess.Popen(["sh", "-c", "while :; do :; done"]) for _ in range(count)]
     try:
         yield

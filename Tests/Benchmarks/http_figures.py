@@ -14,11 +14,11 @@ import time
 
 ROUNDS = 7             # The machine does other things too: a median of seven survives three bad rounds.
 ROUND_SECONDS = 2      # Some 50,000 requests. A longer round is only more likely to be disturbed.
-COUNTED = 3200         # Requests under valgrind: with so many, one of the node's own datagrams is less than 1 %.
+COUNTED = 3200         # Requests under valgrind: with this many, one of the node's own datagrams is less than 1 %.
 MIXED_SECONDS = 10
 IDLE_SECONDS = 20      # 50 probe periods.
 STARTS, JOINS, TOGETHER = 20, 10, 5
-CALM_SECONDS = 8       # By then a node has given back the pages that only its start needed (after 5 s).
+SETTLE_SECONDS = 8     # News of the joins travels for a few seconds; after this time the nodes are idle.
 MANY = 1000            # The largest cluster with a figure of its own.
 
 
@@ -125,7 +125,7 @@ def wrk(server, path, seconds, script=None):
     return rate, requests, float(number) * {"us": 1, "ms": 1e3, "s": 1e6}[unit]
 
 
-def hot(binary, responder, _):
+def fast_path(binary, responder, _):
     """The responder, /get and /set in turn, round after round."""
     port = free_port(socket.SOCK_STREAM)
     with Server([responder, str(port)], port) as bare, node(binary) as unum:
@@ -147,7 +147,7 @@ def hot(binary, responder, _):
 
 
 def exact(binary, _, scratch):
-    """Instructions without the kernel, which repeat where times do not."""
+    """Instructions without the kernel. Unlike times, these counts are repeatable."""
     stripped = os.path.join(scratch, "unum")
     # Older releases of valgrind cannot read today's debug symbols, and stop.
     subprocess.run(["strip", "-g", "-o", stripped, binary], check=True)
@@ -218,7 +218,7 @@ def generation(server):
 def memory(binary, *_):
     """Five nodes: at rest, and after every kind of request."""
     with nodes(binary, 5) as cluster:
-        time.sleep(CALM_SECONDS)
+        time.sleep(SETTLE_SECONDS)
         before = [server.processor_seconds() for server in cluster]
         time.sleep(IDLE_SECONDS)
         used = [server.processor_seconds() - first for server, first in zip(cluster, before)]
@@ -275,7 +275,7 @@ def together(binary, *_):
 
 @contextlib.contextmanager
 def company(count):
-    """The address of one of so many nodes in one process, which know each other and seldom probe."""
+    """Runs `count` nodes in one process, which know each other and seldom probe. Yields the address of one."""
     root = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
     subprocess.run(["swift", "build", "-c", "release", "--product", "operations"], cwd=root, check=True,
                    env=os.environ | {"UNUM_COUNTERS": "1"}, stdout=sys.stderr)
@@ -303,7 +303,7 @@ def many(binary, *_):
                 raise Failed(f"{alive:.0f} members after two minutes")
             time.sleep(0.1)
         yield f"{MANY:,} others known", f"after {time.monotonic() - one.started:.1f} s"
-        # By then the node has given pages back again, after listing so many members had brought some in.
+        # Let the node settle after its join, so that the figures are those of an idle node.
         time.sleep(max(0, one.started + 70 - time.monotonic()))
         before = one.processor_seconds()
         time.sleep(IDLE_SECONDS)
@@ -318,4 +318,5 @@ def many(binary, *_):
         yield "resident after ten of them", resident([one])
 
 
-PARTS = {"hot": hot, "exact": exact, "mixed": mixed, "memory": memory, "start": start, "together": together, "many": many}
+PARTS = {"fast-path": fast_path, "exact": exact, "mixed": mixed, "memory": memory, "start": start,
+         "together": together, "many": many}

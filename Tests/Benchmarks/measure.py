@@ -45,7 +45,7 @@ def converge(cluster, sets=SETS):
             if time.monotonic() - start > 30:
                 raise Failed(f"{value} is not on {[node.name for node in waiting]} after 30 s")
         times.append((time.monotonic() - start) * 1000)
-        # Writes are apart, so that each is measured alone, at a random moment of the probe period.
+        # Writes are spaced out, so that each is measured alone, at a random moment of the probe period.
         time.sleep(random.uniform(0.1, 0.3))
     return times
 
@@ -60,7 +60,7 @@ def detect(cluster, kills=KILLS, vanish=False):
             victim.plug(False)
         start = time.time()
         victim.kill()
-        # The logs tell the times. Whoever looks earlier takes time that the nodes need.
+        # The logs give the times. Polling earlier would take processor time that the nodes need.
         time.sleep(1)
         times.append(max(node.declared_dead(victim.name, start) for node in others) - start)
         if vanish:
