@@ -94,16 +94,16 @@ function predicted() {
 
 // The members
 
-const isLive = member => member.status === "alive" || member.status === "suspect";
+const isActive = member => member.status === "alive" || member.status === "suspect";
 
 function roundTrips() {
-  return (view ? view.members : []).filter(isLive).map(member => member.rtt_ms).filter(time => time != null)
+  return (view ? view.members : []).filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
     .sort((a, b) => a - b);
 }
 
 /** Each stamp has its colour: neighbouring generations are far apart, and so are two values of one generation. */
 function colour(member) {
-  if (member.generation == null || !isLive(member)) return "transparent";
+  if (member.generation == null || !isActive(member)) return "transparent";
   let mix = 0;
   for (const letter of member.text) mix = (mix * 31 + letter.charCodeAt(0)) % 997;
   return `hsl(${(member.generation % 3600 * 137.508 + mix * 0.06 + 200) % 360} 62% 52%)`;
@@ -137,7 +137,7 @@ function drawRing(members) {
     node.group.setAttribute("transform", `translate(${80 * Math.cos(angle)} ${80 * Math.sin(angle)})`);
     node.shape.setAttribute("d", shapes[member.status] || shapes.alive);
     node.shape.setAttribute("transform", `scale(${size})`);
-    node.shape.setAttribute("stroke-width", (isLive(member) ? 1 : 2) / size);
+    node.shape.setAttribute("stroke-width", (isActive(member) ? 1 : 2) / size);
     node.shape.setAttribute("fill", colour(member));
     node.halo.setAttribute("r", member.self ? size + 3 : 0);
     node.text.setAttribute("y", size + 9);
@@ -260,13 +260,13 @@ function showRates() {
 
 // The connection
 
-function connected(isLive) {
+function connected(isConnected) {
   const page = document.body.classList;
-  if (isLive) the("link").textContent = "Live";
+  if (isConnected) the("link").textContent = "Live";
   else if (!page.contains("stale")) {
     the("link").textContent = `No connection since ${new Date().toLocaleTimeString()}: this page is out of date`;
   }
-  page.toggle("stale", !isLive);
+  page.toggle("stale", !isConnected);
 }
 
 /** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
