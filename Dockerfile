@@ -27,7 +27,7 @@ RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     deploy/build --product unum --cache-path /var/cache/swiftpm && \
     cp .build/release/unum /unum && \
     install -D --strip /unum /image/usr/bin/unum
-# What a package of the program would also install. "Containers" in deploy/README.md says how to take it out.
+# The files that a package of the program would also install. "Containers" in deploy/README.md says how to copy them out.
 COPY deploy/unum.1 /image/usr/share/man/man1/
 RUN share=/image/usr/share && \
     mkdir -p $share/bash-completion/completions $share/zsh/site-functions $share/fish/vendor_completions.d && \
@@ -53,9 +53,9 @@ RUN apt-get update && \
     apt-get install -y --no-install-recommends curl python3 && \
     rm -rf /var/lib/apt/lists/*
 COPY . .
-# Where the package manager keeps what it has fetched.
+# The package manager's download cache.
 ENV XDG_CACHE_HOME=/var/cache
-# Which check of `.ci/run`: all tests, if nothing else is given.
+# The check of `.ci/run` to run; by default, all tests.
 ARG CHECK=tests
 RUN --mount=type=cache,id=unum-debug,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-asan,target=/src/.build-asan,sharing=locked \

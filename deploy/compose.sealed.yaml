@@ -9,14 +9,14 @@
 x-sealed: &sealed
   environment: {KEY_FILE: /keys/keys}
   volumes:
-    # The directory and not the file: most editors replace a file, and the containers would keep the old one.
+    # Mount the directory, not the file: most editors replace a file, and the containers would keep the old one.
     - type: bind
       source: ./keys
       target: /keys
       read_only: true
       bind: {create_host_path: false}
-  # Docker takes any signal that somebody sends through it for a stop by hand, SIGHUP for new keys as well. After that,
-  # `unless-stopped` would not start the node again.
+  # Docker treats any signal sent through it as a manual stop, even SIGHUP for new keys. After that, `unless-stopped`
+  # would not restart the node.
   restart: always
 
 services:

@@ -7,13 +7,13 @@
 #
 # With `--profile monitoring` before `up` and `down`, they also start and stop Prometheus, on http://localhost:9090.
 #
-# Every node names the same three seeds, so that each knows others, also the first one when it starts again. A node that
+# Every node names the same three seeds, so that each knows other nodes, even the first one after a restart. A node that
 # finds itself among its seeds ignores that entry.
 
 name: unum
 
 x-limited: &limited
-  # The programs need nothing else of the machine but its network.
+  # The programs need nothing from the machine but its network.
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

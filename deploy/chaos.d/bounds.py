@@ -1,4 +1,4 @@
-"""How soon each promise must hold, how often a node may be wrong, and how little a run may have seen: each with its reason.
+"""The bounds of a run, with reasons: how soon promises must hold, how often a node may be wrong, how much a run must see.
 
 All times are in seconds and allow for a machine that is not idle. The protocol needs about 2 s to declare a death (a period
 until the probe, 1.4 s to refute), up to 1 s to contact a node that came back, and milliseconds to spread a value. After a
@@ -11,21 +11,21 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Bounds:
-    # Until all nodes that reach each other hold a value.
+    # The time until all nodes that reach each other hold a value.
     spread: float = 5.0
-    # Until all list a node as what it is.
+    # The time until all nodes list a node with its true status.
     members: float = 6.0
-    # The same for a process that ended, in the median. Its kernel tells those that watch it, and here all know it after 0.1 to
-    # 0.5 s. By pings alone it takes 1.5 s. A single case may take that long: where packets are lost, or a node is unwell.
+    # The same for a process that ended, as a median. Its kernel tells the nodes that watch it, and here all nodes know after
+    # 0.1 to 0.5 s. With pings alone it takes 1.5 s. A single case may take that long if packets are lost or a node is unwell.
     members_ended: float = 1.0
-    # From so many ends on: a single one may fall into a time of heavy loss.
+    # The median is judged only if at least this many processes ended: a single one may end during heavy loss.
     ends: int = 3
     # A node that hears nobody first doubts itself (Lifeguard's local health). Its probes become up to nine times as slow,
     # 3.6 s for each of the others, so that it does not hastily blame others for its own trouble.
     members_alone_each: float = 3.6
-    # Until the lists also show who holds which stamp. A member's stamp comes with its packets, and an idle node hears from
-    # each of the others about once in a round of probes, 0.4 s for each. This is three times that, and comes on top of
-    # `members`.
+    # The time until the lists also show who holds which stamp. A member's stamp comes with its packets, and an idle node
+    # hears from each of the others about once in a round of probes, 0.4 s for each. This is three times that, and comes on
+    # top of `members`.
     copies_each: float = 1.2
     answer: float = 5.0
     ready: float = 6.0
@@ -39,11 +39,11 @@ class Bounds:
     # /readyz, and reads that it leaves unanswered. Under loss and on a stalled machine an active member is a suspect now and
     # then. A node that is wrong most of the time, but never for long enough to miss a bound, is useless all the same.
     mistaken: float = 0.2
-    # That share is judged from so many answers on, some seven seconds' worth: below that, one suspicion would decide it.
+    # That share is judged only after this many answers, some seven seconds' worth: with fewer, one suspicion would decide it.
     answers: int = 20
 
-    # Every node is looked at three times a second and about ten writes a second are acknowledged. A run that saw less than
-    # a sixth of that has checked nothing, whatever it found.
+    # The script reads every node three times a second, and nodes acknowledge about ten writes a second. A run that saw less
+    # than a sixth of that has checked nothing, whatever it found.
     looks_each: float = 0.5
     writes: float = 1.5
     # Events and hops of each watcher. It hops more than once a second and gets several events, but far fewer are enough:
@@ -51,9 +51,9 @@ class Bounds:
     watched_each: float = 0.05
 
     def copies(self, count):
-        """Until all lists show what all members hold, in a cluster of so many."""
+        """The time until all lists show what all members hold, in a cluster of `count` nodes."""
         return self.members + self.copies_each * (count - 1)
 
     def members_alone(self, count):
-        """Until a node that hears nobody lists all others as gone, in a cluster of so many."""
+        """The time until a node that hears nobody lists all others as gone, in a cluster of `count` nodes."""
         return self.members + self.members_alone_each * (count - 1)

@@ -10,9 +10,9 @@ import socket
 TIMEOUT = 2.0
 # Just after its start a node holds a write until it knows the cluster's value, for at most 2.4 s.
 WRITE_TIMEOUT = 5.0
-# How often a watcher that hears nothing looks whether it still wants to.
+# How often a watcher that hears nothing checks whether it should keep watching.
 GLANCE = 0.05
-# A node runs some ten thousand events again in a second.
+# A node replays some ten thousand events a second.
 TRACE_TIMEOUT = 30.0
 
 
@@ -29,7 +29,7 @@ class Contradiction(Unanswered):
 
 
 def ask(address, path, method="GET", timeout=TIMEOUT, most=1 << 20):
-    """Status, headers and text of an answer, which is cut after so many bytes."""
+    """The status, headers and text of an answer, which is cut off after `most` bytes."""
     connection = http.client.HTTPConnection(*address, timeout=timeout)
     try:
         connection.request(method, path, headers={"Connection": "close"})
@@ -66,9 +66,9 @@ def members(address):
 
 
 def watch(address, seen, stays):
-    """The stamps that a node sends to a watcher that has seen this one, until the stream ends or the watcher stays no more.
+    """The stamps that a node sends to a watcher that has seen `seen`, until the stream ends or the watcher moves on.
 
-    `http.client` cannot read on after a silence, so this reads the socket itself.
+    `http.client` cannot continue to read after a timeout, so this function reads the socket itself.
     """
     request = f"GET /watch HTTP/1.1\r\nHost: {address[0]}\r\nConnection: close\r\nLast-Event-ID: {seen[0]}.{seen[1]}\r\n\r\n"
     rest, is_answered = b"", False

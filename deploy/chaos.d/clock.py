@@ -1,9 +1,9 @@
 """Gives one process a wrong clock.
 
-The kernel has a single wall clock for everybody; time namespaces only have clocks of their own for the time since the start
-of the machine. So libfaketime stands between the program and the C library, which the program loads as any other does, and
-answers with another time. Only the wall clock is wrong: intervals must stay right, as they do when a machine's time is set
-wrong. Rejected: an option of the program itself, which nobody should find in a database.
+The kernel has a single wall clock for all processes; time namespaces only offset the clocks that count from boot. So
+libfaketime sits between the program and the C library, which the program loads dynamically like any other program, and
+returns a different time. Only the wall clock is wrong: intervals must stay right, as they do when a machine's time is set
+wrong. Rejected: an option in the program itself, which has no place in a database.
 """
 
 import glob
@@ -11,7 +11,7 @@ import re
 import time
 from datetime import datetime, timezone
 
-# A wrong clock is out by an hour. What a process wrote in the last minutes shows which clock it has.
+# A wrong clock is off by an hour. The lines that a process logged in the last minutes show which clock it has.
 TOLERANCE = 600
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
 
@@ -28,7 +28,7 @@ def variables(**how):
 
 
 def shows(log, seconds):
-    """Whether a log has lines of a clock that is wrong by so many seconds now."""
+    """Whether a log has lines from a clock that is now wrong by `seconds`."""
     expected = time.time() + seconds
     times = (datetime.fromisoformat(text).replace(tzinfo=timezone.utc).timestamp() for text in STAMP.findall(log))
     return any(abs(it - expected) < TOLERANCE for it in times)

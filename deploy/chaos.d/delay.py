@@ -24,8 +24,8 @@ PACKET_HEADER, VERDICT_HEADER = 1, 2
 CONFIG_COMMAND, CONFIG_PARAMETERS, CONFIG_LENGTH = 1, 2, 3
 BIND, COPY_META, ACCEPT = 1, 1, 1
 ERROR = 2
-# The numbers of our messages tell what an error is about. Without the queue nothing would be delayed; but a packet that is
-# gone, because the node's namespace or its queue overflowed, needs no verdict.
+# Our messages are numbered, so that we can tell which one an error is about. Without the queue nothing would be delayed; but
+# a packet that is gone, because the node's namespace or its queue overflowed, needs no verdict.
 SETTING, DECISION = 1, 2
 # More packets than a node gets in a second. Beyond that the kernel drops packets, as a full router does.
 LONGEST_QUEUE = 4096

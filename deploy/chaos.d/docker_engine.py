@@ -10,11 +10,11 @@ import uuid
 import clock
 from engine import HTTP_PORT, KEYS, Engine, EngineError, command
 
-# Docker's default. A node takes five seconds at most to leave, and DRAIN_SECONDS before.
+# Docker's default. A node drains for DRAIN_SECONDS, and then takes at most five seconds to leave.
 STOP_SECONDS = 10
-# Networks of other runs may be in the way, so this many are tried.
+# Networks of other runs may be in the way, so we try this many subnets.
 SUBNETS = 32
-# Seconds until the library reads the time's offset again. A clock that was started wrong stays so.
+# Seconds until the library rereads the time offset. A clock that starts wrong stays wrong.
 FOR_EVER = 10**6
 
 
@@ -41,7 +41,7 @@ class DockerEngine(Engine):
             variables = [word for pair in self.environment(node).items() for word in ("--env", "=".join(pair))]
             # A volume without a name lasts as long as its container, whose process may end and start again.
             volumes = ["--volume", self.data(node)] if self.keeps else []
-            # The directory and not the file, which is replaced: a container would keep the old one.
+            # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
             volumes += ["--volume", f"{self.key_directory(node)}:/keys:ro"] if self.seals else []
             command(
                 "docker", "create", "--name", self.name(node), "--label", self.label, "--hostname", f"n{node + 1}",
@@ -52,7 +52,7 @@ class DockerEngine(Engine):
         command("docker", "start", *(self.name(node) for node in range(self.count)))
 
     def _clock(self, node):
-        """What lets a container start with a wrong clock, though neither its image nor its settings can change any more.
+        """The options that let a container restart with a wrong clock, although its image and settings can no longer change.
 
         The C library loads whatever `/etc/ld.so.preload` names. That is a file of ours, which is empty until `start` is to
         set the clock wrong.
@@ -78,7 +78,7 @@ class DockerEngine(Engine):
             said = command("sh", "-c", '"$@" 2>&1', "sh", *run, "--env", "HTTP_ADDR=none", self.image, check=False)
             del self.skews[0]
             self._set_clock(0)
-            # Only this complaint shows that the program ran. A loader has many words for a library that does not fit, and
+            # Only this complaint shows that the program ran. A loader has many messages for a library that does not fit, and
             # after some of them the program runs without it.
             if "HTTP_ADDR=none" not in said or "cannot be preloaded" in said:
                 first = next(iter(said.splitlines()), "the program said nothing")
@@ -91,7 +91,7 @@ class DockerEngine(Engine):
     def _set_clock(self, node):
         seconds = self.skews.get(node)
         for name, text in (("preload", "/clock/libfaketime.so" if seconds else ""), ("offset", f"{seconds or 0:+d}s")):
-            # Written in place: the container has this very file.
+            # Write in place, because the container has mounted this exact file.
             with open(os.path.join(self._clock_files(node), name), "w", encoding="utf-8") as file:
                 file.write(text + "\n")
 

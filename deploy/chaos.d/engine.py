@@ -19,8 +19,8 @@ KEYS = "keys"
 # Three seeds. With only one, a node that starts while that one is down would have to wait for it.
 SEEDS = 3
 QUEUE = 7
-# Loses a packet on its way out in silence, as a real line does: it waits for a reader that is not there. DROP would tell the
-# program that it may not send.
+# Drops an outgoing packet silently, as a real network does: the packet waits for a reader that does not exist. DROP would
+# tell the program that it may not send.
 LOSE = "-j NFQUEUE --queue-num 8"
 # How long a node that is asked to stop still serves, in whole seconds: the least that lets clients write to it meanwhile.
 DRAIN_SECONDS = 1
@@ -58,7 +58,7 @@ class Engine:
         self.gossip = ipaddress.ip_network("10.77.0.0/24")
         self.delays = {}
         self.broken = set()
-        # By how many seconds the clocks of nodes are wrong that are started from now on.
+        # The clock error, in seconds, of each node that starts from now on.
         self.skews = {}
 
     # What each engine does in its own way.
@@ -92,7 +92,7 @@ class Engine:
         raise NotImplementedError
 
     def hang_up(self, node):
-        """Sends SIGHUP, which lets a node read its keys again. A process that has ended meanwhile is no error."""
+        """Sends SIGHUP, which makes a node reload its keys. It is not an error if the process has ended meanwhile."""
         raise NotImplementedError
 
     def disconnect(self, node):
@@ -100,7 +100,7 @@ class Engine:
         raise NotImplementedError
 
     def connect(self, node):
-        """Gives it back."""
+        """Gives the gossip network back."""
         raise NotImplementedError
 
     def client_address(self, node):
@@ -143,7 +143,7 @@ class Engine:
             "CLUSTER_ADDR": ",".join(self.gossip_address(seed) for seed in seeds),
             "CLUSTER_NAME": "chaos",
             "LOG_LEVEL": "debug",
-            # We ask for what a node did from outside of its container.
+            # We request traces from outside the node's container.
             "TRACE_FROM": "any",
             "DRAIN_SECONDS": str(DRAIN_SECONDS),
         }
@@ -153,7 +153,7 @@ class Engine:
         return os.path.join(self.directory, f"n{node + 1}.keys")
 
     def give_keys(self, node, keys):
-        """Replaces the file of keys at once, because the node may start at any moment and must not read half of it."""
+        """Replaces the key file atomically, because the node may start at any moment and must not read half of it."""
         directory = self.key_directory(node)
         os.makedirs(directory, exist_ok=True)
         path = os.path.join(directory, "new")
@@ -180,7 +180,7 @@ class Engine:
         return reasons
 
     def shape(self, node, loss, delay, seed):
-        """Drops this share of the packets each way, and holds incoming ones back for up to so many milliseconds."""
+        """Drops the share `loss` of the packets each way, and delays incoming ones by up to `delay` milliseconds."""
         sometimes = f"-m statistic --mode random --probability {loss / 100}"
         rules = [f"-A INPUT -s {self.gossip} {sometimes} -j DROP", f"-A OUTPUT -d {self.gossip} {sometimes} {LOSE}"]
         if delay:

@@ -1,4 +1,4 @@
-"""Does to the nodes what the plan says, and records what is true of them from then on.
+"""Applies the plan's faults to the nodes, and records their true state from then on.
 
 Each method is an action of the plan, for one node or for several at once. Only this file knows which nodes still reach each
 other during a fault.
@@ -10,7 +10,7 @@ import clock
 from truth import CHANGING, DOWN, PAUSED, TOGETHER, UP
 
 
-# What asks a node to stop. That takes a second and more, and the faults of other nodes do not wait for it.
+# The actions that ask a node to stop. Stopping takes a second or more, and the faults of other nodes do not wait for it.
 SLOW = {"stop", "restart", "skew", "sync"}
 
 
@@ -19,7 +19,7 @@ class Faults:
         self.engine, self.truth, self.report, self.watch, self.seed = engine, truth, report, watch, seed
         self.keys, self.rotations = keys, []
         self.counts = {}
-        # For each node the thread that does something slow to it.
+        # For each node, the thread that runs a slow action on it.
         self.slow = {}
 
     def do(self, step):
@@ -34,7 +34,7 @@ class Faults:
             act(step.nodes, *step.parameters)
 
     def finish(self, nodes):
-        """Waits until nothing slow happens to these nodes any more."""
+        """Waits until all slow actions on these nodes have finished."""
         for node in nodes:
             if thread := self.slow.pop(node, None):
                 thread.join()
@@ -58,7 +58,7 @@ class Faults:
         self._change(nodes, lambda: self.engine.kill(*nodes), DOWN)
 
     def stop(self, nodes):
-        """Whoever is asked to stop has the time to pass on what it holds. A client writes to it until it closes its port.
+        """A node that is asked to stop has time to pass on what it holds. A client writes to it until it closes its port.
 
         Returns the last stamp that the client was given.
         """

@@ -1,11 +1,11 @@
 """Takes what was observed of the nodes, and says which promises it breaks.
 
-It asks nobody anything and knows no engine, so a test can hand it whatever a faulty node might answer.
+The judge sends no requests and knows no engine, so a test can hand it whatever a faulty node might answer.
 
-A single wrong list of members proves nothing: nodes refute suspicions under loss, and machines stall. So a list may be
-wrong for a while after each change of either of the two nodes concerned, and now and then later. The same goes for reads
-without an answer, and for /readyz. What is wrong about a value is wrong at once: no delay can make a value that nobody
-wrote, or a stamp that goes down.
+A single wrong list of members proves nothing: nodes refute suspicions under loss, and machines stall. So a list may be wrong
+for a while after each change of either of the two nodes concerned, and now and then later. The same goes for reads without an
+answer, and for /readyz. But a wrong value is a violation at once: no delay can explain a value that nobody wrote, or a stamp
+that goes down.
 """
 
 import statistics
@@ -16,7 +16,7 @@ import client
 from engine import UDP_PORT
 from truth import CHANGING, DOWN, UP
 
-# What every cluster begins with.
+# The stamp that every cluster begins with.
 FIRST = (0, 42)
 ALIVE, GONE = {"alive"}, {"dead", "left", "replaced", None}
 
@@ -49,7 +49,7 @@ class Streak:
     def look(self, constellation, since, is_right, now):
         """Records a check; returns how long it has been wrong, and whether it is right for the first time.
 
-        What was never right has been wrong since the last change, and not just since somebody looked.
+        Something that was never right has been wrong since the last change, not just since the first check.
         """
         if constellation != self.constellation:
             self.constellation, self.wrong_since, self.was_right, self.told = constellation, since, False, False
@@ -99,7 +99,7 @@ class Judge:
         # of them were wrong.
         self.answers = {}
         self.told = set()
-        # When the processes were born that have been ready.
+        # For each node, the start time of the last process that was ready.
         self.ready = [None] * len(addresses)
         # When each node was last seen to reach nobody.
         self.alone = [float("-inf")] * len(addresses)
@@ -132,7 +132,7 @@ class Judge:
     # Events.
 
     def sent(self, node, watcher, seen, stamp):
-        """A node sent a stamp to a watcher, which had seen another one last, there or elsewhere."""
+        """A node sent `stamp` to a watcher whose last stamp, from this node or another, was `seen`."""
         text = f"n{node + 1} sent {stamp} to watcher {watcher}"
         if not self.written.can_be(stamp):
             self._tell_once("invented", node, f"watcher {watcher}", f"{text}, which nobody wrote")
@@ -169,7 +169,7 @@ class Judge:
         self._check_members(look, current, now)
 
     def _check_ready(self, check, look, state, now):
-        """A process has a while from its start until it must be ready. Later it may be unready as long, but not often."""
+        """A process has some time after its start to become ready. Later it may be unready for as long, but not often."""
         node, is_ready, text = look.node, look.ready == 200, f"is {state}, and /readyz answers {look.ready}: {look.why}"
         was_ready = self.ready[node] == state.born
         check("readyz", "unready", now if was_ready else state.born, is_ready, text, self.bounds.ready)
@@ -196,7 +196,7 @@ class Judge:
             self.alone[node] = now
         for subject, state in enumerate(look.states):
             # If the subject changed while we asked, either answer is right. The same goes for a mute node: it hears that
-            # others live, but none answers it.
+            # others are alive, but none of them answers it.
             is_open = current[subject].epoch != state.epoch or state.name == CHANGING or (
                 observer.is_mute and state.name == UP)
             if subject != node and not is_open:
@@ -241,7 +241,7 @@ class Judge:
 
     @property
     def most_mistaken(self):
-        """The greatest share of wrong lists that a node had of another."""
+        """The greatest share of lists in which one node was wrong about another."""
         return max((wrong / answers for (_, what), (answers, wrong) in self.answers.items()
                     if isinstance(what, int) and answers >= self.bounds.answers), default=0.0)
 
@@ -258,7 +258,7 @@ class Judge:
         return was_right, became_right
 
     def _tell_once(self, kind, node, what, text):
-        """What a node says again and again is one fault."""
+        """Reports a fault only once, however often the node repeats it."""
         if (kind, node, what) not in self.told:
             self.told.add((kind, node, what))
             self.violation(kind, text)

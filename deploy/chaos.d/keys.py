@@ -1,7 +1,7 @@
 """Changes the cluster's key while faults go on, as an operator does.
 
-First every node gets the new key beside the old one, then it seals with the new one, and then the old one goes. Each step waits
-until all nodes that run have taken the one before. So whatever one of them seals, the others can open.
+First every node gets the new key beside the old one, then it seals with the new one, and then the old one is removed. Each
+step waits until all running nodes have applied the previous one. So the others can open whatever one of them seals.
 """
 
 import base64
@@ -14,7 +14,7 @@ import time
 import client
 from truth import DOWN, PAUSED, UP
 
-# How often it looks whether nodes have taken their keys.
+# How often we check whether the nodes have loaded their keys.
 GLANCE = 0.1
 # What a node logs at its start and after each change: the name of the key that seals, and how many others it opens with.
 TAKEN = re.compile(r"Keys: ([0-9a-f]{16}) seals all datagrams[^;\n]*(?:; (\d+) more)?")
@@ -32,7 +32,7 @@ def name(key):
 
 class Keys:
     def __init__(self, engine, truth, report, bound, pace=1.0):
-        """`bound` is how long a node that runs may take until it uses new keys."""
+        """`bound` is how long a running node may take to start using new keys."""
         self.engine, self.truth, self.report, self.bound, self.pace = engine, truth, report, bound, pace
         self.key, self.turn = new(), threading.Lock()
 
@@ -50,10 +50,10 @@ class Keys:
             self._step(f"{name(old)} is removed", [self.key], is_last=True)
 
     def _step(self, what, keys, is_last=False):
-        """Returns when all nodes that run use these keys.
+        """Returns when all running nodes use these keys.
 
-        A node that is down reads the file when it starts. One that is paused is told once it goes on, in this step or in the
-        next one, so the last one waits for it.
+        A node that is down reads the file when it starts. A paused node gets the signal once it resumes, in this step or in
+        the next one, so the last step waits for it.
         """
         begun, asked = time.monotonic(), {}
         behind = set(range(self.engine.count))
@@ -78,7 +78,7 @@ class Keys:
         return bool(taken) and taken[-1] == (name(keys[0]), str(len(keys) - 1) if len(keys) > 1 else "")
 
     def _listens(self, node):
-        """A process that has only just started would end at this signal."""
+        """Whether the node is ready for SIGHUP, which would end a process that has only just started."""
         try:
             return client.ask(self.engine.client_address(node), "/livez")[0] == 200
         except client.Unanswered:

@@ -121,7 +121,7 @@ class NetnsEngine(Engine):
         self.processes[node].send_signal(signal.SIGHUP)
 
     def disconnect(self, node):
-        # As in Docker, the address and the routes go away, so that sending fails instead of losing packets in silence.
+        # As in Docker, the address and the routes go away, so that sending fails instead of losing packets silently.
         command(*self.inside(node), "ip", "link", "set", "gossip", "down")
 
     def connect(self, node):

@@ -29,18 +29,18 @@ FAULTS = {
 # have noticed, or that would never be checked.
 SHORT = (0.3, 1.5)
 LONG = (9.0, 13.0)
-# A node that is cut off may take longer to notice, the longer the larger the cluster. So each run begins with one of these
-# cuts that outlasts that bound by so much, if the bound is at most this share of the run: it leaves less room for other
-# faults.
+# A node that is cut off may take longer to notice, especially in a large cluster. So each run begins with one of these cuts,
+# which outlasts that bound by BEYOND seconds. The cut leaves less room for other faults, so it happens only if the bound is
+# at most the share ALONE of the run.
 CUTS = ["disconnect", "forget", "split", "deafen"]
 BEYOND, ALONE = (1.0, 3.0), 0.6
 # How long a node is left alone after a fault: now and then long enough for all to see it alive for the whole bound.
 REST = (1.0, 12.0)
-# Where nodes have disks, all of them are killed at once about so often, in seconds.
+# If nodes have disks, the rough interval in seconds at which all of them are killed at once.
 BLACKOUT = 15
-# Where nodes seal their datagrams, the cluster gets a new key about so often, in seconds.
+# If nodes seal their datagrams, the rough interval in seconds at which the cluster gets a new key.
 ROTATION = 20
-# An hour is what a wrong time zone or a virtual machine that slept costs. Members promise to bear a day.
+# A wrong time zone or a suspended virtual machine puts a clock off by an hour. Nodes promise to tolerate a day.
 SKEW = 3600
 
 
@@ -63,7 +63,8 @@ def make(rng, nodes, seconds, bounds=Bounds()):
     steps, busy_until, now = [], [0.0] * nodes, 1.0
     alone = bounds.members_alone(nodes)
     if alone <= seconds * ALONE:
-        # What a node says of another counts from the last change of either, so another one is spared for as long.
+        # The bound on what a node says about another counts from the last change of either, so a second node is spared for as
+        # long.
         hit, spared = rng.sample(range(nodes), 2)
         end = now + alone + rng.uniform(*BEYOND)
         steps += _steps(rng, rng.choice(CUTS), (hit,), now, end)

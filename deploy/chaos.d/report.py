@@ -1,11 +1,11 @@
 """What a run says: its events, the promises that were broken, and what went wrong with the run itself.
 
-A broken promise has a kind, a single word, so that whoever plants a bug can ask for the very violation that it must cause
-(`--expect`). Any other would do as a sign that something is wrong, but not that the check for this bug works: a program
-that ends at once breaks promises too.
+A broken promise has a kind, a single word, so that a test with a planted bug can ask for the exact violation that the bug
+must cause (`--expect`). Any other violation would show that something is wrong, but not that the check for this bug works: a
+program that exits at once breaks promises too.
 
-The run itself can fail: a thread that watches dies, or the tool that delays packets. Then what it did not see proves
-nothing, and it must not say OK.
+The run itself can fail: a watcher thread dies, or the tool that delays packets does. Then the absence of violations proves
+nothing, and the run must not say OK.
 """
 
 import threading
@@ -50,7 +50,7 @@ class Report:
         self.say(f"VIOLATION {kind}: {text}")
 
     def failure(self, text):
-        """The run itself went wrong, so it proves nothing. Said once, however often it is noticed."""
+        """The run itself went wrong, so it proves nothing. Reported once, however often it is noticed."""
         if text not in self.failures:
             self.failures.append(text)
             self.say(f"FAILURE {text}")

@@ -22,7 +22,7 @@ from watch import Watch
 CRASH = re.compile(
     r"Fatal error|Precondition failed|Assertion failed|Program crashed|Segmentation fault|Illegal instruction"
     r"|Sanitizer:")
-# What ends each fault that may not be available. Without the fault there is nothing to end.
+# The action that ends each fault that may be unavailable. Without the fault there is nothing to end.
 ENDS = {"shape": {"clear"}, "split": {"mend"}, "skew": {"sync"}}
 
 
@@ -39,7 +39,7 @@ class Run:
         self.steps = make(random.Random(f"{seed} faults"), engine.count, seconds, bounds) if steps is None else steps
         self.pace = pace
         if engine.seals and steps is None:
-            # With random numbers of their own, so that all other faults of a seed stay the same.
+            # Rotations have their own random numbers, so that all other faults of a seed stay the same.
             self.steps = plan.with_rotations(random.Random(f"{seed} rotations"), self.steps, seconds)
         self.keys = Keys(engine, self.truth, self.report, bounds.answer, pace)
         self.faults = Faults(engine, self.truth, self.report, self.watch, self.keys, seed)
@@ -50,7 +50,8 @@ class Run:
     # The course of a run.
 
     def attempt(self):
-        """Runs. If the engine or this script fails, it notes that, because the nodes are not to blame."""
+        """Does the run. If the engine or this script fails, that is noted as a failure, because the nodes are not to
+        blame."""
         try:
             self.go()
         except EngineError as error:
@@ -99,7 +100,8 @@ class Run:
         self.faults.finish_all()
 
     def _recover(self):
-        """After a blackout: first each node alone must hold what it ever acknowledged, and then all the greatest of it."""
+        """After a blackout, each node alone must hold what it ever acknowledged; then all must hold the greatest of those
+        stamps."""
         nodes = range(self.engine.count)
         owed = [self.truth.owed(node, time.monotonic()) or FIRST for node in nodes]
         self._await("each node, still alone, holds what it acknowledged",
@@ -112,7 +114,7 @@ class Run:
         self.watch.write_again()
 
     def _pass_time(self, until):
-        """Waits, and meanwhile checks that the processes live."""
+        """Waits, and meanwhile checks that the processes are still running."""
         while True:
             self._look_for_ends()
             left = until - time.monotonic()
@@ -136,7 +138,7 @@ class Run:
     # Healing and judging.
 
     def _heal(self):
-        """The plan ends all its faults. What is still down has ended by itself."""
+        """The plan ends all its faults, so a node that is still down has ended by itself."""
         for node, state in enumerate(self.truth.view()):
             if state.name == DOWN:
                 self.faults.start((node,))
@@ -148,7 +150,7 @@ class Run:
         self.value_after = self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
         self.members_after = self._await("all nodes know each other", self._is_whole, self.bounds.members, since=now)
         if self.final:
-            # Without disks a watcher may have a greater one, which ended with the processes that held it.
+            # Without disks a watcher may have a greater stamp, which was lost with the processes that held it.
             self.watchers_after = self._await(
                 "all watchers have the last value", lambda: min(self.watch.seen) >= self.final, self.bounds.spread)
             self.copies_after = self._await(
@@ -164,7 +166,7 @@ class Run:
     def _restart_all(self):
         """Restarts one node after the other, as an upgrade does, while a client writes to it.
 
-        The value is writable everywhere, whoever is asked to stop leaves it to the others, and who returns gets it back.
+        Every node must take writes, a stopping node must pass the value on, and a returning node must get it back.
         """
         rng = random.Random(f"{self.seed} restarts")
         nodes = range(self.engine.count)
@@ -179,7 +181,8 @@ class Run:
                             lambda: min(self._stamps((node,))) >= stamp, self.bounds.ready, kind="lost")
 
     def _await(self, what, condition, bound, since=None, kind="late"):
-        """The time until it became true. If that is longer than the bound, it is a violation, though it came true."""
+        """The time until the condition held. If that is longer than the bound, it is a violation, even though the condition
+        held."""
         since = since or time.monotonic()
         while True:
             is_so = condition()

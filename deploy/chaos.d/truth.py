@@ -7,9 +7,9 @@ A node owes a stamp if it must hold it, or a greater one, until its process ends
 * a node within its reach that owed the stamp was asked to stop, and so had the time to pass it on.
 
 A database that keeps one integer in memory cannot promise more. If a node acknowledged a write while it was alone, or was
-killed before it could pass the write on, the write may be gone with that process. The script does not excuse such a
-write in silence: the verdict counts it. When a node is killed, its debts are cancelled, but not those of others. So a
-value that had the time to spread cannot be lost unnoticed, unless all who had it were killed.
+killed before it could pass the write on, the write may be gone with that process. The script does not excuse such a write
+silently: the verdict counts it. When a node is killed, its debts are cancelled, but not those of others. So a value that had
+time to spread cannot be lost unnoticed, unless all nodes that held it were killed.
 
 Where nodes keep the value on disk, no acknowledged write may be lost. A node answers a write only after it is on its disk,
 so it owes that stamp in all its later lives as well, from their first moment on.
@@ -69,9 +69,9 @@ class Debt:
 
 @dataclass
 class Estate:
-    """What a node owed that was asked to stop, and who must have it some time later.
+    """What a node owed when it was asked to stop, and which nodes must hold it some time later.
 
-    The node hands its value to up to three others. We do not know which, so all who were within its reach must stay as
+    The node hands its value to up to three others. We do not know which, so all nodes that were within its reach must stay as
     they were until then. If one of them fails, it may have been the only heir, and nobody inherits.
     """
 

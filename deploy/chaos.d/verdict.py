@@ -4,13 +4,13 @@ HELD, BROKEN, RUN_FAILED = 0, 1, 2
 
 
 def verdict(run, expected=None):
-    """The exit status and the line. With an expected kind of violation, finding that very kind is the success."""
+    """The exit status and the last line. If a kind of violation is expected, success means finding exactly that kind."""
     violations, failures = run.report.violations, run.report.failures
     faults = ", ".join(f"{number} {action}" for action, number in sorted(run.faults.counts.items()))
     head = f"seed {run.seed}, {run.engine.count} nodes, {run.seconds} s ({faults})"
     logs = f"logs in {run.directory}"
-    # A promise that was seen to be broken stays broken, even if the run failed later. But a run that failed proves nothing
-    # good, nor that a check works.
+    # A broken promise stays broken, even if the run failed later. But a failed run proves neither that the promises held nor
+    # that a check works.
     if failures and (expected or not violations):
         return RUN_FAILED, f"NOTHING PROVED {head}: {failures[0]}; {logs}"
     if expected:

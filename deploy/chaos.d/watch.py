@@ -10,7 +10,7 @@ from truth import UP
 
 # Three checks a second per node: often enough to see each state, and rare enough to leave the machine to the nodes.
 READ_INTERVAL = 0.33
-# Several threads write, so that writes collide; and how often each of them does.
+# The number of threads that write (several, so that writes collide), and the interval between the writes of each.
 WRITERS, WRITE_INTERVAL = 3, 0.25
 # A node that is asked to stop gets writes much more often, so that it takes one just before it closes its port.
 LAST_WRITES_INTERVAL = 0.02
@@ -24,7 +24,7 @@ class Watch:
         self.engine, self.truth, self.judge, self.seed, self.pace = engine, truth, judge, seed, pace
         self.report = report
         self.reading_ends, self.writing_ends = threading.Event(), threading.Event()
-        # Whether the writers rest; each holds its lock while it writes.
+        # Whether the writers are paused; each holds its lock while it writes.
         self.rests, self.turns = False, [threading.Lock() for _ in range(WRITERS)]
         # How many writes each writer got confirmed.
         self.confirmed = [0] * WRITERS
@@ -103,7 +103,7 @@ class Watch:
                     self.confirmed[number] += 1
 
     def rest(self):
-        """Lets the writers rest until told otherwise, and returns when none is in the middle of a write."""
+        """Pauses the writers until further notice, and returns when none is in the middle of a write."""
         self.rests = True
         for turn in self.turns:
             with turn:

@@ -6,12 +6,12 @@
 #
 # Git ignores the file `keys`. deploy/README.md says how to change the key, and how a running cluster gets its first.
 #
-# This stands beside its base and not in it, because kustomize refuses a base that contains the overlay.
+# This folder is next to its base, not in it, because kustomize refuses a base that contains the overlay.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../kubernetes]
 secretGenerator:
-  # Its name gets a hash of the keys. So other keys are a change of the pods, and Kubernetes restarts them one by one.
+  # The Secret's name gets a hash of the keys. So new keys change the pods, and Kubernetes restarts them one by one.
   # With a fixed name, pods would get the new file some time later, and nobody could send them SIGHUP: the image has no
   # shell.
   - name: unum-keys

@@ -15,6 +15,6 @@ resources:
   - network.yaml
 images:
   - name: unum
-    # A version and not `latest`: all nodes run the same program, whenever their machines pulled it, and an upgrade is a
-    # change that can be taken back. A test compares it with the program's own.
+    # A version, not `latest`: all nodes run the same program, whenever their machines pulled it, and an upgrade is a
+    # change that can be rolled back. A test compares the tag with the program's version.
     newTag: 0.1.0

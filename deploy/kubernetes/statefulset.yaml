@@ -41,7 +41,8 @@ spec:
         prometheus.io/port: "8080"
     spec:
       automountServiceAccountToken: false
-      # Kubernetes would set variables for every service of the namespace, and the program could take them for options.
+      # Kubernetes would set variables for every service of the namespace, and the program could mistake them for
+      # options.
       enableServiceLinks: false
       # A node drains for DRAIN_SECONDS, then leaves within five seconds; the rest is for a slow machine.
       terminationGracePeriodSeconds: 15
@@ -89,8 +90,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # A node answers browsers only under names that it knows, and takes some other programs for browsers
-            # (Deno's, and apps on Apple's systems). These are the service's names. `unum.$(CLUSTER_NAME)` is left out,
+            # A node answers browsers only for host names that it knows, and treats some other programs as browsers
+            # (Deno, and apps on Apple's systems). These are the service's names. `unum.$(CLUSTER_NAME)` is left out,
             # because it may be somebody's domain.
             - name: ALLOWED_HOSTS
               value: "unum,unum.$(CLUSTER_NAME).svc,unum.$(CLUSTER_NAME).svc.cluster.local"

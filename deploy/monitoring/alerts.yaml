@@ -1,11 +1,12 @@
 # Alerts for Prometheus. `alerts_test.yaml` shows for each when it fires, and that it clears.
 #
-# Each waits longer than what heals by itself: a node starts within four seconds, and a death is known after two.
+# Each alert waits longer than a self-healing fault lasts: a node starts within four seconds, and a death is known after
+# two.
 groups:
   - name: unum
     rules:
       - alert: UnumDown
-        # The name of the job is that in prometheus.yaml.
+        # The job's name must match the one in prometheus.yaml.
         expr: up{job="unum"} == 0
         for: 1m
         annotations:
@@ -29,8 +30,9 @@ groups:
           summary: "Members cannot reach {{ $labels.instance }} at its advertised address"
           description: "Set ADVERTISE_ADDR to an address that leads to it."
       - alert: UnumMembersDiffer
-        # A node that lists fewer than answer Prometheus is in a partition, or belongs to another cluster. Comparing the
-        # nodes' lists with each other would miss a partition into two halves, whose lists are equally long.
+        # A node that lists fewer members than Prometheus can scrape is in a partition, or belongs to another cluster.
+        # Comparing the nodes' lists with each other would miss a partition into two halves, whose lists are equally
+        # long.
         expr: >-
           min by (job, namespace) (sum by (job, namespace, instance) (unum_members{status=~"alive|suspect"}))
           < count by (job, namespace) (unum_members{status="alive"})
@@ -56,8 +58,8 @@ groups:
             Its log names them. Clients that write at the same time need ?seen=, or a database with
             transactions.
       - alert: UnumSuspicions
-        # A member that dies raises one on each other node. Ten a minute come only from a network or
-        # machines in trouble.
+        # A member that dies raises one suspicion on each other node. Ten a minute mean that the network or the machines
+        # are in trouble.
         expr: sum(rate(unum_suspicions_total[5m])) * 60 > 10
         for: 5m
         annotations:
