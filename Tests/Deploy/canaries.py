@@ -44,7 +44,7 @@ PIECES = [proxy.SECRET.encode()] + [
 
 
 class Search:
-    """Remembers where secrets were found, so that one run tells all places."""
+    """Remembers where secrets were found, so that one run reports all places."""
 
     def __init__(self):
         self.looked, self.found = 0, {}
@@ -58,7 +58,7 @@ class Search:
                 break
 
     def try_out(self):
-        """It must find each kind of secret, also if only a piece is there."""
+        """Checks that the search finds each kind of secret, even if only a piece is there."""
         samples = [TOKENS["write"].encode(), *(form[5:5 + PIECE] for form in forms(KEYS[1]))]
         for number, sample in enumerate(samples):
             self.look(number, b"\n" + sample + b"\n")

@@ -1,4 +1,4 @@
-"""What is said where there is an engine and where there is none: nobody may take a check for passed that did not happen."""
+"""Tests what the scripts report with and without an engine: a check that did not run must never look as if it passed."""
 
 import os
 import pathlib
@@ -25,10 +25,10 @@ class EngineTest(unittest.TestCase):
         path.chmod(0o755)
 
     def run_with(self, commands, *words, **variables):
-        """The lines that it says, in an environment with these commands instead of the machine's."""
+        """The lines that the script prints, in an environment with these commands instead of the machine's."""
         for name, text in commands.items():
             self.script(self.directory / "bin" / name, text)
-        # Those of the run that these tests are a part of are not meant here.
+        # Leave out the variables of the run that these tests are part of.
         environment = {key: value for key, value in os.environ.items() if not key.startswith("UNUM_")}
         environment["PATH"] = f"{self.directory / 'bin'}:{environment['PATH']}"
         done = subprocess.run(
@@ -37,7 +37,7 @@ class EngineTest(unittest.TestCase):
         return done.returncode, done.stdout.strip().splitlines()
 
     def run_checks(self, deployment, **variables):
-        """`.ci/run deploy` in a tree in which only that check is something else."""
+        """Runs `.ci/run deploy` in a tree in which only that check is replaced."""
         run = self.directory / ".ci" / "run"
         run.parent.mkdir()
         shutil.copy(ROOT / ".ci" / "run", run)

@@ -22,7 +22,7 @@ from engine import UDP_PORT, Engine
 FIRST = (0, 42)
 # How long a node that is asked to stop still takes writes.
 DRAINING = 0.05
-# How often it looks whether there is something new for a watcher.
+# How often a node checks whether there is something new for a watcher.
 GLANCE = 0.01
 
 
@@ -40,7 +40,7 @@ class Node:
         self.stamp = max(self.stamp, stamp)
 
     def meet(self):
-        """Learns what those know whom it reaches now, and tells them what it knows."""
+        """Exchanges what it knows with the nodes that it can reach now."""
         for peer in self.peers():
             self.merge(peer.stamp)
             peer.merge(self.stamp)
@@ -98,7 +98,7 @@ class Rumourmonger(Node):
 
 
 class Doubletongue(Node):
-    """The text of its answers is another value than the one in their header."""
+    """The text of its answers has a different value from their header."""
 
     def text(self):
         return "7"
@@ -229,7 +229,7 @@ class Forgetter(Node):
 
 
 class Rewinder(Node):
-    """It sends watchers whatever they do not have, be it older."""
+    """It sends watchers whatever they do not have, even if it is older."""
 
     def event(self, seen):
         return self.stamp if self.stamp != seen else None

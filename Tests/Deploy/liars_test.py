@@ -1,4 +1,4 @@
-"""Lets the chaos script watch faulty nodes, each of which lies in its own way, and asks for the very violation.
+"""Lets the chaos script watch faulty nodes, each of which lies in its own way, and expects the matching violation.
 
 The plan, HTTP and the script's own threads are real; the nodes are fakes (fakes.py). Liars meet bounds ten times smaller
 than usual, so that they miss them soon. Whatever must hold has the usual ones, because this machine may be busy.
@@ -117,7 +117,8 @@ class LiarsTest(unittest.TestCase):
         self.assertFinds("refused", fakes.Mute)
 
     def test_live_members_listed_as_dead_four_fifths_of_the_time(self):
-        # On a busy machine all looks of half a second may meet lies, which a small bound for each lie would take for something else.
+        # On a busy machine every read in half a second may meet a lie, and a small bound would report that as another
+        # violation.
         self.assertFinds("mistaken", fakes.Waverer, seconds=3, bounds=replace(USUAL, answers=SMALL.answers))
 
     def test_reads_that_fail_nine_times_of_ten(self):
@@ -194,7 +195,7 @@ class LiarsTest(unittest.TestCase):
         self.assertIn("ended", run.report.kinds)
         self.assertNotEqual(verdict(run, "lost")[0], HELD)
 
-    # What must never be taken for a run that found nothing.
+    # Runs that must never be mistaken for one that found nothing.
 
     def assertProvesNothing(self, why, run):
         status, line = verdict(run)

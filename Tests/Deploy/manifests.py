@@ -1,5 +1,5 @@
-"""What the manifests, and the compose file, must keep to when taken together, which no schema knows. The manifests are built
-as `kubectl apply -k` does it.
+"""Rules that the manifests and the compose file must obey together, which no schema can check. The manifests are built as
+`kubectl apply -k` builds them.
 
     .build-tools/bin/python -B Tests/Deploy/manifests.py    with kubectl in the PATH
 """
@@ -47,7 +47,7 @@ def version():
 
 
 def variables(objects):
-    """The node's environment: texts, and for what only Kubernetes knows the path of the field."""
+    """The node's environment: each variable's text, or the path of the field if only Kubernetes knows the value."""
     container = objects["StatefulSet", "unum"]["spec"]["template"]["spec"]["containers"][0]
     return {one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in container["env"]}
 

@@ -32,7 +32,7 @@ from prometheus import UNREADABLE, Prometheus, unanswered  # noqa: E402
 LEFT_OUT = {"UnumReplayDiffers"}
 # The slowest alert waits for 15 s, and then looks 15 s back. The rest is for a busy machine.
 PATIENCE = 60
-# A clock that is further ahead than two days is reported, and this one is only for so many seconds.
+# A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
 AHEAD = 2 * 86_400 + 15
 # How many connections a node has room for.
 CONNECTIONS = 1024
@@ -60,7 +60,7 @@ class Cluster(NetnsEngine):
 
 
 class Watch:
-    """Waits for alerts, and fails if one fires that no fault so far is for."""
+    """Waits for alerts, and fails if one fires that no fault so far explains."""
 
     def __init__(self, prometheus):
         self.prometheus, self.begun = prometheus, time.monotonic()
@@ -148,7 +148,7 @@ def many_connections(cluster, node):
 def unheard_at_times(cluster, node):
     """Nobody hears the node for six of eight seconds, and it has a write that the others lack.
 
-    After four seconds or more it takes them for dead. Until then it sees that their copies are behind.
+    After four seconds or more it declares them dead. Until then it sees that their copies are behind.
     """
     def turns():
         while True:

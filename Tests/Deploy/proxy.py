@@ -33,7 +33,7 @@ SECRET = "canary-7d1fe0c2b9"
 TOKENS = {scope: f"{scope}-{SECRET}-{scope}" for scope in ("write", "admin")}
 # Clients that ask all the time while nodes fail. Half of them write.
 CLIENTS = 4
-# After so many seconds nginx gives up a node that hangs.
+# After this many seconds nginx gives up on a node that hangs.
 GIVEN_UP = 3
 # Other answers take a few milliseconds, or longer on a busy machine.
 SLOW = GIVEN_UP - 1
@@ -233,7 +233,8 @@ class Stream:
             thread.join()
 
     def check(self, fault, slow, unknown):
-        """Nobody has seen an error. So many answers were slow, and so many of them said that nobody knows about a write."""
+        """Checks that no client saw an error. `slow` answers were slow, and `unknown` of them left the outcome of a write
+        open."""
         print(f"{fault}: {self.answers} answers, {len(self.failed)} errors, {self.unknown} unknown writes, slow: {self.slow}",
               flush=True)
         if self.failed or not self.answers:

@@ -52,7 +52,7 @@ class Traffic:
         self.floor = (0, 42)
 
     def until(self, what, holds):
-        """Writes and watches until this is so."""
+        """Writes and watches until the condition holds."""
         deadline = time.monotonic() + PATIENCE
         while not holds():
             if time.monotonic() > deadline:
@@ -98,7 +98,7 @@ class Traffic:
 
 
 def highest_version(program):
-    """What the program says of itself when it knocks at a seed: us."""
+    """The highest version that the program announces when it contacts a seed, played by this script."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as seed:
         seed.bind(("127.0.0.1", 0))
         seed.settimeout(PATIENCE)

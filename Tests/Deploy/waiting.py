@@ -1,4 +1,4 @@
-"""How the scripts here wait: for what they look for, and not for a fixed time."""
+"""How the scripts here wait: for a condition, not for a fixed time."""
 
 import sys
 import time

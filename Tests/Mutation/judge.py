@@ -12,12 +12,12 @@ import threading
 # Each trial has ten simulated seconds of faults. Longer trials find little more, because each seed has different faults
 # from its first second on.
 SECONDS = 10
-# Most mutants that trials find break one of the first.
+# Most mutants that trials catch break one of the first trials.
 PART = 100
-# Seconds of processor time, not of a clock, so that other work on the machine kills nobody. The tests take a minute or more,
-# because some let hours pass, and a hundred trials take some seconds.
+# Seconds of processor time, not of wall-clock time, so that other work on the machine cannot get a process killed. The tests
+# take a minute or more, because some let hours pass, and a hundred trials take some seconds.
 TIME = {"tests": 400, "trials": 240}
-# And by the clock: a process that waits for something that never comes uses no processor time.
+# A wall-clock limit too: a process that waits for something that never comes uses no processor time.
 PATIENCE = 4 * 3600
 # In KiB.
 MEMORY = 4 << 20

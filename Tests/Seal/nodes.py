@@ -8,7 +8,7 @@ import re
 import signal
 import sys
 
-# Whoever imports this may import the scripts there, too.
+# Modules that import this one may import the scripts there, too.
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "Deploy"))
 
 import proxy  # noqa: E402

@@ -68,7 +68,7 @@ class Recorder:
 
 
 def check_known_answer():
-    """Opens the datagram that the Swift tests hold the program to."""
+    """Opens the known-answer datagram that the Swift tests check the program against."""
     literals = re.search(r'let golden =((?:[\s+]*"[0-9a-f]+")+)', SWIFT_TESTS.read_text(encoding="utf-8"))[1]
     golden = bytes.fromhex("".join(re.findall("[0-9a-f]+", literals)))
     key = Key(bytes(range(1, 33)))

@@ -21,7 +21,7 @@ ATTACKER = "10.0.0.9"
 # A node of another cluster, with the same key.
 NEIGHBOUR = "10.0.0.8"
 GOSSIP_PORT = 7946
-# How far its packets may go tells them from those of nodes, whose addresses it may use.
+# The hop limit tells the attacker's packets from those of the nodes, whose addresses it may use.
 HOPS = 7
 # As many as a node's socket has room for at once.
 MOST = 60
@@ -130,6 +130,6 @@ def check_replays(nodes, recorder, old, new):
     nodes.restart(target)
     eventually("one member is gone", lambda: [statuses(node) for node in (first, target)] == [
         ["alive", "alive", "dead"], ["alive", "alive"]])
-    # If none came, the silence before could be the attacker's own deafness.
+    # If no answer came, the earlier silence could mean that the attacker cannot receive at all.
     expect("whether the attacker gets answers",
            attacker.expect_thrift("of a member that is gone", target, gone, new) > 0, True)
