@@ -180,6 +180,6 @@ if isSanitized {
     "AdvertisedTests", "ClusterTests", "CommandTests", "HealthTests", "OpenFilesTests", "SignalTests",
     "SimulateTrialsTests",
     // What these use.
-    "CLibrary", "Document", "OwnThreads", "Running", "RunningNode",
+    "Document", "OwnThreads", "Running", "RunningNode", "SocketType", "SpawnArguments",
   ].map { $0 + ".swift" }
 }

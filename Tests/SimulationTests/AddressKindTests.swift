@@ -47,7 +47,7 @@ import Testing
         seed: seed, hosts: 3 + Int(seed % 5),
         kinds: [.portMapping, .duplicateAddress, .crash, .loss, .partition, .writes], faults: .seconds(30))
     }
-    let violations = await inParallel(trials) { trial in trial.run().violation.map { "seed \(trial.seed): \($0)" } }
+    let violations = await Parallel.map(trials) { trial in trial.run().violation.map { "seed \(trial.seed): \($0)" } }
     #expect(violations.compactMap { $0 } == [])
   }
 }

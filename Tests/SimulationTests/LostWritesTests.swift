@@ -42,7 +42,7 @@ import Testing
 
   @Test func `in a partition with up to eight writes a side all losses are known, and no other`() async {
     let cases = (2...7).flatMap { hosts in (1...40 as ClosedRange<UInt64>).map { (hosts, $0) } }
-    let found = await inParallel(cases) { hosts, seed in
+    let found = await Parallel.map(cases) { hosts, seed in
       let cluster = Self.part(hosts, seed: seed, writes: 1...8)
       let (told, unknown) = cluster.toldLosses
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
@@ -73,7 +73,7 @@ import Testing
   }
 
   @Test func `after ten minutes together, a partition makes only its own writes unknown`() async {
-    let found = await inParallel(Array(1...20 as ClosedRange<UInt64>)) { seed in
+    let found = await Parallel.map(Array(1...20 as ClosedRange<UInt64>)) { seed in
       let cluster = Self.part(5, seed: seed, writes: 20...40, before: 100, quiet: .seconds(610))
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
       return (cluster.toldLosses, real.reduce(0) { $0 + $1.lowerBound }, cluster.violation)

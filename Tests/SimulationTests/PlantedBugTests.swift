@@ -50,7 +50,7 @@ private struct Finding: Sendable {
   }
 
   @Test func `each planted bug is found by its rule, and the same seeds without it break nothing`() async {
-    let findings = await inParallel(Plant.all) { PlantedBugTests.look(for: $0) }
+    let findings = await Parallel.map(Plant.all) { PlantedBugTests.look(for: $0) }
     print(PlantedBugTests.table(of: findings))
     for finding in findings {
       let name = "\(finding.plant.name) (\(finding.plant.rule))"
@@ -59,7 +59,7 @@ private struct Finding: Sendable {
     }
     // Many bugs show in the same run, so each run is done once without any bug.
     let runs = Dictionary(grouping: findings.flatMap(\.caught), by: { "\($0.seed) \($0.kinds) \($0.faults)" })
-    let innocent = await inParallel(runs.values.compactMap(\.first)) { trial in
+    let innocent = await Parallel.map(runs.values.compactMap(\.first)) { trial in
       trial.run().violation.map { "seed \(trial.seed) of \(trial.kinds): \($0)" }
     }
     #expect(innocent.compactMap { $0 }.isEmpty)

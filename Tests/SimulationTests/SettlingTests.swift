@@ -54,7 +54,7 @@ import Testing
   private static func distribution(_ cause: Cause, slowly: Bool) async -> Distribution {
     let seeds = Array(1...150 as ClosedRange<UInt64>)
     var times = Distribution()
-    for time in await inParallel(seeds, { settle(cause, seed: $0, slowly: slowly) }) {
+    for time in await Parallel.map(seeds, { settle(cause, seed: $0, slowly: slowly) }) {
       times.add(time?.inSeconds ?? .infinity)
     }
     print("\(cause), \(slowly ? "with timers twice as slow" : "as it is"): \(times)")

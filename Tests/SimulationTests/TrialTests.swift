@@ -52,7 +52,7 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   /// to be printed.
   @Test func `two hundred more clusters come together after ten seconds of everything at once`() async {
     let trials = (replayed.map { [$0] } ?? Array(100_001...100_200)).map { Sweep.trial($0, faults: .seconds(10)) }
-    let sweeps = await inParallel(trials) { trial in
+    let sweeps = await Parallel.map(trials) { trial in
       var sweep = Sweep()
       sweep.run(trial)
       return sweep

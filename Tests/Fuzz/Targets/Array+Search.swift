@@ -11,7 +11,7 @@
   import Glibc
 #endif
 
-extension [UInt8] {
+extension Array where Element == UInt8 {
   /// Where these bytes occur, from left to right and without overlaps. An empty pattern occurs nowhere.
   func occurrences(of pattern: [UInt8]) -> [Range<Int>] {
     var found: [Range<Int>] = []

@@ -24,13 +24,13 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   /// Runs the code under test on these bytes.
   package func run(_ bytes: [UInt8]) throws(BrokenRule) {
     switch self {
-    case .decoder: try fuzzDecoder(bytes)
-    case .roundtrip: try fuzzRoundTrip(bytes)
-    case .node: try fuzzNode(bytes)
-    case .pages: try fuzzPages(bytes)
-    case .http: try fuzzHTTP(bytes)
-    case .options: try fuzzOptions(bytes)
-    case .seals: try fuzzSeals(bytes)
+    case .decoder: try WireTarget.runDecoder(bytes)
+    case .roundtrip: try WireTarget.runRoundTrip(bytes)
+    case .node: try NodeTarget.run(bytes)
+    case .pages: try PagesTarget.run(bytes)
+    case .http: try HTTPTarget.run(bytes)
+    case .options: try OptionsTarget.run(bytes)
+    case .seals: try SealsTarget.run(bytes)
     }
   }
 }

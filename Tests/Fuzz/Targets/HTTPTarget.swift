@@ -11,20 +11,44 @@ import NIOEmbedded
 @testable import Agent
 @testable import Gossip
 
-/// The first byte decides how the others are cut; the others are what the client sends.
-func fuzzHTTP(_ bytes: [UInt8]) throws(BrokenRule) {
-  guard let first = bytes.first else { return }
-  let stream = bytes.dropFirst()
-  let whole = try Client.answers(to: stream, cut: nil)
-  try checkAnswers(whole)
-  let cut = try Client.answers(to: stream, cut: first)
-  try expect(
-    Client.areSame(Client.finals(whole), Client.finals(cut)),
-    "in pieces: \(Client.shown(cut)) and at once: \(Client.shown(whole))")
-  let decoded = try Client.answers(to: stream, cut: nil, usesFastPath: false)
-  try expect(
-    Client.areSame(decoded, whole),
-    "all decoded: \(Client.shown(decoded)) and the fast path taken: \(Client.shown(whole))")
+/// The fuzz target `http`.
+enum HTTPTarget {
+  /// The first byte decides how the others are cut; the others are what the client sends.
+  static func run(_ bytes: [UInt8]) throws(BrokenRule) {
+    guard let first = bytes.first else { return }
+    let stream = bytes.dropFirst()
+    let whole = try Client.answers(to: stream, cut: nil)
+    try checkAnswers(whole)
+    let cut = try Client.answers(to: stream, cut: first)
+    try expect(
+      Client.areSame(Client.finals(whole), Client.finals(cut)),
+      "in pieces: \(Client.shown(cut)) and at once: \(Client.shown(whole))")
+    let decoded = try Client.answers(to: stream, cut: nil, usesFastPath: false)
+    try expect(
+      Client.areSame(decoded, whole),
+      "all decoded: \(Client.shown(decoded)) and the fast path taken: \(Client.shown(whole))")
+  }
+
+  // MARK: The form of answers
+
+  /// There is nothing but complete answers: with a status and fields of ours, and a body of the announced length.
+  private static func checkAnswers(_ answers: [UInt8]) throws(BrokenRule) {
+    var rest = answers[...]
+    while !rest.isEmpty {
+      guard let head = AnswerHead(&rest) else { throw BrokenRule("no answer begins with \(Client.shown(Array(rest)))") }
+      if head.isStream {
+        try expect(rest.allSatisfy { $0 >= 0x20 || $0 == 0x0A || $0 == 0x0D }, "control characters in a stream")
+        // A client that says no more gets the end of its stream, and nothing comes after it.
+        return try expect(!head.isChunked || rest.reversed().starts(with: "\n\r\n\r0".utf8), "a stream without its end")
+      }
+      let isBodyless = rest.isEmpty || rest.starts(with: AnswerHead.start)
+      guard head.length > 0, !isBodyless else { continue }
+      try expect(rest.count >= head.length, "\(rest.count) bytes of \(head.length)")
+      let body = rest.prefix(head.length)
+      try expect(body.allSatisfy { $0 >= 0x20 || $0 == 0x0A }, "control characters in \(Client.shown(Array(body)))")
+      rest = rest.dropFirst(head.length)
+    }
+  }
 }
 
 private enum Client {
@@ -119,27 +143,6 @@ private enum Client {
   }
 
   static func shown(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self).debugDescription }
-}
-
-// MARK: The form of answers
-
-/// There is nothing but complete answers: with a status and fields of ours, and a body of the announced length.
-private func checkAnswers(_ answers: [UInt8]) throws(BrokenRule) {
-  var rest = answers[...]
-  while !rest.isEmpty {
-    guard let head = AnswerHead(&rest) else { throw BrokenRule("no answer begins with \(Client.shown(Array(rest)))") }
-    if head.isStream {
-      try expect(rest.allSatisfy { $0 >= 0x20 || $0 == 0x0A || $0 == 0x0D }, "control characters in a stream")
-      // A client that says no more gets the end of its stream, and nothing comes after it.
-      return try expect(!head.isChunked || rest.reversed().starts(with: "\n\r\n\r0".utf8), "a stream without its end")
-    }
-    let isBodyless = rest.isEmpty || rest.starts(with: AnswerHead.start)
-    guard head.length > 0, !isBodyless else { continue }
-    try expect(rest.count >= head.length, "\(rest.count) bytes of \(head.length)")
-    let body = rest.prefix(head.length)
-    try expect(body.allSatisfy { $0 >= 0x20 || $0 == 0x0A }, "control characters in \(Client.shown(Array(body)))")
-    rest = rest.dropFirst(head.length)
-  }
 }
 
 private struct AnswerHead {

@@ -6,9 +6,12 @@
 
 @testable import Gossip
 
-func fuzzNode(_ bytes: [UInt8]) throws(BrokenRule) {
-  var history = History(FuzzInput(bytes))
-  try history.run()
+/// The fuzz target `node`.
+enum NodeTarget {
+  static func run(_ bytes: [UInt8]) throws(BrokenRule) {
+    var history = History(FuzzInput(bytes))
+    try history.run()
+  }
 }
 
 /// A node, what it has heard, and what it owes.

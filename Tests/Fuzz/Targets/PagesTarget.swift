@@ -2,25 +2,72 @@
 
 @testable import Gossip
 
-/// The first byte chooses: a list that pages fill and read out, or a queue of rumours.
-func fuzzPages(_ bytes: [UInt8]) throws(BrokenRule) {
-  var input = FuzzInput(bytes)
-  if input.flag() { try fuzzRumours(&input) } else { try fuzzList(&input) }
-}
-
-// MARK: Pages
-
-/// Teaches a node members and pulls them again: each member of a differing bucket must come once, in order.
-private func fuzzList(_ input: inout FuzzInput) throws(BrokenRule) {
-  var reader = PageReader(limit: input.flag() ? 16 : 10_000)
-  reader.meet()
-  let buckets = input.buckets()
-  while !input.isEmpty {
-    var records: [Record] = []
-    for _ in 0..<1 + input.below(16) { records.append(input.record(near: FuzzInput.wall)) }
-    reader.teach(records, spread: input.byte())
+/// The fuzz target `pages`.
+enum PagesTarget {
+  /// The first byte chooses: a list that pages fill and read out, or a queue of rumours.
+  static func run(_ bytes: [UInt8]) throws(BrokenRule) {
+    var input = FuzzInput(bytes)
+    if input.flag() { try fuzzRumours(&input) } else { try fuzzList(&input) }
   }
-  try reader.readAll(buckets)
+
+  // MARK: Pages
+
+  /// Teaches a node members and pulls them again: each member of a differing bucket must come once, in order.
+  private static func fuzzList(_ input: inout FuzzInput) throws(BrokenRule) {
+    var reader = PageReader(limit: input.flag() ? 16 : 10_000)
+    reader.meet()
+    let buckets = input.buckets()
+    while !input.isEmpty {
+      var records: [Record] = []
+      for _ in 0..<1 + input.below(16) { records.append(input.record(near: FuzzInput.wall)) }
+      reader.teach(records, spread: input.byte())
+    }
+    try reader.readAll(buckets)
+  }
+
+  // MARK: Rumours
+
+  /// Adds claims and takes them for datagrams. Each is sent at most as often as it may be, the least sent go first, those
+  /// that do not fit stay, and the queue keeps to its limit.
+  private static func fuzzRumours(_ input: inout FuzzInput) throws(BrokenRule) {
+    var rumours = Rumours()
+    var sent: [UInt64: Int] = [:]
+    var next: UInt64 = 1
+    let (limit, transmissions) = (1 + input.below(40), 1 + input.below(8))
+    while !input.isEmpty {
+      if input.flag() {
+        rumours.add(
+          Rumours.Claim(address: FuzzInput.member(input.below(8)), incarnation: next, state: .alive), limit: limit)
+        sent[next] = 0
+        next += 1
+      } else {
+        let room = input.below(12)
+        let (before, divisor) = (rumours.count, UInt64(2 + input.below(9)))
+        var left = room
+        let taken = rumours.take(
+          transmissions: transmissions,
+          // Some claims are out of date when their turn comes.
+          record: { claim in
+            claim.incarnation % divisor == 1
+              ? nil
+              : Record(address: claim.address, incarnation: claim.incarnation, state: .alive, name: "", httpPort: 0)
+          },
+          fits: { _ in
+            left -= 1
+            return left >= 0
+          })
+        try expect(taken.count <= room, "\(taken.count) rumours in room for \(room)")
+        try expect(rumours.count <= before, "taking made \(rumours.count) of \(before) rumours")
+        let times = taken.map { sent[$0.incarnation] ?? 0 }
+        try expect(times == times.sorted(), "sent before what was sent less: \(times)")
+        try expect(Set(taken.map(\.incarnation)).count == taken.count, "a rumour twice in one datagram")
+        for record in taken { sent[record.incarnation, default: 0] += 1 }
+      }
+      try expect(rumours.count <= limit, "\(rumours.count) rumours, with a limit of \(limit)")
+      try expect(sent.values.allSatisfy { $0 <= transmissions }, "a rumour was sent more than \(transmissions) times")
+    }
+    try expect(rumours.countedByHand == rumours.count, "\(rumours.count) rumours, counted \(rumours.countedByHand)")
+  }
 }
 
 /// A node, and the one member that fills and reads its list.
@@ -129,49 +176,6 @@ private struct PageReader {
   private func record(of address: Address) -> Record {
     Record(address: address, incarnation: FuzzInput.wall, state: .alive, name: "p", httpPort: 8080)
   }
-}
-
-// MARK: Rumours
-
-/// Adds claims and takes them for datagrams. Each is sent at most as often as it may be, the least sent go first, those
-/// that do not fit stay, and the queue keeps to its limit.
-private func fuzzRumours(_ input: inout FuzzInput) throws(BrokenRule) {
-  var rumours = Rumours()
-  var sent: [UInt64: Int] = [:]
-  var next: UInt64 = 1
-  let (limit, transmissions) = (1 + input.below(40), 1 + input.below(8))
-  while !input.isEmpty {
-    if input.flag() {
-      rumours.add(
-        Rumours.Claim(address: FuzzInput.member(input.below(8)), incarnation: next, state: .alive), limit: limit)
-      sent[next] = 0
-      next += 1
-    } else {
-      let room = input.below(12)
-      let (before, divisor) = (rumours.count, UInt64(2 + input.below(9)))
-      var left = room
-      let taken = rumours.take(
-        transmissions: transmissions,
-        // Some claims are out of date when their turn comes.
-        record: { claim in
-          claim.incarnation % divisor == 1
-            ? nil : Record(address: claim.address, incarnation: claim.incarnation, state: .alive, name: "", httpPort: 0)
-        },
-        fits: { _ in
-          left -= 1
-          return left >= 0
-        })
-      try expect(taken.count <= room, "\(taken.count) rumours in room for \(room)")
-      try expect(rumours.count <= before, "taking made \(rumours.count) of \(before) rumours")
-      let times = taken.map { sent[$0.incarnation] ?? 0 }
-      try expect(times == times.sorted(), "sent before what was sent less: \(times)")
-      try expect(Set(taken.map(\.incarnation)).count == taken.count, "a rumour twice in one datagram")
-      for record in taken { sent[record.incarnation, default: 0] += 1 }
-    }
-    try expect(rumours.count <= limit, "\(rumours.count) rumours, with a limit of \(limit)")
-    try expect(sent.values.allSatisfy { $0 <= transmissions }, "a rumour was sent more than \(transmissions) times")
-  }
-  try expect(rumours.countedByHand == rumours.count, "\(rumours.count) rumours, counted \(rumours.countedByHand)")
 }
 
 extension Rumours {

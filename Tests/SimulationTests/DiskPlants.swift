@@ -3,8 +3,8 @@
 import Gossip
 import Simulation
 
-extension Plant {
-  static let ofDisks: [Plant] = [
+enum DiskPlants {
+  static let all: [Plant] = [
     Plant("a write is answered before the disk has it", .writesAreStored, under: [.writes], onDisk: true, onlyIt: true)
     {
       bug in

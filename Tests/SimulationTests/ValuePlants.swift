@@ -3,8 +3,8 @@
 import Gossip
 import Simulation
 
-extension Plant {
-  static let ofTheValue: [Plant] = [
+enum ValuePlants {
+  static let all: [Plant] = [
     Plant("two threads publish in the wrong order", .stampsGrow, onlyIt: true) { bug in
       var last = Stamp.initial
       bug.plant { _, effects in

@@ -6,8 +6,10 @@ import Simulation
 /// Faults that make members suspect, so that their answers matter.
 private let suspicious: [FaultKind] = [.pause, .loss, .crash, .writes]
 
-extension Plant {
-  static let ofMembers: [Plant] = [
+enum MemberPlants {
+  static let all: [Plant] = ofMembers + ofAgreement
+
+  private static let ofMembers: [Plant] = [
     Plant("a newcomer is told of before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
         guard let stranger = event.stranger else { return effects }
@@ -174,7 +176,9 @@ extension Plant {
     Plant("a death is believed by hearsay", .deathIsProven, under: suspicious) { bug in
       bug.plant { event, effects in
         guard let (message, from) = event.message, Host.slot(of: from) != nil,
-          let record = message.rumours.first(where: { $0.state == .dead && $0.address != Host.address(inSlot: place) })
+          let record = message.rumours.first(where: {
+            $0.state == .dead && $0.address != Host.address(inSlot: Plant.place)
+          })
         else { return effects }
         let reason = Reason.told(by: from)
         return effects + [.report(.memberChanged(name: "", record.address, from: .alive, to: .dead, because: reason))]
@@ -182,7 +186,7 @@ extension Plant {
     },
   ]
 
-  static let ofAgreement: [Plant] = [
+  private static let ofAgreement: [Plant] = [
     Plant("nothing is read from the socket", .neverIsolated) { bug in
       bug.plant(hearing: { event in event.isReceived ? nil : event })
     },
@@ -210,14 +214,14 @@ extension Plant {
     Plant("the list has one place too few", .neverIsolated) { bug in
       bug.settings = { host, settings in
         var settings = settings
-        if host == place { settings.maximumMembers = 3 }
+        if host == Plant.place { settings.maximumMembers = 3 }
         return settings
       }
     },
     Plant("the first of the others is left out of the list that is shown", .neverIsolated, onlyIt: true) { bug in
       bug.status = { host, status in
         var status = status
-        if host == place, let index = status.members.firstIndex(where: { !$0.isSelf }),
+        if host == Plant.place, let index = status.members.firstIndex(where: { !$0.isSelf }),
           status.members[index].status == .alive
         {
           status.members.remove(at: index)
@@ -227,7 +231,7 @@ extension Plant {
     },
     Plant("an accused member never refutes", .aliveIsAlive, under: suspicious) { bug in
       bug.plant(hearing: { event in
-        event.retold { $0.rumours.removeAll { $0.address == Host.address(inSlot: place) } }
+        event.retold { $0.rumours.removeAll { $0.address == Host.address(inSlot: Plant.place) } }
       })
     },
     Plant(
@@ -262,7 +266,8 @@ extension Plant {
       }
       bug.status = { host, status in
         var status = status
-        for index in status.members.indices where host == place && suspects.contains(status.members[index].address) {
+        for index in status.members.indices
+        where host == Plant.place && suspects.contains(status.members[index].address) {
           if status.members[index].status == .alive { status.members[index].status = .suspect }
         }
         return status
@@ -278,7 +283,7 @@ extension Plant {
     Plant("the incarnation seen first is shown for ever", .newestLife, under: suspicious, onlyIt: true) { bug in
       var first: [Address: UInt64] = [:]
       bug.status = { host, status in
-        guard host == place else { return status }
+        guard host == Plant.place else { return status }
         var status = status
         for index in status.members.indices {
           let member = status.members[index]
@@ -293,7 +298,7 @@ extension Plant {
     ) { bug in
       var gone: [Address: MemberView] = [:]
       bug.status = { host, status in
-        guard host == place else { return status }
+        guard host == Plant.place else { return status }
         var status = status
         for member in status.members where member.status == .dead { gone[member.address] = member }
         for (address, member) in gone where !status.members.contains(where: { $0.address == address }) {
@@ -316,7 +321,7 @@ extension Plant {
     Plant("a probe waits for less than a round trip", .quiescent, onlyIt: true) { bug in
       bug.settings = { host, settings in
         var settings = settings
-        if host == place { settings.probeTimeout = .microseconds(200) }
+        if host == Plant.place { settings.probeTimeout = .microseconds(200) }
         return settings
       }
     },

@@ -65,7 +65,7 @@ struct Plant: Sendable {
   static let hosts = 4
   /// The host that has the bug.
   static let place = 2
-  static let all = ofTheValue + ofDisks + ofDatagrams + ofTime + ofMembers + ofAgreement
+  static let all: [Plant] = ValuePlants.all + DiskPlants.all + DatagramPlants.all + MemberPlants.all
 }
 
 // MARK: What bugs are made with

@@ -3,8 +3,10 @@
 import Gossip
 import Simulation
 
-extension Plant {
-  static let ofDatagrams: [Plant] = [
+enum DatagramPlants {
+  static let all: [Plant] = ofDatagrams + ofTime
+
+  private static let ofDatagrams: [Plant] = [
     Plant("a datagram goes to port 0", .datagramSize, onlyIt: true) { bug in
       bug.plant { _, effects in
         guard effects.contains(where: \.isPublish) else { return effects }
@@ -105,7 +107,7 @@ extension Plant {
     },
   ]
 
-  static let ofTime: [Plant] = [
+  private static let ofTime: [Plant] = [
     Plant("a timer is not set again for thirty rounds", .deadlineMovesOn, onlyIt: true) { bug in
       var calls = 0
       bug.deadline = { host, deadline in
