@@ -33,7 +33,7 @@ let fuzzed: [Target.Dependency] = [
   .product(name: "NIOEmbedded", package: "swift-nio"),
 ]
 
-/// Whether to also build the program of hot operations, whose instructions and allocations `Tests/Benchmarks/counters`
+/// Whether to also build the program of frequent operations, whose instructions and allocations `Tests/Benchmarks/counters`
 /// counts. Nobody else needs it.
 let isCounting = Context.environment["UNUM_COUNTERS"] != nil
 

@@ -48,15 +48,15 @@ import Testing
   @Test func `a token allows what its scope and those before it do`() throws {
     let rules = AccessRules(tokens: Self.all)
     let kinds = [Self.reads, Self.notifies, Self.writes, Self.traces]
-    let cases: [(token: String?, allowed: Int, refusal: Int)] = [
+    let cases: [(token: String?, allowed: Int, errorStatus: Int)] = [
       (nil, 0, 401), ("unknown-unknown-unknown-", 0, 401), (Self.reader, 1, 403), (Self.writer, 3, 403),
       (Self.admin, 4, 403),
     ]
-    for (token, allowed, refusal) in cases {
+    for (token, allowed, errorStatus) in cases {
       for (index, lines) in kinds.enumerated() {
         let statuses = try statuses(lines, rules, token)
         if index >= allowed {
-          #expect(statuses == [refusal], "\(token ?? "no token"): \(lines)")
+          #expect(statuses == [errorStatus], "\(token ?? "no token"): \(lines)")
         } else {
           #expect(statuses.isDisjoint(with: [401, 403]), "\(token ?? "no token"): \(lines)")
         }

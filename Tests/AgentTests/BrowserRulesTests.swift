@@ -126,7 +126,7 @@ import Testing
     #expect(backend.published == .initial)
   }
 
-  @Test func `a refusal says what to do`() throws {
+  @Test func `an error says what to do`() throws {
     let connection = try TestConnection(backend)
     let other = try connection.exchange(request("GET /get", "Sec-Fetch-Site: none"))
     #expect(body(other).contains("\"a\"") && body(other).contains("--allowed-host (ALLOWED_HOSTS)"))

@@ -1,4 +1,4 @@
-// The fast path of hot requests, compared with the decoder, which is slower and knows all requests.
+// The fast path for the most common requests, compared with the decoder, which is slower and knows all requests.
 
 import Gossip
 import NIOCore

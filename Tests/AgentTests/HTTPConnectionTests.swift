@@ -138,7 +138,7 @@ import Testing
     #expect(statuses(try connection.exchange(request("GET /livez"))) == [200])
   }
 
-  @Test func `refusals are sentences, or problem details for programs`() throws {
+  @Test func `errors are sentences, or problem details for programs`() throws {
     let connection = try connect()
     let text = try connection.exchange(request("GET /set/abc"))
     #expect(statuses(text) == [400])

@@ -16,7 +16,7 @@ import Testing
     try TestConnection(backend, limits: limits, counts: counts)
   }
 
-  private func expectRefusal(_ status: Int, _ text: String, sourceLocation: SourceLocation = #_sourceLocation) throws {
+  private func expectError(_ status: Int, _ text: String, sourceLocation: SourceLocation = #_sourceLocation) throws {
     let counts = RequestCounts()
     let connection = try TestConnection(backend, counts: counts)
     let answer = try connection.exchange(text)
@@ -33,33 +33,33 @@ import Testing
     // With its CR and LF: "GET /get?" and " HTTP/1.1\r\n" have 20 bytes.
     let longest = "GET /get?" + String(repeating: "x", count: 4096 - 20)
     #expect(statuses(try connect().exchange(request(longest))) == [200])
-    try expectRefusal(414, request(longest + "x"))
+    try expectError(414, request(longest + "x"))
   }
 
   @Test func `an endless request line is refused before it ends`() throws {
-    try expectRefusal(414, "GET /" + String(repeating: "x", count: 5000))
+    try expectError(414, "GET /" + String(repeating: "x", count: 5000))
   }
 
   @Test func `empty lines before a request count as part of its line`() throws {
     #expect(statuses(try connect().exchange(String(repeating: "\r\n", count: 100) + request("GET /get"))) == [200])
-    try expectRefusal(414, String(repeating: "\r\n", count: 3000))
+    try expectError(414, String(repeating: "\r\n", count: 3000))
   }
 
   @Test func `fields of 16 KiB are taken and one byte more is not`() throws {
     // "Host: a\r\n", "X: " with its CR and LF, and the empty line have 16 bytes.
     let longest = String(repeating: "x", count: 16_384 - 16)
     #expect(statuses(try connect().exchange(request("GET /get", "X: " + longest))) == [200])
-    try expectRefusal(431, request("GET /get", "X: " + longest + "x"))
+    try expectError(431, request("GET /get", "X: " + longest + "x"))
   }
 
   @Test func `padding between a field's name and value counts`() throws {
-    try expectRefusal(431, "GET /get HTTP/1.1\r\nHost: a\r\nX:" + String(repeating: " ", count: 17_000))
+    try expectError(431, "GET /get HTTP/1.1\r\nHost: a\r\nX:" + String(repeating: " ", count: 17_000))
   }
 
   @Test func `a hundred fields are taken and more are not`() throws {
     let fields = (0..<99).map { "X\($0): y\r\n" }.joined()
     #expect(statuses(try connect().exchange("GET /get HTTP/1.1\r\nHost: a\r\n\(fields)\r\n")) == [200])
-    try expectRefusal(431, "GET /get HTTP/1.1\r\nHost: a\r\nY: z\r\n\(fields)\r\n")
+    try expectError(431, "GET /get HTTP/1.1\r\nHost: a\r\nY: z\r\n\(fields)\r\n")
   }
 
   @Test func `a body of 64 KiB is skipped and a longer one refused by its length`() throws {
@@ -67,19 +67,19 @@ import Testing
     let longest = String(repeating: "x", count: 65_536)
     let text = request("POST /set/5", "Content-Length: 65536", body: longest) + request("GET /get")
     #expect(statuses(try connection.exchange(text)) == [200, 200])
-    try expectRefusal(413, request("POST /set/6", "Content-Length: 65537"))
-    try expectRefusal(413, request("POST /set/6", "Content-Length: 9223372036854775807"))
+    try expectError(413, request("POST /set/6", "Content-Length: 65537"))
+    try expectError(413, request("POST /set/6", "Content-Length: 9223372036854775807"))
     #expect(backend.published.value == 5)
   }
 
   @Test func `the framing of chunks counts as body`() throws {
     // Each chunk has one byte of body, and five of framing.
     let chunks = String(repeating: "1\r\nx\r\n", count: 11_000)
-    try expectRefusal(413, request("POST /set/6", "Transfer-Encoding: chunked", body: chunks))
+    try expectError(413, request("POST /set/6", "Transfer-Encoding: chunked", body: chunks))
     let padded = "1;" + String(repeating: "x", count: 66_000)
-    try expectRefusal(413, request("POST /set/6", "Transfer-Encoding: chunked", body: padded))
+    try expectError(413, request("POST /set/6", "Transfer-Encoding: chunked", body: padded))
     let trailers = "0\r\nX: " + String(repeating: " ", count: 66_000)
-    try expectRefusal(413, request("POST /set/6", "Transfer-Encoding: chunked", body: trailers))
+    try expectError(413, request("POST /set/6", "Transfer-Encoding: chunked", body: trailers))
     #expect(backend.published == .initial)
   }
 
@@ -195,7 +195,7 @@ import Testing
     ("GET /get HTTP/1.1\r\nHost : a\r\n\r\n", 400), ("GET /get HTTP/1.1\r\n: a\r\n\r\n", 400),
     ("GET /get HTTP/1.1\nHost: a\n\n", 505), ("GET\r\n\r\n", 400), ("WONDER /get HTTP/1.1\r\nHost: a\r\n\r\n", 400),
   ])
-  func `what is no request gets one refusal and the end of its connection`(text: String, status: Int) throws {
+  func `a malformed request gets one error, and its connection is closed`(text: String, status: Int) throws {
     let connection = try connect()
     let answer = try connection.exchange(text)
     #expect(statuses(answer) == [status])

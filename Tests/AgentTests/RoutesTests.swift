@@ -17,10 +17,10 @@ import Testing
   }
 
   private func httpError(_ method: String, _ target: String) throws -> HTTPError {
-    guard case .failure(let refusal) = outcome(method, target) else {
+    guard case .failure(let error) = outcome(method, target) else {
       throw TableError(text: "\(method) \(target) was accepted")
     }
-    return refusal
+    return error
   }
 
   private struct TableError: Error { var text: String }
@@ -73,9 +73,9 @@ import Testing
     String(repeating: "g", count: 32), String(repeating: "é", count: 16),
   ])
   func `a lineage that is none is refused in one sentence`(text: String) throws {
-    let refusal = try httpError("POST", "/notify/7/3?lineage=\(text)")
-    #expect(refusal.status == .badRequest && refusal.route == .notify)
-    #expect(refusal.sentence.hasPrefix("A lineage is 32 hexadecimal digits, and "))
+    let error = try httpError("POST", "/notify/7/3?lineage=\(text)")
+    #expect(error.status == .badRequest && error.route == .notify)
+    #expect(error.sentence.hasPrefix("A lineage is 32 hexadecimal digits, and "))
   }
 
   @Test(arguments: [Lineage.unknown, Lineage(recent: 1, older: .max), Lineage(recent: .max, older: 1 << 63)])
@@ -88,10 +88,10 @@ import Testing
     "/set/ 5", "/set/5/6", "/set/%35%00", "/set/--5", "/set/٣",
   ])
   func `what is no 64-bit integer is refused with the value and the limits`(target: String) throws {
-    let refusal = try httpError("GET", target)
-    #expect(refusal.status == .badRequest)
-    #expect(refusal.route == .set)
-    #expect(refusal.sentence.contains("-9223372036854775808 to 9223372036854775807"))
+    let error = try httpError("GET", target)
+    #expect(error.status == .badRequest)
+    #expect(error.route == .set)
+    #expect(error.sentence.contains("-9223372036854775808 to 9223372036854775807"))
   }
 
   @Test(arguments: [
@@ -108,14 +108,14 @@ import Testing
     "/set/5?wait=2&timeout=301s",
   ])
   func `a wish for copies that nobody understands is refused before anything is written`(target: String) throws {
-    let refusal = try httpError("PUT", target)
-    #expect(refusal.status == .badRequest && refusal.route == .set)
-    #expect(refusal.sentence.hasPrefix("Nothing was written: "))
+    let error = try httpError("PUT", target)
+    #expect(error.status == .badRequest && error.route == .set)
+    #expect(error.sentence.hasPrefix("Nothing was written: "))
   }
 
   @Test func `a notify waits for no copies`() throws {
-    let refusal = try httpError("POST", "/notify/7/3?wait=all")
-    #expect(refusal.status == .badRequest && refusal.route == .notify)
+    let error = try httpError("POST", "/notify/7/3?wait=all")
+    #expect(error.status == .badRequest && error.route == .notify)
   }
 
   @Test func `a refused value is named`() throws {
@@ -140,9 +140,9 @@ import Testing
     "/notify/7/18446744073709551616", "/notify/9223372036854775808/3",
   ])
   func `a malformed notify is refused`(target: String) throws {
-    let refusal = try httpError("POST", target)
-    #expect(refusal.status == .badRequest)
-    #expect(refusal.route == .notify)
+    let error = try httpError("POST", target)
+    #expect(error.status == .badRequest)
+    #expect(error.route == .notify)
   }
 
   @Test func `a notifier is cut to the length of a name between two characters`() throws {
@@ -171,9 +171,9 @@ import Testing
     ("POST", "/openapi.json", "GET, HEAD, OPTIONS"),
   ])
   func `a wrong method is told the right ones`(method: String, target: String, allow: String) throws {
-    let refusal = try httpError(method, target)
-    #expect(refusal.status == .methodNotAllowed)
-    #expect(refusal.allow == allow)
+    let error = try httpError(method, target)
+    #expect(error.status == .methodNotAllowed)
+    #expect(error.allow == allow)
   }
 
   @Test(arguments: [
@@ -194,7 +194,7 @@ import Testing
     #expect(outcome("GET", target, accept: accept) == .success(RoutedRequest(command: .get, form: form)))
   }
 
-  @Test func `a refusal has the form that was asked for`() throws {
+  @Test func `an error has the form that was asked for`() throws {
     #expect(try httpError("GET", "/set/x?format=json").form == .json)
     #expect(try httpError("GET", "/nowhere?format=json").form == .json)
   }

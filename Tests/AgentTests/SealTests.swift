@@ -1,4 +1,4 @@
-// Sealed datagrams with real cryptography: what they look like, and what is refused.
+// Sealed datagrams with real cryptography: what they look like, and which are dropped.
 
 import Foundation
 import Testing
@@ -47,8 +47,8 @@ final class SealedNode {
     }
   }
 
-  /// Why it refuses a datagram; nil if it does not.
-  func refusal(of bytes: [UInt8], isFromHere: Bool = false) -> DropReason? {
+  /// Why the node drops a datagram; nil if it accepts it.
+  func dropReason(of bytes: [UInt8], isFromHere: Bool = false) -> DropReason? {
     if case .failure(let error) = read(bytes, isFromHere: isFromHere) { error.reason } else { nil }
   }
 
@@ -111,41 +111,41 @@ final class SealedNode {
     for bit in 0..<sealed.count * 8 {
       var changed = sealed
       changed[bit / 8] ^= 1 << (bit % 8)
-      let reason = try #require(receiver.refusal(of: changed), "bit \(bit)")
+      let reason = try #require(receiver.dropReason(of: changed), "bit \(bit)")
       reasons.insert(reason)
     }
     #expect(reasons == [.forged, .sealed, .unsealed])
-    #expect(receiver.refusal(of: sealed) == nil)
+    #expect(receiver.dropReason(of: sealed) == nil)
   }
 
   @Test func `no part of a sealed datagram is one`() throws {
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1), boot: 2))
     let sealed = try sender.send()
     for length in 0..<sealed.count {
-      #expect(receiver.refusal(of: Array(sealed[..<length])) != nil, "\(length) bytes")
+      #expect(receiver.dropReason(of: Array(sealed[..<length])) != nil, "\(length) bytes")
     }
-    #expect(receiver.refusal(of: sealed + [0]) == .forged)
-    #expect(receiver.refusal(of: sealed + Array(repeating: 0, count: 1200)) == .oversized)
+    #expect(receiver.dropReason(of: sealed + [0]) == .forged)
+    #expect(receiver.dropReason(of: sealed + Array(repeating: 0, count: 1200)) == .oversized)
   }
 
   /// `SEAL_TRIES=10000000 swift test -c release -Xswiftc -enable-testing --filter SealTests` tries more.
   @Test func `nobody hits upon a datagram by chance`() throws {
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1), boot: 2))
     let sealed = try sender.send()
-    #expect(receiver.refusal(of: sealed) == nil)
+    #expect(receiver.dropReason(of: sealed) == nil)
     var generator = Generator(seed: 1)
     for _ in 0..<(ProcessInfo.processInfo.environment["SEAL_TRIES"].flatMap(Int.init) ?? 100_000) {
       // With the name of the key, which everybody can see, and a member's boot id.
       var bytes = Array(sealed[..<[10, 18, 34, 46][generator.below(4)]])
       while bytes.count < 20 + generator.below(200) { bytes.append(UInt8(generator.below(256))) }
-      guard receiver.refusal(of: bytes) != nil else {
+      guard receiver.dropReason(of: bytes) != nil else {
         Issue.record("taken: \(bytes)")
         return
       }
     }
     // None of them has cost the member its place.
     let next = try sender.send(Sealing.datagram(6))
-    #expect(receiver.refusal(of: next) == nil)
+    #expect(receiver.dropReason(of: next) == nil)
   }
 
   @Test func `the same datagram is never sealed the same way twice`() throws {
@@ -164,46 +164,46 @@ final class SealedNode {
     let ring = try Sealing.ring(1)
     let (sender, receiver) = (SealedNode(ring), SealedNode(ring, boot: 2))
     let recorded = try (0..<2000).map { try sender.send(Sealing.datagram(Int64($0))) }
-    #expect(recorded.allSatisfy { receiver.refusal(of: $0) == nil })
-    #expect(recorded.allSatisfy { receiver.refusal(of: $0) == .replayed })
+    #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == nil })
+    #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == .replayed })
   }
 
   /// Whoever speaks first. Before the sender has answered, its member's datagrams are those of a stranger.
-  @Test func `after a restart of the receiver, old ones are refused once the sender has answered it`() throws {
+  @Test func `after a restart of the receiver, old datagrams are dropped once the sender has answered it`() throws {
     let ring = try Sealing.ring(1)
     let sender = SealedNode(ring)
     let recorded = try (0..<50).map { try sender.send(Sealing.datagram(Int64($0))) }
     let restarted = SealedNode(ring, boot: 3)
-    #expect(restarted.refusal(of: recorded[0]) == nil)
+    #expect(restarted.dropReason(of: recorded[0]) == nil)
     let answer = try sender.send()
-    #expect(restarted.refusal(of: answer) == nil)
+    #expect(restarted.dropReason(of: answer) == nil)
     restarted.prove(answer)
-    #expect(recorded.allSatisfy { restarted.refusal(of: $0) == .replayed })
-    #expect(try restarted.refusal(of: sender.send()) == nil)
+    #expect(recorded.allSatisfy { restarted.dropReason(of: $0) == .replayed })
+    #expect(try restarted.dropReason(of: sender.send()) == nil)
   }
 
   @Test func `after a restart of the sender, its old ones are still known`() throws {
     let ring = try Sealing.ring(1)
     let (sender, receiver) = (SealedNode(ring), SealedNode(ring, boot: 2))
     let recorded = try sender.send()
-    #expect(receiver.refusal(of: recorded) == nil)
+    #expect(receiver.dropReason(of: recorded) == nil)
     let restarted = SealedNode(ring, boot: 3)
-    #expect(try receiver.refusal(of: restarted.send()) == nil)
-    #expect(receiver.refusal(of: recorded) == .replayed)
+    #expect(try receiver.dropReason(of: restarted.send()) == nil)
+    #expect(receiver.dropReason(of: recorded) == .replayed)
   }
 
   @Test func `after a rotation, the old key opens nothing`() throws {
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1), boot: 2))
     let recorded = try sender.send()
     receiver.change(try Sealing.ring(2))
-    #expect(receiver.refusal(of: recorded) == .sealed)
+    #expect(receiver.dropReason(of: recorded) == .sealed)
   }
 
   @Test func `our own datagrams come back from this machine only`() throws {
     let node = SealedNode(try Sealing.ring(1))
     let own = try node.send()
-    #expect(node.refusal(of: own) == .replayed)
-    #expect(node.refusal(of: own, isFromHere: true) == nil)
+    #expect(node.dropReason(of: own) == .replayed)
+    #expect(node.dropReason(of: own, isFromHere: true) == nil)
   }
 
   /// With the same key, so that a mistyped name is told apart from a wrong key.
@@ -216,7 +216,7 @@ final class SealedNode {
     // Nobody can give it to the other cluster, as the name takes part in the key.
     var renamed = sealed
     renamed.replaceSubrange(2..<10, with: Sealing.datagram()[2..<10])
-    #expect(receiver.refusal(of: renamed) == .forged)
+    #expect(receiver.dropReason(of: renamed) == .forged)
   }
 
   @Test func `there are as many senders as there is room for, and the silent ones go`() throws {
@@ -224,12 +224,12 @@ final class SealedNode {
     let receiver = SealedNode(ring, boot: 1, senders: 10)
     let faithful = SealedNode(ring, boot: 2)
     let first = try faithful.send()
-    #expect(receiver.refusal(of: first) == nil)
+    #expect(receiver.dropReason(of: first) == nil)
     for boot in 3..<100 as Range<UInt64> {
       let passing = SealedNode(ring, boot: boot)
-      #expect(try receiver.refusal(of: passing.send()) == nil)
-      #expect(try receiver.refusal(of: faithful.send()) == nil)
-      #expect(receiver.refusal(of: first) == .replayed)
+      #expect(try receiver.dropReason(of: passing.send()) == nil)
+      #expect(try receiver.dropReason(of: faithful.send()) == nil)
+      #expect(receiver.dropReason(of: first) == .replayed)
     }
   }
 }
@@ -242,7 +242,7 @@ final class SealedNode {
     let sent = [
       try nodes[0].send(), try nodes[1].send(),
     ]
-    return nodes[1].refusal(of: sent[0]) == nil && nodes[0].refusal(of: sent[1]) == nil
+    return nodes[1].dropReason(of: sent[0]) == nil && nodes[0].dropReason(of: sent[1]) == nil
   }
 
   @Test func `each step of a rotation understands the next, and not the one after that`() throws {
@@ -259,21 +259,21 @@ final class SealedNode {
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1, 2), boot: 2))
     let before = try sender.send()
     let late = try sender.send()
-    #expect(receiver.refusal(of: before) == nil)
+    #expect(receiver.dropReason(of: before) == nil)
     sender.change(try Sealing.ring(2, 1))
-    #expect(try receiver.refusal(of: sender.send()) == nil)
-    #expect(receiver.refusal(of: late) == nil)
-    #expect([before, late].allSatisfy { receiver.refusal(of: $0) == .replayed })
+    #expect(try receiver.dropReason(of: sender.send()) == nil)
+    #expect(receiver.dropReason(of: late) == nil)
+    #expect([before, late].allSatisfy { receiver.dropReason(of: $0) == .replayed })
     #expect(try receiver.keyOfSender == Sealing.key(1).id, "the late one came last")
   }
 
   @Test func `a sender that goes back to plain datagrams has no key`() throws {
     let sender = SealedNode(try Sealing.ring(1, mode: .prefer))
     let receiver = SealedNode(try Sealing.ring(1, mode: .prefer), boot: 2)
-    #expect(try receiver.refusal(of: sender.send()) == nil)
+    #expect(try receiver.dropReason(of: sender.send()) == nil)
     #expect(try receiver.keyOfSender == Sealing.key(1).id)
     let plain = Sealing.datagram()
-    #expect(receiver.refusal(of: plain) == nil)
+    #expect(receiver.dropReason(of: plain) == nil)
     #expect(try receiver.keyOfSender == Sealing.key(1).id, "somebody else may have sent it")
     receiver.prove(plain)
     #expect(receiver.keyOfSender == nil)
@@ -282,7 +282,7 @@ final class SealedNode {
   @Test func `plain datagrams are taken until seals are required`() throws {
     for mode in SealMode.allCases {
       let node = SealedNode(try Sealing.ring(1, mode: mode))
-      #expect(node.refusal(of: Sealing.datagram()) == (mode == .require ? .unsealed : nil))
+      #expect(node.dropReason(of: Sealing.datagram()) == (mode == .require ? .unsealed : nil))
       #expect(SealedDatagram.isSealed(try node.send()) == (mode != .accept))
     }
   }

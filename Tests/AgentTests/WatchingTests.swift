@@ -379,8 +379,8 @@ import Testing
     fourth.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
     // Now nobody has more than its share.
     let last = try connect(limits, from: "10.0.0.5")
-    let refusal = try last.exchange(request("GET /watch"))
-    #expect(statuses(refusal) == [503] && body(refusal).hasPrefix("3 clients wait for changes"))
+    let answer = try last.exchange(request("GET /watch"))
+    #expect(statuses(answer) == [503] && body(answer).hasPrefix("3 clients wait for changes"))
     #expect(statuses(try last.exchange(request("GET /get"))) == [200])
   }
 

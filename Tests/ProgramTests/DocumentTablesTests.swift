@@ -123,7 +123,7 @@ import Testing
     }
   }
 
-  @Test func `every reason for a refusal, and every outcome of a notify, stands there`() throws {
+  @Test func `every drop reason and every outcome of a notify is documented`() throws {
     let rows = Document.rows(try agent.section("### Why datagrams are dropped"))
     #expect(rows.map { $0[0] } == DropReason.allCases.map(\.rawValue))
     let metrics = try agent.section("## Metrics")

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 @Suite(.ownThreads) struct JournalTests {
-  /// Starts a node that believes this to be the journal's stream, and returns its whole log once it is ready.
+  /// Starts a node with this `JOURNAL_STREAM`, stops it once it is ready, and returns its whole log.
   private func log(stream: String, _ options: [String] = []) async throws -> [Substring] {
     let unum = Running.products.appendingPathComponent("unum").path
     let node = try Running(

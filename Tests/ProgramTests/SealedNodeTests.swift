@@ -50,7 +50,7 @@ import Testing
 
     func get(_ path: String) async throws -> String? { try await Running.curl("http://\(http)\(path)") }
 
-    /// Datagrams that its seal refused.
+    /// The number of datagrams that its seal dropped.
     func refused() async throws -> Int {
       let metrics = try await get("/metrics") ?? ""
       let found = metrics.matches(of: /unum_refused_total{reason="(?:sealed|unsealed|forged|replayed)"} (\d+)/)
@@ -70,7 +70,7 @@ import Testing
     return said.split(separator: "\n").filter { $0.contains(" active member") }.map(String.init)
   }
 
-  @Test func `a running cluster gets its first key and a second one, and refuses no datagram`() async throws {
+  @Test func `a running cluster gets its first key and a second one, and drops no datagram`() async throws {
     let (first, second) = (try await key(), try await key())
     let one = try await Node("one", [first, "accept"])
     let nodes = [one, try await Node("two", [first, "accept"], join: [one.gossip])]

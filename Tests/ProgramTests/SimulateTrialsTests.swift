@@ -143,7 +143,7 @@ import Testing
     #expect(outcome.standardOutput == "")
   }
 
-  /// All that there are, so that a new one cannot be forgotten: an option without effect would be believed to have had one.
+  /// Covers all options, so that a new one cannot be forgotten: users would assume that an ignored option had worked.
   @Test func `every option that trials cannot use is refused beside them`() async throws {
     let help = try await Running.run(["simulate", "--help"]).standardOutput
     let options = Set(help.matches(of: /--[a-z-]+/).map { String($0.output) })

@@ -126,7 +126,7 @@ enum MemberPlants {
         return effects + [.report(.memberChanged(name: "", address, from: .suspect, to: .dead, because: reason))]
       }
     },
-    Plant("evidence is believed by hearsay", .deathIsProven, under: [.crash, .writes]) { bug in
+    Plant("evidence is accepted on hearsay", .deathIsProven, under: [.crash, .writes]) { bug in
       bug.plant { event, effects in
         guard let (message, from) = event.message, Host.slot(of: from) != nil,
           let record = message.rumours.first(where: { $0.hasEvidence })
@@ -173,7 +173,7 @@ enum MemberPlants {
         return suspects.contains(message.sender.address) ? nil : event
       })
     },
-    Plant("a death is believed by hearsay", .deathIsProven, under: suspicious) { bug in
+    Plant("a death is accepted on hearsay", .deathIsProven, under: suspicious) { bug in
       bug.plant { event, effects in
         guard let (message, from) = event.message, Host.slot(of: from) != nil,
           let record = message.rumours.first(where: {

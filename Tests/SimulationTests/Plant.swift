@@ -72,7 +72,7 @@ struct Plant: Sendable {
 
 private let cluster = Hash.of(Settings().cluster)
 
-/// What marks members' datagrams to one host: a bug that believes anybody takes him for one of them.
+/// The cookies on members' datagrams to one host. A bug that trusts strangers uses them to pass one off as a member.
 struct SeenCookies {
   private var ofMembers: [Address: UInt64] = [:]
 

@@ -1,4 +1,4 @@
-// Live nodes whose HTTP ports refuse connections, because they are bound to loopback or behind a firewall that rejects.
+// Running nodes whose HTTP ports refuse connections, because they are bound to loopback or behind a firewall that rejects.
 // Datagrams pass all the time and none is lost, so every suspicion is a false one.
 
 import Gossip

@@ -60,7 +60,7 @@ private let fourth = third + [.oddNames, .falseNames]
   /// Not a bug in the protocol: a node does not accept from others an incarnation more than a day ahead of its clock,
   /// and a member that has left can no longer say it itself; so the node finds it dead instead.
   @Test(arguments: [69, 79, 83] as [UInt64])
-  func `a goodbye at an incarnation beyond a clock's reach is not believed`(seed: UInt64) {
+  func `a goodbye at an incarnation beyond a clock's reach is not accepted`(seed: UInt64) {
     expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: second))
   }
 

@@ -111,7 +111,7 @@ private func residentMemory() -> Double {
     let (start, known) = (cluster.time, cluster.membershipLog.changes.count)
     cluster.perform(.start(newcomer))
     let address = cluster.hosts[newcomer].address
-    // It knows all live nodes, and they know it: as many changes as there are views of each other.
+    // It knows all active members, and they know it: as many changes as there are views of each other.
     cluster.run(until: start + .seconds(30)) { cluster in
       cluster.membershipLog.changes.count - known >= 2 * (hosts - 1)
         && cluster.membershipLog.changes[known...].count { $0.address == address && $0.to == .alive } >= hosts - 1

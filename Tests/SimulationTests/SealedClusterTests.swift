@@ -29,7 +29,7 @@ import Testing
   }
 
   /// From plain datagrams to the first key, and on to the second. Each node takes each step at its own time.
-  @Test(arguments: [0, 0.05]) func `a rotation under load refuses no honest datagram, and accuses nobody`(loss: Double)
+  @Test(arguments: [0, 0.05]) func `a rotation under load drops no honest datagram, and accuses nobody`(loss: Double)
     throws
   {
     let steps = [

@@ -30,7 +30,7 @@ enum ValuePlants {
     Plant("the value is written one too high on the wire", .stampsAreWritten) { bug in
       bug.plant { _, effects in effects.retold { message, _ in message.stamp.value += 1 } }
     },
-    Plant("a stamp is believed of anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
+    Plant("a stamp is accepted from anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
       var seen = SeenCookies()
       bug.plant(hearing: { event in
         guard let claimed = event.message?.message.sender.address else { return event }

@@ -47,7 +47,7 @@ enum Company {
   /// How many join at once. With more, it would be faster by seconds, until the seed refuses some.
   private static let group = 20
 
-  /// A twenty-fifth of the default packets, and more patience with a machine that runs a thousand nodes.
+  /// A twenty-fifth of the default packets, and longer timeouts for a machine that runs a thousand nodes.
   private static func slow() -> Settings {
     var settings = Settings()
     (settings.period, settings.notifyInterval) = (.seconds(10), .seconds(3600))

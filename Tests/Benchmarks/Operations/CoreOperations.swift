@@ -1,4 +1,4 @@
-// The core's hot operations, on one node whose members exist only as records: what a datagram, a write and a change of a
+// The core's frequent operations, on one node whose members exist only as records: what a datagram, a write and a change of a
 // member cost a node, with the datagrams that it relays.
 //
 // The node's own tickers are set to an hour, so that the counts do not include probes that happen to fall between two

@@ -1,4 +1,4 @@
-// Does one hot operation so often, and ends: `operations NAME COUNT`. `Tests/Benchmarks/counters` counts the
+// Repeats one frequent operation, then exits: `operations NAME COUNT`. `Tests/Benchmarks/counters` counts the
 // instructions and allocations of COUNT and of twice COUNT. From the difference follows the cost of one operation,
 // without start and end.
 //
