@@ -45,7 +45,7 @@ import Testing
     return "\(line) HTTP/1.1\r\nHost: a\r\n\(field)\(body)"
   }
 
-  @Test func `a token allows what its scope and those before it do`() throws {
+  @Test func `a token grants its own scope and all lower ones`() throws {
     let rules = AccessRules(tokens: Self.all)
     let kinds = [Self.reads, Self.notifies, Self.writes, Self.traces]
     let cases: [(token: String?, allowed: Int, errorStatus: Int)] = [
@@ -83,7 +83,7 @@ import Testing
   }
 
   /// A node that merges what a client says it has seen lets that client write.
-  @Test func `only who may write brings a stamp`() throws {
+  @Test func `only a client that may write can bring a stamp`() throws {
     let table = ConnectionTable(access: AccessRules(tokens: Self.all), wall: { 0 })
     let backend = FakeBackend()
     let connection = try TestConnection(backend, table: table)
@@ -108,7 +108,7 @@ import Testing
     #expect(try connection.exchange(request("GET /get", nil)).hasPrefix("HTTP/1.1 401"))
   }
 
-  @Test func `new tokens count at once, also on old connections`() throws {
+  @Test func `new tokens take effect at once, even on open connections`() throws {
     let backend = FakeBackend()
     let table = ConnectionTable(access: AccessRules(tokens: Self.all), wall: { 0 })
     let connection = try TestConnection(backend, table: table)
@@ -133,7 +133,7 @@ import Testing
     #expect(backend.published == .initial)
   }
 
-  /// Whoever may tell a node a stamp may replace its value.
+  /// A client that may send a node a stamp can replace its value.
   @Test func `a node whose notifies need no token is open`() {
     #expect(AccessRules(tokens: Self.all, opensNotify: true).isOpen)
     #expect(!AccessRules(tokens: Self.all).isOpen)
@@ -148,7 +148,7 @@ import Testing
       missing.hasSuffix("This needs a token with the scope write, as in curl -H 'Authorization: Bearer <token>'.\n"))
     #expect(try connection.exchange(request("GET /set/5", "no")).contains("error=\"invalid_token\""))
     #expect(try connection.exchange(request("GET /set/5", Self.reader)).contains("scope=\"write\""))
-    // The name of the scheme is not case-sensitive; two tokens are none.
+    // The name of the scheme is not case-sensitive; two tokens count as none.
     let right = "Authorization: bearer \(Self.admin)\r\n"
     let wrong = [
       "Basic \(Self.admin)", "Bearer \(Self.admin.dropLast())", "Bearer \(Self.admin)a", "Bearer a", "Bearer",
@@ -160,7 +160,7 @@ import Testing
     }
   }
 
-  @Test func `a browser gets the page, and nothing of what it shows`() throws {
+  @Test func `a browser gets the page, but none of its data`() throws {
     let backend = FakeBackend()
     let table = ConnectionTable(access: AccessRules(tokens: Self.all), wall: { 0 })
     let page = try TestConnection(backend, table: table).exchange(

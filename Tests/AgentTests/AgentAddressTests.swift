@@ -16,14 +16,14 @@ import Testing
       configured: address, bound: bound, seeds: seeds, loop: Support.group.next(), within: .seconds(60))
   }
 
-  @Test func whatIsConfiguredHoldsWithTheBoundPortForNone() async throws {
+  @Test func aConfiguredAddressIsUsedAndDefaultsToTheBoundPort() async throws {
     let whole = try await find("10.1.2.3:99", bound: any)
     #expect(whole == AdvertisedAddress(address: Address(ipv4: 0x0A01_0203, port: 99), source: .configured))
     #expect(try await find("10.1.2.3", bound: any).address == Address(ipv4: 0x0A01_0203, port: 7000))
   }
 
   @Test(arguments: ["0.0.0.0", "224.0.0.1", "255.255.255.255", "::", "ff02::1"])
-  func whatNobodyReachesIsRefused(configured: String) async throws {
+  func anUnreachableAddressIsRefused(configured: String) async throws {
     let address = try #require(Address(ip: configured, port: 7000))
     await #expect(throws: StartError.notReachable(address)) { try await find(configured, bound: anyV6) }
   }
@@ -34,7 +34,7 @@ import Testing
     #expect(try await find("10.1.2.3", bound: anyV6).source == .configured)
   }
 
-  @Test func aSpecificBoundAddressIsTheOne() async throws {
+  @Test func aSpecificBoundAddressIsAdvertised() async throws {
     let bound = Support.loopback.with(port: 7000)
     let found = try await find(nil, bound: bound, seeds: ["192.0.2.9"])
     #expect(found == AdvertisedAddress(address: bound, source: .bound))
@@ -78,7 +78,7 @@ import Testing
     #expect(found.httpPort(of: http) == (isTold ? 8080 : 0))
   }
 
-  @Test func whoseHTTPIsOnLoopbackSaysThatItHasNoPortForOthers() async throws {
+  @Test func aNodeWithHTTPOnLoopbackAdvertisesNoPort() async throws {
     let log = Log()
     var configuration = AgentConfiguration(
       bind: Address(ipv4: 0, port: 0), http: Support.loopback, advertise: Address(ipv4: 0x0A01_0203, port: 0),
@@ -96,7 +96,7 @@ import Testing
     await agent.stop()
   }
 
-  @Test func whoseSocketTakesBothFamiliesFindsSeedsOfBothWhateverItAdvertises() async throws {
+  @Test func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
     let both = Address(high: 0, low: 0, port: 0)
     let one = try await Support.start(name: "n1", bind: both, advertise: Address(high: 0, low: 1, port: 0))
     let two = try await Support.start(
@@ -128,7 +128,7 @@ import Testing
   }
 
   @Test(arguments: ["10.0.0.1", "fd00::1:2", "::1", "255.255.255.255", "2001:db8:1:2:3:4:5:6"])
-  func anAddressSurvivesTheWayThroughASocketsForm(text: String) throws {
+  func anAddressSurvivesARoundTripThroughASocketAddress(text: String) throws {
     let address = try #require(Address(ip: text, port: 4711))
     #expect(Address(try SocketAddress(address)) == address)
     #expect(address.host == text)

@@ -81,7 +81,7 @@ import Testing
     await first.stop()
   }
 
-  @Test func theStartIsALineWithVersionAddressesAndName() async throws {
+  @Test func theStartLogsVersionAddressesAndName() async throws {
     let log = Log()
     let agent = try await Support.start(name: "n 1", log: log)
     let address = agent.identity.address
@@ -93,9 +93,9 @@ import Testing
     await agent.stop()
   }
 
-  /// On a machine that is busy for seconds, a node may find the other one dead before either can say anything. That says
-  /// nothing about goodbyes, so another pair tries.
-  @Test func aStopIsNotReadyThenTellsTheMembersThenEnds() async throws {
+  /// On a machine that is busy for seconds, a node may find the other one dead before either can say anything. That
+  /// says nothing about goodbyes, so another pair tries.
+  @Test func aStoppingNodeTurnsUnreadyThenTellsTheMembersThenEnds() async throws {
     for attempt in 1... {
       let status = try await statusAfterAStop()
       guard status == .dead, attempt < 4 else { return #expect(status == .left) }
@@ -125,7 +125,7 @@ import Testing
     return status
   }
 
-  /// The port can be bound again, at the latest once another test is done that got it meanwhile.
+  /// The port can be bound again, though another test may have taken it for a while.
   private func expectFree(_ address: Address) async throws {
     try await Support.eventually("the port is free again") {
       guard let again = try? await Datagrams.bind(to: address, loop: Support.group.next()) else { return false }

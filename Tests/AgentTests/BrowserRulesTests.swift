@@ -48,7 +48,7 @@ import Testing
     }
   }
 
-  @Test func `a name that others may have lead here is not ours`() throws {
+  @Test func `a name that others could point at this node is not accepted`() throws {
     let ours = [
       "127.0.0.1:8080", "10.0.0.1", "[::1]:8080", "localhost", "LOCALHOST:8080", "a.localhost", "node1", "NODE1:8080",
       "unum.example",
@@ -69,9 +69,9 @@ import Testing
     }
   }
 
-  /// To an address that it does not trust, which is any but HTTPS and loopback, a browser sends a GET without a word on where it
-  /// comes from.
-  @Test func `a browser that does not say for whom it asks may read, and write only with an origin`() throws {
+  /// To an address that it does not trust, which is any but HTTPS and loopback, a browser sends a GET without a word on
+  /// where it comes from.
+  @Test func `a browser that does not say which site is asking may read, but needs an origin to write`() throws {
     let agent = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"
     for line in BrowserRulesTests.writes {
       #expect(try ask(line, host: "10.0.0.1", [agent]) == 403)
@@ -83,7 +83,8 @@ import Testing
     #expect(try ask("GET /set/5", host: "node7", ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"]) == 200)
   }
 
-  /// Firefox and Safari let a page choose its User-Agent and the value of Accept-Language, but not leave out the latter.
+  /// Firefox and Safari let a page choose its User-Agent and the value of Accept-Language, but not leave out the
+  /// latter.
   @Test func `a page that hides its browser's name cannot ask under a name of its own`() throws {
     for language in ["Accept-Language: en-US", "Accept-Language: *", "Accept-Language:"] {
       let fields = ["User-Agent: curl/8", language]
@@ -97,7 +98,7 @@ import Testing
     }
   }
 
-  @Test func `what is no browser never notices`() throws {
+  @Test func `clients other than browsers are not affected`() throws {
     for host in ["evil.example", "node7", "10.0.0.1:8080", ""] {
       for line in BrowserRulesTests.writes + BrowserRulesTests.reads {
         #expect(try ask(line, host: host, ["User-Agent: curl/8", "Accept: */*"]) == 200)

@@ -39,7 +39,7 @@ import Testing
     await datagrams.close()
   }
 
-  /// Whoever hears that more follow leaves work for the next one.
+  /// A handler that hears that more datagrams follow leaves its work to the next call.
   @Test func `the datagram that a node sends to itself does not count as one that follows`() async throws {
     let datagrams = try await Datagrams.bind(to: Support.loopback, loop: Support.group.next())
     try await Support.send([7], to: datagrams.localAddress)
@@ -51,7 +51,7 @@ import Testing
     await datagrams.close()
   }
 
-  @Test func noSendErrorDeafensTheNode() async throws {
+  @Test func aNodeKeepsReceivingAfterAnySendError() async throws {
     let (datagrams, received) = try await open()
     let impossible: [Address] = [
       Support.loopback, Address(ipv4: 0xFFFF_FFFF, port: 9), Address(high: 0xFD00 << 48, low: 1, port: 9),

@@ -20,13 +20,13 @@ import Testing
       let operations = paths.filter { path, _ in
         Route(path.dropFirst().split(separator: "/", omittingEmptySubsequences: false).map(String.init)) == route
       }.flatMap { $0.value.keys }
-      // HEAD and OPTIONS are what HTTP says, and `parameters` is no method.
+      // HEAD and OPTIONS are what HTTP says, and `parameters` is not a method.
       let expected = route.methods.filter { $0 != "HEAD" && $0 != "OPTIONS" }.map { $0.lowercased() }
       #expect(Set(operations).subtracting(["parameters"]) == Set(expected), "\(route)")
     }
   }
 
-  @Test func `every member of our JSON has its place in the description`() throws {
+  @Test func `the description covers every key of our JSON`() throws {
     backend.state.withLockedValue { state in
       state.members = [FakeBackend.member("a", 1, isSelf: true)]
       state.losses = [LostWrite(write: .initial, winner: .initial, noticed: 1)]

@@ -17,7 +17,7 @@ import Testing
 
   private func open(cluster: String = "unum") throws(DiskError) -> Disk { try Disk(directory, cluster: cluster) }
 
-  /// Opens it once more. Just now another test may be starting a process, which has all our files until its program runs.
+  /// Opens the file again. Another test may be starting a process, which holds all our files until its program runs.
   private func reopen() async throws -> Disk {
     var disk: Disk?
     try await Support.eventually("nobody else has the directory") {
@@ -33,7 +33,8 @@ import Testing
     await disk.close(with: latest, within: .seconds(60), on: loop)
   }
 
-  @Test func `what was stored is there the next time, and so is what the node held at its end`() async throws {
+  @Test func `a stored stamp survives a restart, and so does the one that the node held when it stopped`() async throws
+  {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let first = try open()
     #expect(first.restored.stamp == .initial && !first.wasTorn)
@@ -66,7 +67,7 @@ import Testing
     await agent.stop()
   }
 
-  @Test func `a directory has one node, and a file one cluster`() async throws {
+  @Test func `a directory belongs to one node, and a file to one cluster`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let disk = try open()
     #expect { try open() } throws: { "\($0)".contains("is in use by another process") }

@@ -35,7 +35,7 @@ import Testing
   func `lines that are left to the decoder`(text: String) { #expect(line(text) == nil) }
 
   /// Both must give the same bytes, whatever came before on the connection.
-  @Test func `requests of the fast path are answered as the decoder has them answered`() throws {
+  @Test func `the fast path gives the same answers as the decoder`() throws {
     var generator = Generator(seed: 11)
     let lines = [
       "GET /get", "GET /get", "GET /set/1", "GET /set/-22", "POST /set/333", "PUT /set/4", "HEAD /get", "POST /get",

@@ -25,7 +25,7 @@ import Testing
         + "ETag: \"0.42\"\r\nCache-Control: no-cache\r\n\(commonFields)\r\n42")
   }
 
-  @Test func `of two writes in one generation the winner is answered, also where the loser was before`() throws {
+  @Test func `if two writes share a generation the winner is served, even where the loser was served before`() throws {
     let connection = try connect()
     for stamp in [Stamp(generation: 1, value: 5), Stamp(generation: 1, value: 7), Stamp(generation: 2, value: 7)] {
       backend.state.withLockedValue { $0.stamp = stamp }
@@ -121,7 +121,7 @@ import Testing
     #expect(try connection.exchange(request("GET /metrics")).contains("\nunum_held_back 0\n"))
   }
 
-  @Test func `readiness is told with its reason`() throws {
+  @Test func `readiness is reported with its reason`() throws {
     let connection = try connect()
     #expect(statuses(try connection.exchange(request("GET /readyz"))) == [200])
     let member = Address(ipv4: 0x0A00_0002, port: 7946)
@@ -206,7 +206,7 @@ import Testing
     #expect(connection.pipelineCounts.flushes == 1)
   }
 
-  @Test func `what is behind a slow write waits for it and sees it`() throws {
+  @Test func `a request behind a slow write waits for it and sees it`() throws {
     backend.state.withLockedValue { $0.isHolding = true }
     let connection = try connect()
     let early = try connection.exchange(request("GET /get") + request("POST /set/5") + request("GET /get"))
@@ -228,7 +228,7 @@ import Testing
     #expect(answers.hasSuffix("\r\n\r\n7"))
   }
 
-  @Test func `the same request again is answered anew`() throws {
+  @Test func `a repeated request gets a fresh answer`() throws {
     let connection = try connect()
     for value in 1...3 {
       // The same bytes twice, then different ones, with a body between. What the server remembers of the first request
@@ -271,7 +271,7 @@ import Testing
     (request("CONNECT a:443"), 404), (request("GET /get", "Connection: Upgrade", "Upgrade: websocket"), 200),
     (request("GET /get", "Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AAMA"), 200),
   ])
-  func `other protocols are not spoken, and end the connection`(text: String, status: Int) throws {
+  func `other protocols are rejected, and the connection is closed`(text: String, status: Int) throws {
     let connection = try connect()
     let answer = try connection.exchange(text)
     #expect(statuses(answer) == [status])
@@ -290,7 +290,7 @@ import Testing
     #expect(statuses(try connect().exchange(request("GET /get", "Expect: wonders"))) == [417])
   }
 
-  @Test func `a body in chunks is skipped, and the last on its connection`() throws {
+  @Test func `a chunked body is skipped, and its request is the last on the connection`() throws {
     let connection = try connect()
     let text = try connection.exchange(
       request("POST /set/5", "Transfer-Encoding: chunked", body: "3\r\nabc\r\n0\r\nTrailer: x\r\n\r\n"))

@@ -27,7 +27,7 @@ import Testing
 
   private var refused: Double? { counts.metrics.first { $0.name == "unum_http_connections_refused_total" }?.value }
 
-  @Test func `the connection that has been idle longest makes way, without a word`() throws {
+  @Test func `the connection that has been idle longest is closed silently to make room`() throws {
     let limits = limits(3)
     let early = try connect(limits)
     table.sweep()
@@ -103,7 +103,7 @@ import Testing
     return passed
   }
 
-  @Test func `a machine with more than its share gets only so many places a second while there is no room`() throws {
+  @Test func `a machine with more than its share is rate limited while there is no room`() throws {
     var limits = limits(6, perClient: 4)
     limits.replacementsPerSecond = 20
     let time = NIOLockedValueBox(Instant(microseconds: 1))
@@ -165,7 +165,7 @@ import Testing
     #expect(backend.published.generation == 2)
   }
 
-  @Test func `places come back, however connections end`() throws {
+  @Test func `slots are freed however connections end`() throws {
     let limits = limits(4, perClient: 2)
     for client in 1...50 {
       let connection = try connect(limits, from: "10.0.1.\(client)")

@@ -85,7 +85,7 @@ import Testing
 
   // MARK: Time
 
-  @Test func `a request that takes longer than ten seconds is refused, however it drips`() throws {
+  @Test func `a request that takes longer than ten seconds is refused, even if bytes keep trickling in`() throws {
     let connection = try connect()
     connection.wait(seconds: 5)
     for byte in "GET /get ".utf8 {
@@ -108,7 +108,7 @@ import Testing
     #expect(backend.published == .initial)
   }
 
-  @Test func `the ten seconds begin anew with each request`() throws {
+  @Test func `the ten seconds start again with each request`() throws {
     let connection = try connect()
     for _ in 0..<5 {
       try connection.send("GET /get HTTP/1.1\r\nHost")
@@ -117,7 +117,7 @@ import Testing
     }
   }
 
-  @Test func `an idle connection is closed after a minute without a word`() throws {
+  @Test func `an idle connection is closed silently after a minute`() throws {
     let connection = try connect()
     _ = try connection.exchange(request("GET /get"))
     connection.wait(seconds: 59)

@@ -26,7 +26,7 @@ import Testing
 
   private func connect(_ server: HTTPServer) async throws -> Client { try await Client(server.localAddress, group) }
 
-  @Test func `a value that is set is got, on one kept connection`() async throws {
+  @Test func `a value is set and read back on one kept connection`() async throws {
     let server = try await serve()
     let client = try await connect(server)
     for value in 1...100 {
@@ -65,7 +65,8 @@ import Testing
     backend.state.withLockedValue { $0.isHolding = true }
     let server = try await serve()
     var client: Client
-    // If this machine is so busy that the server stood still, it does not make the write, and says so (see `LateWrites`).
+    // If this machine is so busy that the server stood still, it does not make the write, and says so (see
+    // `LateWrites`).
     repeat {
       client = try await connect(server)
       client.send(request("POST /set/5") + request("GET /get"))
@@ -78,7 +79,7 @@ import Testing
     await server.drain(within: .seconds(60))
   }
 
-  @Test func `newcomers of a greedy machine are closed at the door`() async throws {
+  @Test func `new connections from a greedy machine are closed at once`() async throws {
     var limits = Self.patient
     (limits.connections, limits.connectionsPerClient, limits.replacementsPerSecond) = (4, 1, 0)
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -111,7 +112,7 @@ import Testing
     try await loops.shutdownGracefully()
   }
 
-  @Test func `a refused client may send on without being cut off before it reads why`() async throws {
+  @Test func `a refused client may keep sending, and is not cut off before it reads why`() async throws {
     var limits = Self.patient
     limits.lingerSeconds = 3600
     let server = try await serve(limits)
@@ -182,7 +183,7 @@ import Testing
     await server.drain(within: .seconds(60))
   }
 
-  @Test func `draining answers what is on its way and then closes`() async throws {
+  @Test func `draining answers the requests in flight and then closes`() async throws {
     backend.state.withLockedValue { $0.isHolding = true }
     let server = try await serve()
     let idle = try await connect(server)

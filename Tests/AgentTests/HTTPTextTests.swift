@@ -14,7 +14,7 @@ import Testing
     ("\u{1B}[31m", "\\u{1B}[31m"), ("\u{202E}evil", "\\u{202E}evil"), ("a\\u{A}", "a\\\\u{A}"), ("", ""),
     ("\u{85}\u{2028}\u{7F}", "\\u{85}\\u{2028}\\u{7F}"),
   ])
-  func `foreign text is shown so that it can do nothing`(text: String, shown: String) {
+  func `foreign text is made harmless before it is shown`(text: String, shown: String) {
     #expect(ForeignText.visible(text) == shown)
   }
 
@@ -108,8 +108,8 @@ import Testing
     #expect(lines[2].dropFirst(width).hasPrefix("10.0.0.3:7946"))
   }
 
-  /// Two are missing here: a cache may keep the value, if it asks each time whether it is still the same; and the answer
-  /// to a notify is empty.
+  /// Two are missing here: a cache may keep the value, if it asks each time whether it is still the same; and the
+  /// answer to a notify is empty.
   @Test(arguments: [
     "GET /set/5", "GET /set/5?format=json", "GET /set/x", "GET /set/5?wait=x", "GET /members", "GET /livez",
     "GET /readyz", "GET /readyz?format=json", "GET /metrics", "GET /nothing", "DELETE /set/5",

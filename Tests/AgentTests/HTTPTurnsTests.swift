@@ -49,7 +49,7 @@ import Testing
     #expect(try greedy.answers() == "")
   }
 
-  @Test func `those that wait for their turn have it one after another`() throws {
+  @Test func `waiting clients get their turns one after another`() throws {
     let connections = try (0..<3).map { _ in try connect() }
     for connection in connections { try connection.send(String(repeating: request("GET /members"), count: 3)) }
     for connection in connections { #expect(statuses(try connection.answers()) == [200]) }
@@ -111,7 +111,7 @@ import Testing
     #expect(!connection.isOpen)
   }
 
-  @Test func `a client that goes while it waits for its turn holds nobody up`() throws {
+  @Test func `a client that disconnects while it waits for its turn holds nobody up`() throws {
     let gone = try connect()
     let patient = try connect()
     for connection in [gone, patient] { try connection.send(String(repeating: request("GET /get"), count: 17)) }
@@ -121,7 +121,7 @@ import Testing
     #expect(statuses(try patient.answers()).count == 17)
   }
 
-  @Test func `connections leave files for what else a node opens, and are never very few`() {
+  @Test func `the limit on connections leaves files for the rest of the node, and has a minimum`() {
     #expect(HTTPLimits().connections == 1024)
     #expect(HTTPLimits(openFiles: 1_048_576).connections == 1024 && HTTPLimits(openFiles: 1_048_576).watchers == 8192)
     #expect(HTTPLimits(openFiles: 1152).connections == 768)

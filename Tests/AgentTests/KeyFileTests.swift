@@ -22,7 +22,7 @@ import Testing
     #expect(try ring("require\n" + text.dropFirst(), mode: .accept).mode == .require)
   }
 
-  @Test func `an odd file is refused without repeating it`() throws {
+  @Test func `a malformed file is refused without being quoted`() throws {
     let key = Self.texts[0]
     let cases = [
       ("", "has no key"), ("# nothing\naccept\n", "has no key"), (String(key.dropLast()), "line 1 is not a key"),
@@ -48,7 +48,7 @@ import Testing
     }
   }
 
-  @Test func `a new key is a new one`() throws {
+  @Test func `each new key is different`() throws {
     #expect(ClusterKey.random() != ClusterKey.random())
     #expect(try ring(Base64.text(ClusterKey.random())).keys.count == 1)
   }

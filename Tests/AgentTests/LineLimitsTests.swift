@@ -66,7 +66,7 @@ import Testing
 
   @Test func `after a flood, a single value is logged at once again`() {
     let flood = (0..<1000).map { Duration.milliseconds($0) }
-    // The last line of the flood comes at the second second.
+    // The last line of the flood comes after two seconds.
     #expect(LineLimitsTests.play(flood + [.seconds(3)]).last?.time == .seconds(3))
   }
 
@@ -116,7 +116,7 @@ import Testing
     await agent.stop()
   }
 
-  @Test func `a node that stops logs what waited`() async throws {
+  @Test func `a node that stops logs the lines that were held back`() async throws {
     let log = Log()
     let agent = try await Support.start(log: log)
     for generation in 1...UInt64(100) {
@@ -127,7 +127,7 @@ import Testing
   }
 
   @Test(arguments: [false, true])
-  func `the node that accepts a write logs it, also one that had to wait`(mustWait: Bool) async throws {
+  func `the node that accepts a write logs it, even if the write had to wait`(mustWait: Bool) async throws {
     let log = Log()
     var settings = Support.patient
     settings.firstStampTimeout = mustWait ? .milliseconds(300) : .zero

@@ -186,7 +186,7 @@ import Testing
     #expect(LogLinesTests.lines.lines(for: other) == [.init(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)])
   }
 
-  @Test func `a line for many says how many`() {
+  @Test func `a line that stands for many events says how many`() {
     let entry = LogEntry.report(.valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))
     #expect(
       LogLinesTests.lines.lines(for: entry, others: 2312) == [
@@ -199,7 +199,7 @@ import Testing
     #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
   }
 
-  @Test func nothingRefusedIsNoLine() {
+  @Test func noLineIsLoggedIfNothingWasDropped() {
     #expect(DropSummary().line(since: DropSummary(), over: .seconds(5)) == nil)
   }
 }

@@ -149,8 +149,8 @@ import Testing
     _ = close(number)
   }
 
-  /// The line that tells of the loss is lost as well while the disk is full, and must not be counted nor forgotten.
-  @Test func `lines that a full disk did not take are counted, and told once there is room`() {
+  /// While the disk is full, the line that reports the loss is lost too. It must be neither counted nor forgotten.
+  @Test func `lines lost to a full disk are counted, and reported once there is room`() {
     let number = unsafe open("/dev/full", O_WRONLY)
     let writer = LogWriter(descriptor: Descriptor(number))
     let log = logger(.text, writer)
@@ -206,7 +206,7 @@ import Testing
       ])
   }
 
-  @Test func aReaderThatIsGoneEndsNothing() {
+  @Test func losingTheReaderDoesNotEndTheProcess() {
     _ = signal(SIGPIPE, SIG_IGN)
     let pipe = Pipe()
     _ = close(pipe.reader)

@@ -177,7 +177,7 @@ private struct MetricsPage {
     #expect(text.contains("\nunum_generation 18446744073709551615\n"))
   }
 
-  @Test func `labels survive whatever they hold, and series of one name stand together`() throws {
+  @Test func `labels survive whatever they hold, and series of one name are grouped`() throws {
     let hostile = "a\"b\\c\nd} 7\u{1B}"
     let metric = { (name: String, label: String, value: Double) in
       ShellMetric(name: name, help: "One\\two\nthree.", labels: [("host", label)], value: value)
@@ -191,7 +191,7 @@ private struct MetricsPage {
     #expect(page.helps["unum_a_total"] == "One\\\\two\\nthree.")
   }
 
-  @Test func `numbers that are none are written as Prometheus does`() throws {
+  @Test func `numbers that are not finite are written as Prometheus writes them`() throws {
     let values: [Double] = [.infinity, -.infinity, 1e300, 0.1]
     let page = try page(
       FakeBackend(),

@@ -59,7 +59,7 @@ import Testing
     try await server.close()
   }
 
-  @Test func aConnectionThatThePeerClosedIsReplacedWithoutAWord() async throws {
+  @Test func aConnectionThatThePeerClosedIsReplacedSilently() async throws {
     let closing = try await RawHTTPServer(
       answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
     let (notifier, events) = make()
@@ -121,7 +121,7 @@ import Testing
     try await server.close()
   }
 
-  @Test func aPeerThatStaysSilentIsGivenUp() async throws {
+  @Test func aPeerThatStaysSilentTimesOut() async throws {
     let server = try await RawHTTPServer(answer: nil)
     let (notifier, events) = make(answer: .milliseconds(50))
     notifier.post(.initial, to: .member(member, http: server.address))
@@ -146,7 +146,7 @@ import Testing
     "nonsense\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n\r\n" + String(repeating: "x", count: 99999),
     "HTTP/1.1 200 OK\r\nX: " + String(repeating: "x", count: 99999) + "\r\n\r\n",
   ])
-  func anAnswerThatIsNoneOrTooLongIsAFailure(answer: String) async throws {
+  func aMalformedOrOverlongAnswerIsAFailure(answer: String) async throws {
     let server = try await RawHTTPServer(answer: answer)
     let (notifier, events) = make()
     notifier.post(.initial, to: .member(member, http: server.address))

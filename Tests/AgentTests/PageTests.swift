@@ -43,7 +43,7 @@ import Testing
     #expect(!text.contains("http://") || text.ranges(of: "http://").count == text.ranges(of: "http://www.w3.org").count)
   }
 
-  @Test func `no text of a stranger becomes a part of the page`() throws {
+  @Test func `a stranger's text never becomes markup in the page`() throws {
     backend.state.withLockedValue { state in
       state.members = [FakeBackend.member("<script>alert('1')</script>&\"", 1)]
       state.lines = [LoggedLine(number: 1, time: 0, level: "info", message: "</li><img src=x>")]
@@ -53,7 +53,7 @@ import Testing
     #expect(text.contains("&lt;script&gt;alert(&#39;1&#39;)&lt;/script&gt;&amp;&quot;"))
   }
 
-  @Test func `only the page's own script runs, by a number that nobody knows`() throws {
+  @Test func `only the page's own script runs, thanks to a nonce that nobody can guess`() throws {
     let nonces = try (0..<2).map { _ in
       let text = try page()
       let policy = try #require(text.firstMatch(of: /Policy: default-src 'none'; script-src 'nonce-(\w+)'/))

@@ -1,6 +1,6 @@
-// Names that tools and dashboards know: metrics of the core and of the shell, their labels, the keys of `/members`. Some labels come from the
-// names of cases, so that renaming one in the source would rename it for users. The list may grow, and nothing in it changes but
-// on purpose.
+// Names that tools and dashboards know: metrics of the core and of the shell, their labels, the keys of `/members`.
+// Some labels come from the names of cases, so that renaming one in the source would rename it for users. The list may
+// grow, and nothing in it changes but on purpose.
 
 import NIOConcurrencyHelpers
 import Testing
@@ -45,7 +45,7 @@ import Testing
     return ends.map { "\(name)_bucket{le=\"\($0)\"}" } + ["\(name)_sum", "\(name)_count"]
   }
 
-  /// What stands on a line of the page before its value, for each line.
+  /// Each line of the page, without its value.
   private static let series =
     [
       "unum_value", "unum_generation", "unum_sets_total", "unum_contested_writes", "unum_lost_writes_total",

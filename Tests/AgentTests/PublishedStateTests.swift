@@ -1,4 +1,4 @@
-// What clients see when two threads carry out effects in another order than the node decided on them.
+// What clients see when two threads carry out effects in a different order from the one that the node chose.
 
 import Gossip
 import Testing
@@ -28,7 +28,7 @@ import Testing
     #expect(state.stamp == newer)
   }
 
-  @Test func `a stop stays shown`() {
+  @Test func `a node that is shown as stopping stays so`() {
     var state = PublishedState()
     #expect(state.readiness == .starting)
     state.show(.ready(.first))

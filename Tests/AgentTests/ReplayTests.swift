@@ -18,7 +18,7 @@ import Testing
     return replay
   }
 
-  @Test func `a node tells what it did, and the replay ends where the node is`() async throws {
+  @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
     let one = try await Support.start(name: "n1")
     let two = try await Support.start(name: "n2", seeds: ["\(one.identity.address)"])
     try await Support.eventually("they know each other") { one.status().members.count == 2 }
@@ -64,7 +64,7 @@ import Testing
     #expect(try Self.answer(backend, "/trace").contains("ANOTHER STATE"))
   }
 
-  @Test func `only the own machine is told, one at a time, and only what is recorded`() throws {
+  @Test func `a trace is served only to this machine, one at a time, and only if it was recorded`() throws {
     let backend = FakeBackend()
     #expect(try Self.answer(backend, "/trace").hasPrefix("HTTP/1.1 503 "))
     backend.state.withLockedValue { $0.replay = .busy }

@@ -23,7 +23,7 @@ import Testing
     }
   }
 
-  /// Fails for a line that is no row, so that none drops out of the table.
+  /// Fails for a line that is not a row, so that none drops out of the table.
   private static func rows() throws -> [Row] {
     let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(
       "Requests/requests.txt")

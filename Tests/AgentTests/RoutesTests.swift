@@ -72,7 +72,7 @@ import Testing
     "%2B" + String(repeating: "0", count: 31),
     String(repeating: "g", count: 32), String(repeating: "é", count: 16),
   ])
-  func `a lineage that is none is refused in one sentence`(text: String) throws {
+  func `a malformed lineage is refused in one sentence`(text: String) throws {
     let error = try httpError("POST", "/notify/7/3?lineage=\(text)")
     #expect(error.status == .badRequest && error.route == .notify)
     #expect(error.sentence.hasPrefix("A lineage is 32 hexadecimal digits, and "))
@@ -87,7 +87,7 @@ import Testing
     "/set/abc", "/set/9223372036854775808", "/set/-9223372036854775809", "/set/1.5", "/set/0x5",
     "/set/ 5", "/set/5/6", "/set/%35%00", "/set/--5", "/set/٣",
   ])
-  func `what is no 64-bit integer is refused with the value and the limits`(target: String) throws {
+  func `anything but a 64-bit integer is refused with the value and the limits`(target: String) throws {
     let error = try httpError("GET", target)
     #expect(error.status == .badRequest)
     #expect(error.route == .set)
@@ -107,7 +107,7 @@ import Testing
     "/set/5?wait", "/set/5?wait=most", "/set/5?wait=0", "/set/5?wait=-1", "/set/5?wait=%2B2", "/set/5?wait=2&timeout=x",
     "/set/5?wait=2&timeout=301s",
   ])
-  func `a wish for copies that nobody understands is refused before anything is written`(target: String) throws {
+  func `a malformed request for copies is refused before anything is written`(target: String) throws {
     let error = try httpError("PUT", target)
     #expect(error.status == .badRequest && error.route == .set)
     #expect(error.sentence.hasPrefix("Nothing was written: "))
@@ -126,7 +126,7 @@ import Testing
     }
   }
 
-  @Test func `a refused value is shown without what it could do to a terminal, and cut`() throws {
+  @Test func `a refused value is cut short and made harmless to terminals`() throws {
     let hostile = try httpError("GET", "/set/%1B%5B2J%0Aforged").sentence
     #expect(hostile.contains(#"\u{1B}[2J\u{A}forged"#))
     #expect(hostile.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F })
@@ -158,7 +158,7 @@ import Testing
     "", "*", "/nothing", "/other", "/summary", "/openapi", "/get/", "/get/5", "/GET", "//get", "get", "https://a/get",
     "/members/x",
   ])
-  func `what is nowhere is not found`(target: String) throws {
+  func `an unknown path is not found`(target: String) throws {
     #expect(try httpError("GET", target).status == .notFound)
   }
 
@@ -170,7 +170,7 @@ import Testing
     ("GET", "/set", "POST, PUT, OPTIONS"), ("POST", "/", "GET, HEAD, OPTIONS"),
     ("POST", "/openapi.json", "GET, HEAD, OPTIONS"),
   ])
-  func `a wrong method is told the right ones`(method: String, target: String, allow: String) throws {
+  func `the error for a wrong method lists the right ones`(method: String, target: String, allow: String) throws {
     let error = try httpError(method, target)
     #expect(error.status == .methodNotAllowed)
     #expect(error.allow == allow)

@@ -74,7 +74,7 @@ final class SealedNode {
 
 @Suite(.ownThreads) struct SealTests {
   /// `Tests/Seal/open.py`, which has another library, opens the same bytes.
-  @Test func `the format is what it was`() throws {
+  @Test func `the format has not changed`() throws {
     let node = SealedNode(try Sealing.ring(1))
     let sealed = try node.send(salt: 0x0102_0304)
     #expect(hexadecimal(sealed) == Self.golden)
@@ -91,7 +91,7 @@ final class SealedNode {
   }
 
   /// Headers that answer foreign datagrams have no checksum; the longest datagram fills what a seal leaves.
-  @Test func `what was sealed comes back to the last bit, 48 bytes longer on its way`() throws {
+  @Test func `a sealed datagram is 48 bytes longer, and opens to exactly the original`() throws {
     let (header, answer) = ([UInt8](Sealing.datagram().prefix(10)), [UInt8](Sealing.datagram().prefix(18)))
     let datagrams = [Sealing.datagram(), Sealing.datagram(paddedSize: Wire.maximumPlainSize)]
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1), boot: 2))
@@ -118,7 +118,7 @@ final class SealedNode {
     #expect(receiver.dropReason(of: sealed) == nil)
   }
 
-  @Test func `no part of a sealed datagram is one`() throws {
+  @Test func `a truncated or extended datagram is dropped`() throws {
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1), boot: 2))
     let sealed = try sender.send()
     for length in 0..<sealed.count {
@@ -129,7 +129,7 @@ final class SealedNode {
   }
 
   /// `SEAL_TRIES=10000000 swift test -c release -Xswiftc -enable-testing --filter SealTests` tries more.
-  @Test func `nobody hits upon a datagram by chance`() throws {
+  @Test func `random bytes never pass as a sealed datagram`() throws {
     let (sender, receiver) = (SealedNode(try Sealing.ring(1)), SealedNode(try Sealing.ring(1), boot: 2))
     let sealed = try sender.send()
     #expect(receiver.dropReason(of: sealed) == nil)
@@ -168,7 +168,8 @@ final class SealedNode {
     #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == .replayed })
   }
 
-  /// Whoever speaks first. Before the sender has answered, its member's datagrams are those of a stranger.
+  /// It does not matter who speaks first. Before the sender has answered, its member's datagrams are those of a
+  /// stranger.
   @Test func `after a restart of the receiver, old datagrams are dropped once the sender has answered it`() throws {
     let ring = try Sealing.ring(1)
     let sender = SealedNode(ring)
@@ -219,7 +220,7 @@ final class SealedNode {
     #expect(receiver.dropReason(of: renamed) == .forged)
   }
 
-  @Test func `there are as many senders as there is room for, and the silent ones go`() throws {
+  @Test func `the table of senders is bounded, and silent ones are evicted`() throws {
     let ring = try Sealing.ring(1)
     let receiver = SealedNode(ring, boot: 1, senders: 10)
     let faithful = SealedNode(ring, boot: 2)

@@ -48,7 +48,7 @@ struct TestConnection {
     return try answers()
   }
 
-  /// So many seconds pass.
+  /// Lets this many seconds pass.
   func wait(seconds: Int) {
     for _ in 0..<seconds { table.sweep() }
   }
@@ -89,7 +89,7 @@ struct TestConnection {
   }
 }
 
-/// What every answer has, when it is 1970.
+/// The header fields of every answer, with the clock at zero.
 let commonFields =
   "Date: Thu, 01 Jan 1970 00:00:00 GMT\r\nX-Content-Type-Options: nosniff\r\n"
   + "Cross-Origin-Resource-Policy: same-origin\r\n"
@@ -104,7 +104,7 @@ func statuses(_ text: String) -> [Int] {
   text.split(separator: "HTTP/1.1 ").compactMap { Int($0.prefix(3)) }
 }
 
-/// The text behind the empty line of the first answer.
+/// The text after the empty line of the first answer.
 func body(_ text: String) -> String {
   guard let end = text.range(of: "\r\n\r\n") else { return "" }
   return String(text[end.upperBound...])

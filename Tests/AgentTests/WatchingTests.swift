@@ -48,7 +48,7 @@ import Testing
   }
 
   @Test(arguments: ["", "7", "7.", ".5", "7.5.3", "-7.5", "7,5", "x", "7.99999999999999999999"])
-  func `a stamp that is none is named`(text: String) throws {
+  func `the error for a malformed stamp names it`(text: String) throws {
     for (line, name) in [("GET /get?seen=", "seen"), ("POST /set/5?seen=", "seen"), ("GET /get?after=", "after")] {
       let answer = try connect().exchange(request(line + text))
       #expect(statuses(answer) == [400] && body(answer).hasPrefix("\(name)= is <generation>.<value>"), "\(line)\(text)")
@@ -76,7 +76,7 @@ import Testing
     #expect(statuses(plain) == [200] && backend.published == Stamp(generation: 1, value: -7))
   }
 
-  /// The decoder reads on behind the last chunk: 1 and 2 were once written as 12.
+  /// The decoder reads on after the last chunk: 1 and 2 were once written as 12.
   @Test func `the next request's body does not become part of a value`() throws {
     let writes = ["1", "2"].map { request("POST /set", "Transfer-Encoding: chunked", body: "1\r\n\($0)\r\n0\r\n\r\n") }
     let answer = try connect().exchange(writes.joined())
@@ -104,7 +104,7 @@ import Testing
     #expect(statuses(try connection.exchange(request("GET /get?after=3.5&wait=0"))) == [304])
   }
 
-  @Test func `after its time a poll is answered that nothing is new`() throws {
+  @Test func `a poll that times out is told that nothing is new`() throws {
     let connection = try connect()
     #expect(try connection.exchange(request("GET /get?after=0.42&wait=500ms")) == "")
     loop.advanceTime(by: .milliseconds(499))
@@ -136,7 +136,7 @@ import Testing
   }
 
   @Test(arguments: ["30x", "-1", "301s", "6m", "", "s", "1.5s", "99999999999999999999"])
-  func `a time that is none, or too long, is refused`(text: String) throws {
+  func `a malformed or overlong time is refused`(text: String) throws {
     let answer = try connect().exchange(request("GET /get?after=0.42&wait=\(text)"))
     #expect(statuses(answer) == [400] && body(answer).hasPrefix("wait= is a time of at most 300 s"))
   }
@@ -145,7 +145,7 @@ import Testing
     #expect(statuses(try connect().exchange(request("GET /get?after=9000000000000000.1&wait=30s"))) == [200])
   }
 
-  @Test func `many streams get a change some at a time, and all of them the last`() throws {
+  @Test func `many streams get a change in batches, and all of them get the last one`() throws {
     let connections = try (0..<600).map { _ in try connect() }
     for connection in connections { _ = try connection.exchange(request("GET /watch")) }
     change(to: 1, 5)
@@ -155,15 +155,15 @@ import Testing
     for connection in connections { #expect(unchunked(try connection.answers()).hasSuffix(value(2, 6))) }
   }
 
-  @Test func `a request that waits must say for what`() throws {
+  @Test func `a request that waits must say what it waits for`() throws {
     let answer = try connect().exchange(request("GET /get?wait=30s"))
     #expect(statuses(answer) == [400] && body(answer).contains("after=7.5"))
     let write = try connect().exchange(request("POST /set/5?timeout=2s"))
     #expect(statuses(write) == [400] && body(write).contains("wait=majority") && backend.published == .initial)
   }
 
-  /// More may wait than there is room for among those that do not.
-  @Test func `a change closes no connection of those that waited for it`() throws {
+  /// More clients may wait than the limit on ordinary connections allows.
+  @Test func `a change does not close the connections that waited for it`() throws {
     var limits = HTTPLimits()
     limits.connections = 2
     let clients = try (0..<300).map { _ in
@@ -263,7 +263,7 @@ import Testing
     #expect(!connection.isOpen)
   }
 
-  @Test func `a quiet stream shows every fifteen seconds that it lives`() throws {
+  @Test func `a quiet stream sends a heartbeat every fifteen seconds`() throws {
     let connection = try connect()
     _ = try connection.exchange(request("GET /watch"))
     connection.wait(seconds: 14)
@@ -289,7 +289,7 @@ import Testing
     #expect(body(text) == "retry: 1000\n\n" + value(0, 42))
   }
 
-  @Test func `members are told once, and then when they change`() throws {
+  @Test func `members are sent once, and again when they change`() throws {
     backend.state.withLockedValue { $0.members = [FakeBackend.member("a", 1), FakeBackend.member("b", 2)] }
     let connection = try connect()
     let first = unchunked(body(try connection.exchange(request("GET /watch?members"))))
@@ -377,14 +377,14 @@ import Testing
     let fourth = try connect(limits, from: "10.0.0.3")
     #expect(statuses(try fourth.exchange(request("GET /watch"))) == [503] && other.isOpen)
     fourth.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
-    // Now nobody has more than its share.
+    // Now no machine has more than its share.
     let last = try connect(limits, from: "10.0.0.5")
     let answer = try last.exchange(request("GET /watch"))
     #expect(statuses(answer) == [503] && body(answer).hasPrefix("3 clients wait for changes"))
     #expect(statuses(try last.exchange(request("GET /get"))) == [200])
   }
 
-  @Test func `a client that is gone takes no place`() throws {
+  @Test func `a client that is gone holds no slot`() throws {
     var limits = HTTPLimits()
     limits.watchers = 1
     for _ in 0..<3 {

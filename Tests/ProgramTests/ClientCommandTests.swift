@@ -123,7 +123,7 @@ import Testing
   }
 
   @Test(arguments: [(nil, 5), ("500ms", 10), ("8s", 18), ("300s", 310)] as [(String?, Int)])
-  func `a client is more patient than the node that it asks`(timeout: String?, seconds: Int) {
+  func `a client waits longer than the node that it asks`(timeout: String?, seconds: Int) {
     #expect(SetCommand.longestSilence(timeout: timeout) >= .seconds(seconds))
   }
 }

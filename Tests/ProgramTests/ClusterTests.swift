@@ -40,8 +40,9 @@ import Testing
     try await expect("8", on: [one, again, three])
   }
 
-  /// The others keep connections to it, and try its port when these end. Without that, they would only miss its answers.
-  @Test func `a killed process is known by its port`() async throws {
+  /// The others keep connections to it, and try its port when these end. Without that, they would only miss its
+  /// answers.
+  @Test func `a killed process is detected by its closed port`() async throws {
     let one = try await RunningNode("one")
     let three = try await RunningNode("three", join: [one.gossip])
     var two = try await RunningNode("two", join: [one.gossip])

@@ -27,7 +27,7 @@ import Testing
     (["local", "--port", "1"], ["--http-port <port>"]), (["--jion", "a"], ["did you mean --join?"]),
     (["--loglevel", "info"], ["did you mean --log-level?"]),
   ])
-  func `an option of another program leads to ours`(arguments: [String], proposals: [String]) async throws {
+  func `another program's option gets ours as a suggestion`(arguments: [String], proposals: [String]) async throws {
     let outcome = try await Running.run(arguments)
     #expect(outcome.status == 64)
     #expect(outcome.complaints.count == 1)
@@ -35,7 +35,7 @@ import Testing
   }
 
   @Test(arguments: [["--fort", "1"], ["--x", "1"], ["simulate", "--port", "1"]])
-  func `an option that is like none of ours leads nowhere`(arguments: [String]) async throws {
+  func `an option that resembles none of ours gets no suggestion`(arguments: [String]) async throws {
     let outcome = try await Running.run(arguments)
     let option = arguments[arguments.count - 2]
     #expect(outcome.standardError == "unum: Unknown option '\(option)' (see unum --help)\n")
@@ -87,7 +87,7 @@ import Testing
   }
 
   @Test(arguments: ["--nodes 3 --seconds 1", "--trials 1 --seconds 1", "--trials 1 --seconds 1 --trace"])
-  func whatDoesNotFitOnTheDiskIsNoSuccess(options: String) async throws {
+  func outputThatDoesNotFitOnTheDiskIsAFailure(options: String) async throws {
     let script = "exec \"$0\" simulate \(options) > /dev/full"
     let program = Running.products.appendingPathComponent("unum").path
     let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
@@ -96,7 +96,7 @@ import Testing
   }
 
   /// Otherwise the first socket or timer gets its number, and the output goes into that.
-  @Test func aStandardOutputThatIsClosedIsNoOtherFile() async throws {
+  @Test func noOtherFileTakesThePlaceOfAClosedStandardOutput() async throws {
     let script = "exec \"$0\" simulate --nodes 3 --seconds 1 <&- >&-"
     let program = Running.products.appendingPathComponent("unum").path
     let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")

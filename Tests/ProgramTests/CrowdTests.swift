@@ -24,7 +24,7 @@ import Testing
     ProcessInfo.processInfo.environment[$0] != nil
   }
 
-  @Test(.enabled(if: Running.hasProc && !isWatched)) func `a crowd shuts out no probe, and its memory goes back`()
+  @Test(.enabled(if: Running.hasProc && !isWatched)) func `a crowd shuts out no probe, and its memory is released`()
     async throws
   {
     let node = try await RunningNode("crowded")
@@ -46,8 +46,8 @@ import Testing
     }
   }
 
-  /// A client that was answered and stays, and then another machine that opens more connections than there is room for. Says
-  /// what became of the first.
+  /// A client that was answered and stays, and then another machine that opens more connections than there is room for.
+  /// Says what became of the first.
   private static let neighbours = """
     import socket, sys
     def connect(machine):

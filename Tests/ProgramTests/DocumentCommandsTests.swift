@@ -248,7 +248,7 @@ import Testing
     for node in nodes { #expect(try await node.outcome(within: .seconds(6)).status == 0) }
   }
 
-  /// What the agent's page tells clients to do prints what stands under it.
+  /// What the agent's page tells clients to do prints the output shown below it.
   @Test func theClientsOfTheAgentsPageWork() async throws {
     let blocks = try Document("Sources/Agent/README.md").blocks.filter { block in
       // Those with tokens need a node of their own (`TokenTests`).

@@ -29,7 +29,7 @@ import Testing
     #expect(count >= 40)
   }
 
-  /// Every page can be reached from the first one.
+  /// Every page can be reached from the README.
   @Test func `every document is linked from another`() throws {
     let linked = Set(
       try Document.all().flatMap { document in

@@ -49,7 +49,7 @@ import Testing
     .refuted(.dead, incarnation: 17), .storeFailed("Input/output error"),
   ]
 
-  /// The kind of a report. With a new one this does not compile until it is here; then the test misses it in the samples.
+  /// The kind of a report. A new kind does not compile until it is added here; then the test demands a sample.
   private static func kind(of report: Report) -> Int {
     switch report {
     case .valueChanged: 0
@@ -77,7 +77,7 @@ import Testing
     }
   }
 
-  @Test func `every line that a node can log stands in the table with its level`() throws {
+  @Test func `every line that a node can log is in the table with its level`() throws {
     #expect(Set(DocumentLogTests.reports.map(DocumentLogTests.kind)) == Set(0...21))
     let rows = Document.rows(try Document("Sources/Agent/README.md").section("## The log"))
     let logLines = LogLines(seeds: ["seed-1", "10.0.0.9:7946"])
@@ -111,7 +111,7 @@ import Testing
     .tooFewFiles(allowed: 20),
   ]
 
-  /// With a new kind this does not compile until it is here; then the test misses it in the samples.
+  /// A new kind does not compile until it is added here; then the test demands a sample.
   private static func kind(of failure: StartError) -> Int {
     switch failure {
     case .portInUse: 0
@@ -123,7 +123,7 @@ import Testing
     }
   }
 
-  @Test func `every line about a start that fails stands in its table`() throws {
+  @Test func `every line about a failed start is in its table`() throws {
     #expect(Set(DocumentLogTests.failures.map(DocumentLogTests.kind)) == Set(0...5))
     let rows = Document.rows(try Document("Sources/Agent/README.md").section("## When a node does not start"))
     for failure in DocumentLogTests.failures {

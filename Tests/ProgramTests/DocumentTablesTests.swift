@@ -33,7 +33,7 @@ import Testing
     }
   }
 
-  @Test func `the simulation's options stand there with their defaults`() throws {
+  @Test func `the simulation's options are documented with their defaults`() throws {
     let rows = Document.rows(try simulation.section("## Options"))
     let flags = SimulateFlags()
     let defaults = [
@@ -46,7 +46,7 @@ import Testing
     for row in rows { #expect(row[2] == defaults[row[0]], "\(row[0])") }
   }
 
-  @Test func `the protocol's constants stand there with their defaults and in the help's words`() throws {
+  @Test func `the protocol's constants are documented with their defaults and in the help's words`() throws {
     let rows = Document.rows(try simulation.section("## The protocol's constants"))
     #expect(rows.count == ProtocolOption.allCases.count)
     for option in ProtocolOption.allCases {
@@ -55,7 +55,7 @@ import Testing
     }
   }
 
-  @Test func `every kind of fault stands there, and how many there are`() throws {
+  @Test func `every kind of fault is documented, and so is their number`() throws {
     let words = Document.rows(try simulation.section("### Kinds of fault")).flatMap { row in
       row[1].matches(of: /(?:^|, )(\w+)/).map { String($0.output.1) }
     }
@@ -65,7 +65,7 @@ import Testing
     }
   }
 
-  @Test func `every option of chaos stands there`() throws {
+  @Test func `every option of chaos is documented`() throws {
     let rows = Document.rows(try Document("deploy/README.md").section("### Options of chaos"))
     let flags = try Document.file("deploy/chaos").matches(of: /add_argument\("(--[a-z]+)"/).map { String($0.output.1) }
     #expect(
@@ -77,7 +77,7 @@ import Testing
 
   // MARK: HTTP
 
-  @Test func `every status code stands there, and no other`() throws {
+  @Test func `every status code is documented, and no other`() throws {
     let rows = Document.rows(try agent.section("### Status codes"))
     #expect(rows.map { $0[0] } == HTTPStatus.allCases.map { "\($0.rawValue)" })
   }
@@ -91,7 +91,7 @@ import Testing
     }
   }
 
-  @Test func `every status of a member, and every state of a copy, stands there`() throws {
+  @Test func `every status of a member and every state of a copy is documented`() throws {
     let section = try agent.section("### Members")
     #expect(Set(Document.rows(section).map { $0[0] }) == Set(MemberStatus.allCases.map(\.rawValue)))
     for copy in Convergence.allCases { #expect(section.contains("`\(copy.rawValue)`"), "\(copy)") }
@@ -99,7 +99,7 @@ import Testing
 
   // MARK: Metrics
 
-  @Test func `every metric that a node shows stands there`() async throws {
+  @Test func `every metric that a node shows is documented`() async throws {
     let node = try await RunningNode("measured")
     let shown = try #require(try await node.get("/metrics")).matches(of: /TYPE (\w+)/).map { String($0.output.1) }
     let rows = try agent.section("## Metrics").split(separator: "\n").filter { $0.hasPrefix("| `unum_") }.joined()
@@ -113,7 +113,7 @@ import Testing
     #expect(listed.subtracting(shown).subtracting(rare) == [])
   }
 
-  @Test func `alerts and dashboard ask for metrics that there are`() throws {
+  @Test func `alerts and dashboard use only metrics that exist`() throws {
     let rows = try agent.section("## Metrics").split(separator: "\n").filter { $0.hasPrefix("| `unum_") }.joined()
     let listed = Set(rows.matches(of: /`(unum_\w+)`/).map { String($0.output.1) })
     for file in ["alerts.yaml", "dashboard.json"] {
@@ -132,7 +132,7 @@ import Testing
 
   // MARK: The wire
 
-  @Test func `every kind of datagram stands there with its byte`() throws {
+  @Test func `every kind of datagram is documented with its byte`() throws {
     let rows = Document.rows(try gossip.section("## The wire format")).filter { $0.count == 5 }
     #expect(rows.map { $0[0] } == Message.Kind.allCases.map { "\($0.rawValue)" })
     #expect(rows.map { $0[1] } == Message.Kind.allCases.map(\.name))
@@ -180,7 +180,7 @@ import Testing
     #expect(readme.text.split(separator: "\n", omittingEmptySubsequences: false).count <= 221)
   }
 
-  @Test func `every check of CI stands in the tests' page and runs in the workflow`() throws {
+  @Test func `every check of CI is listed in the tests' page and runs in the workflow`() throws {
     let script = try Document.file(".ci/run")
     let list = try #require(script.firstMatch(of: /\nchecks=\(([a-z ]+)\)/)).output.1.split(separator: " ")
     let rows = Document.rows(try Document("Tests/README.md").section("## Before a change"))

@@ -17,7 +17,8 @@ import Testing
     #expect(try await seed.get("/get") == "7")
   }
 
-  /// Machines with two addresses answer from the one that leads to the asker, as one with temporary IPv6 addresses does.
+  /// Machines with two addresses answer from the one that leads to the asker, as one with temporary IPv6 addresses
+  /// does.
   @Test func `a node with another cluster's name waits though its seed answers from another address`() async throws {
     let seed = try await RunningNode("two-addresses", gossip: "0.0.0.0:0", advertise: "127.0.0.1")
     #expect(try await seed.get("/set/7") == "7")

@@ -1,4 +1,4 @@
-// SIGHUP: the end of a terminal, or a wish that files be read again.
+// SIGHUP: the terminal has closed, or the operator wants files to be read again.
 
 import Foundation
 import Testing
@@ -7,7 +7,7 @@ import Testing
   private static let unum = Running.products.appendingPathComponent("unum").path
   private static let addresses = ["--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--cluster", "program tests"]
 
-  /// Whoever runs the tests may have a terminal, and this process must not.
+  /// The test runner may have a terminal, and this process must not.
   @Test func `without a terminal SIGHUP ends nothing`() async throws {
     let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
     let node = try Running(
@@ -23,8 +23,8 @@ import Testing
     #expect(outcome.standardError.contains("Stopping: SIGTERM\n"))
   }
 
-  /// Runs a program at a terminal, which it closes on SIGINT, and prints the status with which the program ends. With `away`,
-  /// the program's streams lead elsewhere, as in `unum < /dev/null > log 2>&1`.
+  /// Runs a program at a terminal, which it closes on SIGINT, and prints the status with which the program ends. With
+  /// `away`, the program's streams lead elsewhere, as in `unum < /dev/null > log 2>&1`.
   private static let terminal = """
     import os, pty, signal, sys
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])

@@ -53,7 +53,7 @@ import Testing
     }
   }
 
-  @Test func nobodyThereIsUnhealthyInOneLine() async throws {
+  @Test func aClosedPortIsReportedAsUnhealthyInOneLine() async throws {
     // A port that was free just now: bound, read and closed.
     let port = try Listener().port
     let outcome = try await Running.run(["health", "--http", "127.0.0.1:\(port)"])
@@ -62,7 +62,7 @@ import Testing
     #expect(outcome.standardError.isEmpty)
   }
 
-  @Test func whoTakesTheConnectionAndSaysNothingIsUnhealthyInTime() async throws {
+  @Test func aServerThatAcceptsButStaysSilentIsReportedAsUnhealthyInTime() async throws {
     let listener = try Listener()
     let begun = ContinuousClock.now
     let outcome = try await Running.run(["health", "--http", "127.0.0.1:\(listener.port)"])

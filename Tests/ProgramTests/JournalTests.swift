@@ -21,7 +21,7 @@ import Testing
 
   @Test func `the journal learns how urgent a line is`() async throws {
     let lines = try await log(stream: JournalTests.ownStream)
-    // A machine that is busy enough brings a warning too.
+    // A very busy machine may add a warning.
     let form = /<6>\S+ info .*|<5>\S+ notice .*|<4>\S+ warning .*/
     #expect(lines.count > 3 && lines.allSatisfy { $0.wholeMatch(of: form) != nil }, "\(lines)")
     #expect(lines.contains { $0.hasPrefix("<5>") && $0.hasSuffix(" notice Stopping: SIGTERM") }, "\(lines)")
@@ -44,7 +44,7 @@ import Testing
     #expect(lines.allSatisfy { $0.first?.isNumber == true }, "\(lines)")
   }
 
-  @Test func `a line of JSON stays one`() async throws {
+  @Test func `a line of JSON stays plain JSON`() async throws {
     let lines = try await log(stream: JournalTests.ownStream, ["--log-format", "json"])
     #expect(lines.allSatisfy { $0.hasPrefix("{") }, "\(lines)")
   }

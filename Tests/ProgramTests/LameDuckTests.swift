@@ -4,8 +4,8 @@ import Foundation
 import Testing
 
 @Suite(.ownThreads) struct LameDuckTests {
-  /// Longer than the time that a stop may take without it, so that the limit must have grown too; and long enough for the
-  /// requests of this test when all others run as well, on a slow machine.
+  /// Longer than the time that a stop may take without it, so that the limit must have grown too; and long enough for
+  /// the requests of this test when all others run as well, on a slow machine.
   private static let seconds = 30
 
   @Test func `a node that drains is not ready, reads and writes as before, and then ends`() async throws {

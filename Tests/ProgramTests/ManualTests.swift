@@ -6,7 +6,7 @@ import Testing
 @testable import unum
 
 @Suite(.ownThreads) struct ManualTests {
-  /// A term of the page and what stands under it, without fonts.
+  /// A term of the page and its description, without fonts.
   private struct Entry {
     /// The heading above it, which for options names their commands.
     var heading: String
@@ -91,7 +91,7 @@ import Testing
     }
   }
 
-  /// These options, and none that is gone, stand under the headings with this word.
+  /// The headings with this word list these options, and no obsolete ones.
   private func expect(_ options: [Help.Argument], and others: [String] = [], under word: String) {
     let entries = entries.filter { $0.heading.matches(of: /\w+/).contains { $0.output == word } }
     for option in options { expect(option.term, option.text, in: entries) }
@@ -103,7 +103,7 @@ import Testing
   }
 
   /// Lines of the examples that no longer work would mislead more than no example.
-  @Test func `the manual page's examples name options that there are`() throws {
+  @Test func `the manual page's examples name only options that exist`() throws {
     let examples = try #require(source.components(separatedBy: ".SH EXAMPLES").last)
     let terms = entries.map { $0.term.split(separator: " ").first ?? "" }
     for option in ManualTests.plain(examples).matches(of: /--[a-z-]+/) {

@@ -1,4 +1,5 @@
-// A node on a machine without a network, or whose network comes later: in a network namespace with nothing but loopback.
+// A node on a machine without a network, or whose network comes later: in a network namespace with nothing but
+// loopback.
 
 import Foundation
 import Testing

@@ -82,8 +82,9 @@ import Testing
     _ = try await eventually("room again") { try await node.get("/get") == "42" ? true : nil }
   }
 
-  /// Takes away all free files of a running node, connects, and says whether the node rests. Then gives the files back. (At its
-  /// start a node takes no more connections than there are files for, so a low limit alone does not bring it there.)
+  /// Takes away all free files of a running node, connects, and says whether the node rests. Then gives the files back.
+  /// (At its start a node takes no more connections than there are files for, so a low limit alone does not bring it
+  /// there.)
   private static let starve = """
     import os, resource, socket, sys, time
     pid, port = map(int, sys.argv[1:])
@@ -101,7 +102,7 @@ import Testing
     print(client.recv(15).decode())
     """
 
-  @Test func `a node without a free file rests until there is one, and then answers who waited`() async throws {
+  @Test func `a node without a free file idles until it has one, then answers the waiting client`() async throws {
     let node = try await RunningNode("starved")
     let port = try #require(node.http.split(separator: ":").last)
     let outcome = try await Running.run(

@@ -1,7 +1,8 @@
 // A network between real processes on one machine, which tests can cut. Each node advertises a port of the relay and
 // listens elsewhere, so that everything between nodes passes through here, datagrams and notifies alike.
 //
-// What a node sends leaves the relay through that node's port, so that it comes from the address that the node advertises. The tests' clients connect to where the nodes listen, and are never cut off.
+// What a node sends leaves the relay through that node's port, so that it comes from the address that the node
+// advertises. The tests' clients connect to where the nodes listen, and are never cut off.
 //
 // Rejected: firewalls and network namespaces, which need rights that tests do not have; and stopping one side, which
 // would hear everything when it resumes.

@@ -28,7 +28,7 @@ import Testing
     #expect(relay.notifiesPassed == 3)
   }
 
-  @Test func `a cut is between a side and the others, and passes one way where it is one way`() {
+  @Test func `a cut separates one side from the others, and a one-way cut blocks one direction only`() {
     let whole = Cut(side: [0, 1])
     #expect(whole.stops(from: 0, to: 2) && whole.stops(from: 2, to: 0))
     #expect(!whole.stops(from: 0, to: 1) && !whole.stops(from: 2, to: 3))

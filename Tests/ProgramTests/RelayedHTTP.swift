@@ -4,8 +4,8 @@
 // connection stays with the sender of its first request. Every piece of data checks for a cut, so that an older
 // connection ends as soon as it is used. TCP needs both directions, so cutting one is enough.
 //
-// Rejected: an own address for each node's connections (the program would need an option that nobody else wants), and
-// finding the owner of a connection in /proc (slow, and gone once a process is killed).
+// Rejected: a separate address for each node's connections (the program would need an option that nobody else wants),
+// and finding the owner of a connection in /proc (slow, and gone once a process is killed).
 
 import NIOConcurrencyHelpers
 import NIOCore

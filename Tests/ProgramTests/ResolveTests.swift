@@ -182,7 +182,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     #expect(try agent([.reportInterval: "0"]).settings.reportInterval == .zero)
   }
 
-  @Test func anErrorSaysWhichWhatAndWhatToDo() {
+  @Test func anErrorNamesTheOptionTheValueAndTheRemedy() {
     let error = #expect(throws: ConfigurationError.self) { try configuration([:], ["BIND_ADDR": "10.0.0.300"]) }
     #expect(
       error?.description

@@ -1,8 +1,8 @@
-// Runs the real binary as a process for tests. The process gets only the given environment, its output goes to files, and
-// it is ended whatever happens.
+// Runs the real binary as a process for tests. The process gets only the given environment, its output goes to files,
+// and it is ended whatever happens.
 //
-// Rejected: Foundation's Process. It leaks a descriptor or two for each process, and crashes the test runner once a test
-// that polls has started a thousand of them.
+// Rejected: Foundation's Process. It leaks a descriptor or two for each process, and crashes the test runner once a
+// test that polls has started a thousand of them.
 
 import Foundation
 import Testing

@@ -1,9 +1,9 @@
 // A script: what to do to a cluster, step by step, and what each node must hold and list whenever the cluster agrees.
 //
-// Real time differs in every run, so a script may contain only steps that end the same way whatever their timing: writes
-// follow each other on one node, or wait until the others have the last one, or happen on two sides that cannot hear each
-// other. Then the design alone decides the result (`ScriptModel`), and simulated nodes and real processes must both reach
-// it with the same steps.
+// Real time differs in every run, so a script may contain only steps that end the same way whatever their timing:
+// writes follow each other on one node, or wait until the others have the last one, or happen on two sides that cannot
+// hear each other. Then the design alone decides the result (`ScriptModel`), and simulated nodes and real processes
+// must both reach it with the same steps.
 //
 // Rejected: scripts of any steps at any time. Their results would have to be compared with bounds, which hide mistakes.
 
@@ -23,7 +23,7 @@ enum ScriptStep: Equatable {
   case goOn(Int)
   /// A client writes.
   case set(Int, Int64)
-  /// A `/notify` brings a stamp so many generations above the one that the node holds.
+  /// A `/notify` brings a stamp this many generations above the one that the node holds.
   case notify(Int, ahead: UInt64, Int64)
   /// A cut begins.
   case cut(Cut)
@@ -65,7 +65,8 @@ struct Script {
     case 0: write(one, times: 3)
     case 1: steps.append(.notify(one, ahead: UInt64(1 + generator.below(1_000_000)), value()))
     case 2:
-      // Kill it, write without it, start it: it must neither bring back the old value nor write behind the others' backs.
+      // Kill it, write without it, start it: it must neither bring back the old value nor write behind the others'
+      // backs.
       steps.append(.kill(one))
       if generator.chance(0.5) { steps.append(.agree) }
       write(other, times: 1)
@@ -103,7 +104,7 @@ struct Script {
     steps.append(.cut(Cut(side: side, isOneWay: isOneWay, sparesHTTP: kind == 8 && !isOneWay)))
     switch kind {
     case 7:
-      // Mended before anyone has noticed, or when each side holds the other dead, before it wrote or after.
+      // The cut heals before anyone notices, or once each side considers the other dead, before or after it wrote.
       let isNoticed = generator.chance(0.75)
       if isNoticed, generator.chance(0.5) { steps.append(.agree) }
       writeOnBothSides(one, other)
@@ -201,8 +202,8 @@ struct ScriptModel {
     case .notify(let node, let ahead, let value):
       nodes[node].generation += ahead
       nodes[node].value = value
-    // A node that does not answer, or answers only notifies, is not a member, so every cut ends like a complete one. But
-    // its datagrams still bring the value where they arrive.
+    // A node that does not answer, or answers only notifies, is not a member, so every cut ends like a complete one.
+    // But its datagrams still bring the value where they arrive.
     case .cut(let cut): apart = cut
     case .heal: apart = Cut(side: [])
     case .agree:

@@ -1,12 +1,12 @@
-// Scripts of faults for simulated nodes and for real processes. Both must reach what the design says, the same stamps and
-// the same statuses, at every point at which the cluster agrees.
+// Scripts of faults for simulated nodes and for real processes. Both must reach what the design says, the same stamps
+// and the same statuses, at every point at which the cluster agrees.
 
 import Foundation
 import Gossip
 import Simulation
 import Testing
 
-/// The cluster did not come to show what it must.
+/// The cluster never showed what the model demands.
 private struct Disagreement: Error, CustomStringConvertible {
   var description: String
 }
@@ -149,7 +149,7 @@ private struct Disagreement: Error, CustomStringConvertible {
   private static let seeds: [UInt64] = [3, 5, 6, 10]
 
   @Test(arguments: ScriptTests.seeds)
-  func `real processes come through a script to the same stamps and statuses as simulated ones`(
+  func `real processes that follow a script reach the same stamps and statuses as simulated ones`(
     seed: UInt64
   ) async throws {
     let script = Script(seed: seed)
@@ -159,7 +159,7 @@ private struct Disagreement: Error, CustomStringConvertible {
     #expect(real.count > 8)
   }
 
-  @Test func `simulated nodes come through every script as the design says`() async throws {
+  @Test func `simulated nodes follow every script as the design says`() async throws {
     for seed in 1...20 {
       let nodes = 3 + seed % 4
       do { _ = try await simulated(Script(seed: UInt64(seed), nodes: nodes)) } catch {

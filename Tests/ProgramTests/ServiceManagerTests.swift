@@ -27,7 +27,7 @@ import Testing
       "managed", options: ["--drain", "1"], environment: ["NOTIFY_SOCKET": socket, "WATCHDOG_USEC": "200000"])
     let started = "READY=1 STATUS=Value 42, generation 0; 1 of 1 members active"
     _ = try await eventually("the start") { heard().contains(started) ? true : nil }
-    // Whoever is ordered after it finds a node that is ready.
+    // A unit that is ordered after it finds a node that is ready.
     #expect(try await node.get("/readyz") != nil)
     let works = { (state: String) in
       { heard().last == "WATCHDOG=1 STATUS=Value 5, generation 1; " + state ? true : nil }
@@ -48,7 +48,7 @@ import Testing
     #expect(heard().last == "WATCHDOG=1")
   }
 
-  @Test func `a socket that does not exist keeps no node from running`() async throws {
+  @Test func `a node runs even if the socket does not exist`() async throws {
     let node = try await RunningNode("unheard", environment: ["NOTIFY_SOCKET": "/nowhere/socket"])
     _ = try await eventually("a warning") {
       node.process.standardError.contains(

@@ -22,8 +22,9 @@ import Testing
     _ = try await eventually("left, not dead") { try await first.members()["goes"] == "left" ? true : nil }
   }
 
-  /// As `timeout 60 unum` does: one to the process, and one to its group. A busy machine may keep them apart now and then.
-  @Test func `the same signal twice at once is one`() async throws {
+  /// As `timeout 60 unum` does: one to the process, and one to its group. A busy machine may keep them apart now and
+  /// then.
+  @Test func `the same signal twice at once counts as one`() async throws {
     for _ in 1...20 {
       let node = try await RunningNode("hurried", options: ["--drain", "1"])
       node.process.send(SIGTERM)
@@ -47,7 +48,8 @@ import Testing
       ],
       program: "/bin/bash")
     _ = try await eventually("half a request") { client.standardOutput.contains("answered") ? true : nil }
-    // Both at once, so that a busy machine cannot let the drain end in between. The kernel delivers them in either order.
+    // Both at once, so that a busy machine cannot let the drain end in between. The kernel delivers them in either
+    // order.
     node.process.send(SIGTERM)
     node.process.send(SIGINT)
     let outcome = try await node.process.outcome(within: .seconds(2))
@@ -64,7 +66,7 @@ import Testing
   }
 
   /// The client may have written elsewhere since, and the old write would come on top of that.
-  @Test func `a write whose client gave up while the process stood still is not made`() async throws {
+  @Test func `a write is not made if its client gave up while the process was stalled`() async throws {
     let node = try await RunningNode("stopped")
     #expect(try await node.get("/set/1") == "1")
     node.process.send(SIGSTOP)

@@ -12,7 +12,7 @@ import Testing
     ("1m", 60_000_000),
     ("1h", 3_600_000_000), ("0s", 0), ("0.000001s", 1),
   ])
-  func `a time with its unit is read exactly, and written so that it is read again`(text: String, wanted: Int64) {
+  func `a time with its unit is parsed exactly, and printed so that it parses again`(text: String, wanted: Int64) {
     #expect(Quantity.time(text)?.microseconds == wanted)
     #expect(Quantity.time(Quantity.text(.microseconds(wanted)))?.microseconds == wanted)
   }
@@ -21,7 +21,7 @@ import Testing
     "", "400", "ms", "-1s", "+1s", "1,5s", "1.s", ".5s", "1 s", "1.2.3s", "1e3ms", "0.5us", "2h", "99999999999h", "1S",
     "٣s", "1.1234567s", "1s ",
   ])
-  func `what is no time is refused`(text: String) {
+  func `a malformed time is refused`(text: String) {
     #expect(Quantity.time(text) == nil)
   }
 
@@ -31,7 +31,7 @@ import Testing
   }
 
   @Test(arguments: ["", "%", "101%", "1.1", "-5%", "5 %", "five"])
-  func `what is no share is refused`(text: String) {
+  func `a malformed share is refused`(text: String) {
     #expect(Quantity.share(text) == nil)
   }
 
@@ -88,7 +88,7 @@ import Testing
     ([.suspicionMaximum: "400ms"], "--suspicion-maximum 400ms", "--suspicion-minimum 500ms"),
     ([.pullBackoff: "500ms"], "--pull-backoff 500ms", "--pull-interval 1s"),
   ])
-  func `settings that contradict each other are told with both`(
+  func `the error for contradictory settings names both`(
     given: [ProtocolOption: String], culprit: String, other: String
   ) throws {
     let error = try #require(throws: ConfigurationError.self) { try resolveSettings(given) }

@@ -73,7 +73,7 @@ import Testing
     #expect((3...30).contains(packets), "\(packets)")
     // The experiment's mean is 108, of which 42 are headers.
     #expect(bytes > packets * 90 && bytes < packets * 300, "\(bytes)")
-    // Each node sends three rounds of four, and a little more for news that is told twice.
+    // Each node sends three rounds of four, and a little more for news that is sent twice.
     let perWrite = try #require(try number(found, "traffic_per_node_write.packets"))
     #expect((4...20).contains(perWrite), "\(perWrite)")
   }
@@ -89,7 +89,7 @@ import Testing
     for victim in killed {
       let first = try #require(try number(victim, "first_ms"))
       let all = try #require(try number(victim, "all_ms"))
-      // If its machine says nothing, not before the least time to refute is over.
+      // If its machine is silent, detection takes at least the shortest time to refute.
       #expect(first >= least && first <= all && all < most, "\(victim)")
       #expect((0...15_000).contains(try #require(try number(victim, "at_ms"))))
     }
@@ -115,7 +115,7 @@ import Testing
     #expect((scenario["settings"] as? [String: String])?["suspicion-minimum"] == "4s")
   }
 
-  @Test func `delay and loss are felt`() async throws {
+  @Test func `delay and loss show in the figures`() async throws {
     let near = try await json(["--delay", "1ms"])
     let far = try await json(["--delay", "40ms..60ms", "--loss", "20%"])
     // A write needs at least one trip.
@@ -125,7 +125,7 @@ import Testing
     #expect((far["scenario"] as? [String: Any])?["delay_ms"] as? [Double] == [40, 60])
   }
 
-  @Test func `what does not happen is said, and is null`() async throws {
+  @Test func `an event that never happens is reported as such, and is null in JSON`() async throws {
     // Nine of ten datagrams are lost, and there are no helpers to ask.
     let options = ["--loss", "90%", "--nodes", "12", "--seconds", "1", "--writes", "0"]
     let found = try await json(options)

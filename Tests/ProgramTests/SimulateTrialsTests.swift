@@ -33,7 +33,7 @@ import Testing
 
   // MARK: Running
 
-  @Test func `trials are counted with their faults, and the same seeds come to the same`() async throws {
+  @Test func `trials are counted with their faults, and the same seeds give the same result`() async throws {
     let first = try await json(SimulateTrialsTests.few)
     #expect(first["trials"] as? Int == 4)
     #expect(first["held"] as? Int == 4)
@@ -83,7 +83,7 @@ import Testing
     #expect(lines.allSatisfy { $0.count <= 80 })
   }
 
-  @Test func `a trace tells what happened, in order, and then what came of it`() async throws {
+  @Test func `a trace lists what happened, in order, and then the result`() async throws {
     let outcome = try await Running(["simulate", "--trials", "1", "--seconds", "5", "--trace"])
       .outcome(within: .seconds(120))
     #expect(outcome.status == 0)
@@ -98,7 +98,7 @@ import Testing
 
   // MARK: A broken rule
 
-  @Test func `a broken rule is told with its seed and the line that runs it again`() throws {
+  @Test func `a broken rule is reported with its seed and the command that replays it`() throws {
     var plan = TrialPlan()
     plan.first = 9
     plan.nodes = 5
@@ -118,7 +118,7 @@ import Testing
     #expect(object?["held"] as? Int == 0)
   }
 
-  @Test func `the line that runs it again names only what differs from the usual`() {
+  @Test func `the command that replays a trial names only what differs from the defaults`() {
     #expect(TrialPlan().replay(of: 3) == "unum simulate --trials 1 --seed 3 --trace")
   }
 

@@ -1,4 +1,4 @@
-// A node has a handful of threads, however many processors there are. Services and containers may have only so many, and a
+// A node has a handful of threads, however many processors there are. Services and containers limit their number, and a
 // process that cannot start one ends.
 
 import Foundation
@@ -6,7 +6,7 @@ import Testing
 
 @Suite(.ownThreads, .enabled(if: Running.hasProc)) struct ThreadTests {
   @Test func `a trace takes one more thread on a machine with many processors`() async throws {
-    // Only NIO's shared pools would start a thread for each processor. These variables feign 64.
+    // Only NIO's shared pools would start a thread for each processor. These variables simulate 64.
     let node = try await RunningNode(
       "many", environment: ["NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT": "64", "NIO_SINGLETON_GROUP_LOOP_COUNT": "64"])
     let before = try threads(of: node)

@@ -7,8 +7,8 @@ import Testing
 @testable import unum
 
 @Suite(.ownThreads) struct TopTests {
-  /// Runs a program in a terminal of 80 by 24 until all of these texts, with bars between them, are in one picture, ends it by keys or a signal, and prints the last
-  /// picture, whether the terminal is as it was, and the status.
+  /// Runs a program in a terminal of 80 by 24 until all of these texts, with bars between them, are in one picture,
+  /// ends it by keys or a signal, and prints the last picture, whether the terminal is as it was, and the status.
   private static let terminal = """
     import fcntl, os, pty, select, signal, struct, subprocess, sys, termios
     awaited, end, *command = sys.argv[1:]
@@ -90,7 +90,7 @@ import Testing
     return picture
   }
 
-  @Test func `of fifty members those that are not well have a line, and the log has its last ones`() {
+  @Test func `among fifty members the unhealthy ones get a line, and the log shows its last lines`() {
     let names = (1...50).map { member("n\($0)", $0, $0 == 41 ? "suspect" : "alive", $0 == 44 ? "behind" : "current") }
     let lines = picture(names).lines(rows: 24, columns: 80, at: .now)
     #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })

@@ -4,9 +4,10 @@ import Foundation
 import Testing
 
 @Suite(.ownThreads) struct UnreadLogTests {
-  /// Fills a pipe, makes it standard error, and becomes the program. The process itself holds the reading end, so the pipe
-  /// never breaks. It first prints a free port whose successor is free too, since two nodes need two. It takes them from
-  /// below the range out of which the system serves other processes, so that no connection gets them before the nodes do.
+  /// Fills a pipe, makes it standard error, and becomes the program. The process itself holds the reading end, so the
+  /// pipe never breaks. It first prints a free port whose successor is free too, since two nodes need two. It takes
+  /// them from below the range out of which the system serves other processes, so that no connection gets them before
+  /// the nodes do.
   private static let launcher = """
     import os, socket, sys
     def free(port):
@@ -27,7 +28,7 @@ import Testing
     os.execv(sys.argv[2], [word.replace("PORT", str(port)) for word in sys.argv[2:]])
     """
 
-  /// What runs, and one of its nodes serves at this port.
+  /// The running process, and the port at which one of its nodes serves.
   private static let commands = [
     ["serve", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:PORT", "--drain", "DRAIN"],
     ["local", "--nodes", "2", "--http-port", "PORT", "--log-level", "info"],
@@ -47,7 +48,7 @@ import Testing
   }
 
   @Test(arguments: commands, ["blocking", "non-blocking"])
-  func `one signal ends it in order`(command: [String], kind: String) async throws {
+  func `one signal ends it cleanly`(command: [String], kind: String) async throws {
     let process = try await start(command, kind, drain: 0)
     process.send(SIGTERM)
     #expect(try await process.outcome(within: .seconds(10)).status == 0)

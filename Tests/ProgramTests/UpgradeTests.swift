@@ -1,5 +1,5 @@
-// A real cluster that is upgraded node by node, under writes, to a made-up later version: the relay adds to each datagram
-// of an upgraded node whatever a later version may add.
+// A real cluster that is upgraded node by node, under writes, to a made-up later version: the relay adds to each
+// datagram of an upgraded node whatever a later version may add.
 
 import Foundation
 import Testing

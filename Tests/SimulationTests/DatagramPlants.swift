@@ -54,13 +54,14 @@ enum DatagramPlants {
     Plant("a stranger is answered twice", .noAmplification, under: [.lies]) { bug in
       bug.plant { event, effects in event.stranger == nil ? effects : effects + effects.filter(\.isSend) }
     },
-    Plant("whoever is told of gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true) { bug in
+    Plant("any node that is mentioned gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true) {
+      bug in
       bug.plant { event, effects in
         let told = event.message?.message.rumours.map(\.address).filter { Host.slot(of: $0) == nil } ?? []
         return effects + told.map { .notify(.member($0, http: $0), .initial, .unknown) }
       }
     },
-    Plant("whoever a stranger claims to be gets a ping each time", .reachedBeforeUsed, under: [.flood]) { bug in
+    Plant("the address that a stranger claims gets a ping each time", .reachedBeforeUsed, under: [.flood]) { bug in
       bug.effects = { _, event, effects in
         guard let (message, from) = event.message, message.sender.address != from,
           Host.slot(of: message.sender.address) == nil
@@ -119,7 +120,7 @@ enum DatagramPlants {
     Plant("a deadline that has passed stays", .deadlineMovesOn) { bug in
       bug.deadline = { host, deadline in host == Plant.place ? Instant(microseconds: 0) : deadline }
     },
-    Plant("it is told that the node is ready with every change", .lifeIsOrdered, onlyIt: true) { bug in
+    Plant("readiness is reported again with every change", .lifeIsOrdered, onlyIt: true) { bug in
       bug.plant { _, effects in
         effects + (effects.contains(where: \.isPublish) ? [.report(.ready(.alone))] : [])
       }
@@ -127,7 +128,7 @@ enum DatagramPlants {
     Plant("the node stops without being asked", .lifeIsOrdered) { bug in
       bug.plant { event, effects in event == .timePassed ? effects + [.left(confirmed: 0)] : effects }
     },
-    Plant("nothing but a ready peer makes ready, and none is", .readyInTheEnd, onlyIt: true) { bug in
+    Plant("only a ready peer makes a node ready, and there is none", .readyInTheEnd, onlyIt: true) { bug in
       bug.settings = { host, settings in
         var settings = settings
         if host == Plant.place { settings.joinTimeout = .seconds(3600) }
@@ -135,7 +136,7 @@ enum DatagramPlants {
       }
       bug.plant(hearing: { event in event.retold { $0.sender.isReady = false } })
     },
-    Plant("a leave has no end", .leaveEnds, onlyIt: true) { bug in
+    Plant("a leave never ends", .leaveEnds, onlyIt: true) { bug in
       bug.effects = { _, _, effects in effects.filter { if case .left = $0 { false } else { true } } }
     },
     Plant("a leave is not announced", .goodbyeIsHeard, onlyIt: true) { bug in

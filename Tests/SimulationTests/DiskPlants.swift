@@ -60,7 +60,7 @@ enum DiskPlants {
     },
   ]
 
-  /// With this each record begins.
+  /// The bytes with which each record begins.
   private static let magic = Array("unum".utf8)[...]
 
   /// A bug that shows only when a machine ends at the wrong moment. All hosts have a disk and the bug, so that a few

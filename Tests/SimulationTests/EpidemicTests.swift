@@ -86,7 +86,8 @@ import Testing
         #expect(found.mean < model.mean + allowed)
       }
     }
-    // Four times the hosts take log3 4 = 1.3 more rounds, and forty times take 3.4; far from four or forty times as many.
+    // Four times the hosts take log3 4 = 1.3 more rounds, and forty times take 3.4; far from four or forty times as
+    // many.
     #expect(means[means.count - 1] - means[0] < 4.5)
   }
 }

@@ -1,4 +1,5 @@
-// Evidence from kernels kills nobody who lives: connections are reset and ports refuse, while datagrams pass or get lost.
+// Evidence from kernels never kills a running node: connections are reset and ports refuse, while datagrams pass or get
+// lost.
 
 import Gossip
 import Simulation
@@ -34,8 +35,8 @@ import Testing
     #expect(alarms.deaths == 0)
   }
 
-  /// Home routers and some clouds forget a connection after minutes. Here it takes seconds; with 1 and 5, each notify finds its
-  /// connection gone.
+  /// Home routers and some clouds forget a connection after minutes. Here it takes seconds; with 1 and 5, each notify
+  /// finds its connection gone.
   @Test(arguments: [1, 5, 30], [1, 2] as [UInt64])
   func `forgotten idle connections accuse nobody, and a killed process is still found`(limit: Int, seed: UInt64) throws
   {
@@ -52,7 +53,7 @@ import Testing
   }
 
   @Test(arguments: 1...5 as ClosedRange<UInt64>)
-  func `a process that starts again at once is dead to nobody`(seed: UInt64) throws {
+  func `nobody declares a process dead that restarts at once`(seed: UInt64) throws {
     var cluster = Cluster(seed: seed)
     cluster.startHosts(5)
     cluster.run(for: .seconds(10))
@@ -64,7 +65,7 @@ import Testing
     #expect(cluster.membershipLog.trueDeaths == 0 && cluster.isAcquainted)
   }
 
-  /// Its connections end and its port refuses while it still answers pings, and only then it says goodbye.
+  /// Its connections end and its port refuses while it still answers pings, and only then does it say goodbye.
   @Test(arguments: [0, 100, 2000], [1, 2, 3] as [UInt64])
   func `a node whose listener closes before it announces its leave has left, and never died`(
     milliseconds: Int, seed: UInt64

@@ -23,7 +23,7 @@ private func lossy(_ loss: Double) -> Conditions {
   }
 
   @Test(arguments: isFull ? [5, 20, 50] : [5], [0, 0.2])
-  func `a vanished machine is known to all in half the cases after 1.4 s, in nearly all after 2`(
+  func `all detect a vanished machine within 1.4 s in half the cases, and within 2 s in nearly all`(
     hosts: Int, loss: Double
   ) throws {
     let found = try Self.ends(of: .machine, hosts: hosts, loss: loss)
@@ -32,9 +32,9 @@ private func lossy(_ loss: Double) -> Conditions {
     #expect(found.percentile(99) < 2)
   }
 
-  /// Without loss: two pings, four more, and the ways between them. With it, each node waits for its own port's refusal.
+  /// Without loss: two pings, four more, and their transit times. With it, each node waits for its own port's refusal.
   @Test(arguments: isFull ? [5, 20, 50] : [5, 20], [0, 0.2])
-  func `a killed process is known to all at once`(hosts: Int, loss: Double) throws {
+  func `all detect a killed process at once`(hosts: Int, loss: Double) throws {
     let found = try Self.ends(of: .process, hosts: hosts, loss: loss)
     print("process killed, n = \(hosts), loss \(loss): \(found)")
     #expect(found.median < (loss > 0 ? 0.3 : 0.08))
@@ -52,7 +52,7 @@ private func lossy(_ loss: Double) -> Conditions {
   }
 
   @Test(arguments: isFull ? [5, 20, 50] : [5])
-  func `nobody is called dead who lives at 20 % loss`(hosts: Int) throws {
+  func `no running node is declared dead at 20 % loss`(hosts: Int) throws {
     var (suspicions, deaths) = (0, 0)
     let hours: Double = isFull ? 60 / Double(hosts) : 0.05
     for seed in 1...(isFull ? 4 : 1) {
@@ -126,7 +126,7 @@ private func lossy(_ loss: Double) -> Conditions {
 
   /// If writes came faster than pushes may follow each other, they would not be on top of one another.
   @Test(arguments: [100, 300], isFull ? [5, 20] : [5])
-  func `writes by turns, each on top of the one before, are not told as lost`(gap: Int, hosts: Int) throws {
+  func `writes that take turns, each on top of the one before, are not reported as lost`(gap: Int, hosts: Int) throws {
     var lost = 0
     for seed in 1...(isFull ? 10 : 2) {
       lost += try Experiment(hosts: hosts, seed: UInt64(seed)).falseLosses(of: 200, apart: .milliseconds(gap))
@@ -136,7 +136,7 @@ private func lossy(_ loss: Double) -> Conditions {
   }
 
   @Test(arguments: isFull ? [5, 20] : [5])
-  func `a node that is cut off from all holds them dead before long`(hosts: Int) throws {
+  func `a node that is cut off from all others soon declares them dead`(hosts: Int) throws {
     var found = Distribution()
     for seed in 1...(isFull ? 10 : 2) {
       found.add(try Experiment(hosts: hosts, seed: UInt64(seed)).isolation()?.inSeconds ?? 300)

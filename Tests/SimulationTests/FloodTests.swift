@@ -1,5 +1,5 @@
-// What the adversary's flood costs others: nothing that lasts. Newcomers are in and partitions heal while every node gets
-// three thousand datagrams a second, whoever they seem to come from.
+// What the adversary's flood costs others: nothing that lasts. Newcomers are in and partitions heal while every node
+// gets three thousand datagrams a second, whoever they seem to come from.
 
 import Gossip
 import Simulation
@@ -48,7 +48,7 @@ import Testing
 
   /// `FIGURES=1`: many seeds, and larger floods than any that a test waits for.
   @Test(.enabled(if: isFull), arguments: [3000, 10_000], [1000, 4000])
-  func `how long a newcomer waits whose only seed is flooded with newcomers`(perSecond: Int, challenges: Int) {
+  func `how long a newcomer waits if its only seed is flooded with newcomers`(perSecond: Int, challenges: Int) {
     var settings = Settings()
     settings.challengeRate = challenges
     for source in [.one, .some(1000), .many, .neighbour(of: 5)] as [Flood.Source] {
@@ -113,7 +113,7 @@ import Testing
 }
 
 extension Cluster {
-  /// Runs for so long, and counts what a host sends meanwhile.
+  /// Runs for this long, and counts what a host sends meanwhile.
   fileprivate mutating func sentIn(_ duration: Duration, by host: Int) -> Traffic {
     let before = hosts[host].sent
     run(for: duration)

@@ -2,12 +2,13 @@
 // arrives, and accuse healthy members, because they read their answers too late. How often do they accuse healthy
 // members, and declare them dead, with Lifeguard and without it?
 //
-// Unum has further rules that protect active members: no node accepts a death that it did not find itself, and any answer
-// of a suspect, however late, is evidence of life. These rules cannot be switched off, and leave few deaths to compare,
-// so the test compares accusations. The first two rows have only the paper's parts, local health (section IV.A) and
-// suspicion that waits for confirmations (section IV.B), without a node's own pings; the third has the defaults. The
-// paper reports more than 50 times fewer deaths. But its slow members stand still, and ours lag by up to four seconds
-// for each datagram and timer; local health, which stretches a probe to three seconds, cures only a part of that.
+// Unum has further rules that protect active members: no node accepts a death that it did not find itself, and any
+// answer of a suspect, however late, is evidence of life. These rules cannot be switched off, and leave few deaths to
+// compare, so the test compares accusations. The first two rows have only the paper's parts, local health (section
+// IV.A) and suspicion that waits for confirmations (section IV.B), without a node's own pings; the third has the
+// defaults. The paper reports more than 50 times fewer deaths. But its slow members stand still, and ours lag by up to
+// four seconds for each datagram and timer; local health, which stretches a probe to three seconds, cures only a part
+// of that.
 
 import Foundation
 import Gossip
@@ -42,7 +43,7 @@ import Testing
     return alarms
   }
 
-  /// The paper's baseline: a fixed time to refute, no local health, no own pings before a death.
+  /// The paper's baseline: a fixed time to refute, no local health, no pings of its own before a death.
   private static func swim() -> Settings {
     var settings = plainSwim()
     // The simulated stop of a process is another matter; lagging must not count as one.
@@ -55,7 +56,7 @@ import Testing
     return settings
   }
 
-  @Test func `slow members accuse fewer healthy ones with Lifeguard, and call none dead with the defaults`() throws {
+  @Test func `slow members accuse fewer healthy ones with Lifeguard, and declare none dead with the defaults`() throws {
     let (hosts, seconds, seeds) = isFull ? (128, 30, 3) : (128, 8, 1)
     var lifeguard = LifeguardTests.swim()
     lifeguard.maximumLocalHealth = 8

@@ -7,7 +7,8 @@ import Testing
 
 @Suite(.simulationThreads) struct LongPartitionTests {
   @Test(arguments: [1, 2, 3] as [UInt64])
-  func `a partition heals by the book though thrice as many crashed in it as the book has room for`(seed: UInt64) {
+  func `a partition heals through the address book, though three times as many crashed as the book holds`(seed: UInt64)
+  {
     var cluster = Cluster(seed: seed)
     var settings = Settings()
     settings.addressBookSize = 8

@@ -61,7 +61,7 @@ import Testing
     #expect(found.count { $0.0 > 0 } > cases.count * 9 / 10)
   }
 
-  /// Nodes once counted each write as lost that gave way, and took many of them back.
+  /// Nodes used to count every replaced write as lost, and then took many of these losses back.
   @Test(arguments: [(5, 3000.0, 0.0), (5, 500, 0.2), (20, 1000, 0.05)])
   func `no loss is taken back in a stream whose branches overtake each other`(hosts: Int, rate: Double, loss: Double)
     throws

@@ -10,7 +10,7 @@ enum MemberPlants {
   static let all: [Plant] = ofMembers + ofAgreement
 
   private static let ofMembers: [Plant] = [
-    Plant("a newcomer is told of before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
+    Plant("a newcomer is announced before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
         guard let stranger = event.stranger else { return effects }
         let report = Report.memberChanged(name: "", stranger.address, from: nil, to: .alive, because: .joined)
@@ -24,7 +24,7 @@ enum MemberPlants {
         }
       }
     },
-    Plant("another's incarnation is counted up, once", .incarnationsAreOwn, onlyIt: true) { bug in
+    Plant("another member's incarnation is raised, once", .incarnationsAreOwn, onlyIt: true) { bug in
       var isDone = false
       bug.plant { _, effects in
         effects.retold { message, to in
@@ -37,7 +37,7 @@ enum MemberPlants {
         }
       }
     },
-    Plant("whoever sends is taken for the seed", .incarnationsAreOwn, under: [.lies]) { bug in
+    Plant("every sender is taken for the seed", .incarnationsAreOwn, under: [.lies]) { bug in
       var seen = SeenCookies()
       bug.plant(hearing: { event in
         let seed = Host.address(inSlot: 0)
@@ -91,7 +91,7 @@ enum MemberPlants {
         return event.retold { $0.rumours.removeAll { $0.address == from } }
       })
     },
-    Plant("whoever is heard is thought to hold what we do", .copiesAreShownTruly, onlyIt: true) { bug in
+    Plant("every member that we hear is assumed to hold our stamp", .copiesAreShownTruly, onlyIt: true) { bug in
       var held = Stamp.initial
       bug.plant { _, effects in
         for case .publish(let stamp) in effects { held = stamp }
@@ -108,7 +108,7 @@ enum MemberPlants {
         return settings
       }
     },
-    Plant("a port is said to refuse that nobody tried", .deathIsProven, under: [.vanish], onlyIt: true) { bug in
+    Plant("a port that nobody tried is said to refuse", .deathIsProven, under: [.vanish], onlyIt: true) { bug in
       bug.plant { _, effects in
         effects.map { effect in
           guard
@@ -258,7 +258,8 @@ enum MemberPlants {
         return bytes[Wire.highestVersionOffset] > Wire.version ? nil : event
       }
     },
-    Plant("who was suspect once is shown so for ever", .aliveIsAlive, under: suspicious, onlyIt: true) { bug in
+    Plant("a member that was suspect once is shown as suspect for ever", .aliveIsAlive, under: suspicious, onlyIt: true)
+    { bug in
       var suspects: Set<Address> = []
       bug.plant { _, effects in
         for case .report(.memberChanged(_, let address, _, .suspect, _)) in effects { suspects.insert(address) }
@@ -307,7 +308,7 @@ enum MemberPlants {
         return status
       }
     },
-    Plant("what was heard of the newest stamp is noted once, of whoever told it", .allAreCurrent, onlyIt: true) { bug in
+    Plant("the newest stamp is noted only for the first member that reports it", .allAreCurrent, onlyIt: true) { bug in
       var greatest = Stamp.initial
       bug.plant(hearing: { event in
         guard let stamp = event.message?.message.stamp else { return event }
@@ -325,7 +326,7 @@ enum MemberPlants {
         return settings
       }
     },
-    // It suspects nobody, so it accuses nobody either: whoever passes this on says what nobody ever did.
+    // It suspects nobody, so it accuses nobody either: a node that relays this repeats an accusation that nobody made.
     Plant("each write accuses a healthy member", .accusationsAreOwn) { bug in
       var known: [Address: UInt64] = [:]
       bug.plant { event, effects in

@@ -28,7 +28,7 @@ import Testing
   }
 
   @Test(arguments: [1, 2, 3] as [UInt64])
-  func `two times twenty nodes whose name server lists the own half first become one cluster`(seed: UInt64) {
+  func `two groups of twenty become one cluster, though the name server lists the asker's group first`(seed: UInt64) {
     var cluster = halves(20, seed: seed)
     for host in cluster.hosts.indices { cluster.perform(.start(host)) }
     expectOneCluster(&cluster, within: .seconds(30), "own half first, seed \(seed)")
@@ -50,7 +50,7 @@ import Testing
   }
 
   @Test(arguments: [NameLie.stale, .foreign], [1, 2] as [UInt64])
-  func `they heal though the name has come to mean others, whom nobody reaches`(lie: NameLie, seed: UInt64) {
+  func `they heal though the name now resolves to unreachable nodes`(lie: NameLie, seed: UInt64) {
     var cluster = halves(20, seed: seed)
     cluster.perform(.impair(FaultID(1), Impairment.partition([Array(0..<20), Array(20..<40)])))
     for host in cluster.hosts.indices { cluster.perform(.start(host)) }

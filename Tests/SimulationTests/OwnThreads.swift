@@ -1,9 +1,9 @@
 // Threads of their own for tests that wait for sockets and processes, and for those that simulate clusters.
 //
-// Otherwise all tests share as many threads as the machine has cores. On a slow machine those that compute keep a test of
-// the server from its next step for a minute, and by then its connection has been closed for silence. So simulations run
-// on threads of low priority, one for each core: they use whatever others leave. Rejected: fewer tests at a time, which
-// leaves cores idle, and longer deadlines everywhere.
+// Otherwise all tests share as many threads as the machine has cores. On a slow machine those that compute keep a test
+// of the server from its next step for a minute, and by then its connection has been closed for silence. So simulations
+// run on threads of low priority, one for each core: they use whatever others leave. Rejected: fewer tests at a time,
+// which leaves cores idle, and longer deadlines everywhere.
 //
 // The folders of other tests have links to this file.
 

@@ -25,7 +25,7 @@ struct Plant: Sendable {
   var isSealed: Bool
   /// Whether no other rule finds the bug.
   var isFoundByNoOther: Bool
-  /// A fresh one for each run: bugs remember.
+  /// Makes a fresh mutation for each run, because bugs have state.
   var make: @Sendable () -> Mutation
 
   init(
@@ -49,8 +49,8 @@ struct Plant: Sendable {
     }
   }
 
-  /// The run of a seed. It is short, and so is its bound on settling, because a cluster that does not settle takes all of
-  /// that.
+  /// The run of a seed. It is short, and so is its bound on settling, because a cluster that does not settle takes all
+  /// of that.
   func trial(_ seed: UInt64) -> Trial {
     var trial = Trial(seed: seed, hosts: Plant.hosts, kinds: kinds, faults: faults)
     trial.settings.pullBackoff = .seconds(3)
@@ -104,7 +104,7 @@ extension Event {
     return (bytes, from)
   }
 
-  /// The same datagram with another content and a correct checksum.
+  /// The same datagram with different content and a correct checksum.
   func retold(from source: Address? = nil, _ change: (inout Message) -> Void) -> Event {
     guard let (original, from) = message else { return self }
     var message = original

@@ -1,4 +1,4 @@
-// Checks the checkers: the rule that it breaks finds each planted bug, for each rule there is a bug that no other rule
+// Checks the checkers: each planted bug is found by the rule it breaks, for each rule there is a bug that no other rule
 // finds, and without bugs the same seeds break nothing.
 
 import Gossip

@@ -23,7 +23,7 @@ import Testing
     let address = cluster.hosts[hosts - 1].address
     let shown = try #require(cluster.status(of: 0).members.first { $0.address == address })
     #expect(shown.roundTrip == nil && shown.convergence == .unheard && shown.httpPort == 0)
-    // When the way is free it introduces itself.
+    // Once the path is open, it introduces itself.
     cluster.perform(.end(FaultID(1)))
     cluster.run(for: .seconds(10))
     let met = try #require(cluster.status(of: 0).members.first { $0.address == address })

@@ -1,5 +1,5 @@
-// Running nodes whose HTTP ports refuse connections, because they are bound to loopback or behind a firewall that rejects.
-// Datagrams pass all the time and none is lost, so every suspicion is a false one.
+// Running nodes whose HTTP ports refuse connections, because they are bound to loopback or behind a firewall that
+// rejects. Datagrams pass all the time and none is lost, so every suspicion is a false one.
 
 import Gossip
 import Simulation
@@ -20,7 +20,7 @@ import Testing
   }
 
   @Test(arguments: [(2, 1), (2, 2), (2, 3), (5, 1), (20, 1)] as [(Int, UInt64)])
-  func `whose ports refuse everybody for ten minutes suspect nobody and do not doubt themselves`(
+  func `nodes whose ports refuse everybody for ten minutes suspect nobody and do not doubt themselves`(
     hosts: Int, seed: UInt64
   ) throws {
     let cluster = try cluster(of: hosts, refusing: Array(0..<hosts), seed: seed)
@@ -46,7 +46,7 @@ import Testing
     let before = refusals.delivered
     cluster.perform(.refuseHTTP(1, false))
     cluster.run(for: .seconds(700))
-    // One node's of 650 s at least, as often as before.
+    // At least one node's notifies over 650 s, at the earlier rate.
     #expect(refusals.delivered - before >= 350 + 10, "\(refusals.delivered - before)")
   }
 

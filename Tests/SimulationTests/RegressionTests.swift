@@ -1,5 +1,5 @@
-// Every seed that ever broke a rule, with what it found. Each has its list of kinds of fault, because a later kind would
-// change the run.
+// Every seed that ever broke a rule, with what it found. Each has its list of kinds of fault, because a later kind
+// would change the run.
 
 import Gossip
 import Simulation
@@ -12,7 +12,7 @@ private let first: [FaultKind] = [
   .restartInThePast, .move, .leave, .pause, .longPause, .busyHost, .clockJump, .clockDrift, .lostNames, .noise, .lies,
   .writes, .notifies,
 ]
-/// And those after which there were these.
+/// The kinds at later stages.
 private let second = first + [.forgeries, .highNotifies]
 private let third = second + [.firewall, .flappingLink, .restartOfAll]
 private let fourth = third + [.oddNames, .falseNames]
@@ -25,12 +25,13 @@ private let fourth = third + [.oddNames, .falseNames]
   /// A restarted node had met all members but the one that had written on top of its write.
   @Test func `a roll call does not end in the middle of a heal`() { expectHolds(Sweep.trial(6252)) }
 
-  /// Not a bug in the protocol: one step answered both a notify and a waiting write, and the rule mixed the two answers up.
+  /// Not a bug in the protocol: one step answered both a notify and a waiting write, and the rule mixed the two answers
+  /// up.
   @Test func `a write that is accepted in the step of a notify counts`() { expectHolds(Sweep.trial(6566)) }
 
   /// Not a bug in the protocol: the trial blamed accusations that were still due to the faults on the quiet time.
   @Test(arguments: [6, 94, 101] as [UInt64])
-  func `an accusation that began under faults is no accusation in quiet`(seed: UInt64) {
+  func `an accusation that began under faults is not blamed on the quiet time`(seed: UInt64) {
     expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: first))
   }
 
@@ -40,8 +41,8 @@ private let fourth = third + [.oddNames, .falseNames]
     expectHolds(Trial(seed: 243, hosts: 6, kinds: second))
   }
 
-  /// Not a bug in the protocol: a liar spoke in a dead member's name, and its next process took the incarnation that the liar had
-  /// given itself.
+  /// Not a bug in the protocol: a liar spoke in a dead member's name, and its next process took the incarnation that
+  /// the liar had given itself.
   @Test func `a process that takes a liar's incarnation did not hold what the liar did`() {
     expectHolds(Sweep.trial(100_822, faults: .seconds(10)))
   }
@@ -51,8 +52,8 @@ private let fourth = third + [.oddNames, .falseNames]
     expectHolds(Trial(seed: 4354, hosts: 7, kinds: third))
   }
 
-  /// Not a bug in the protocol: a liar with a member's cookie said that the member knows of no write, to a node that had not
-  /// heard from it yet.
+  /// Not a bug in the protocol: a liar with a member's cookie said that the member knows of no write, to a node that
+  /// had not heard from it yet.
   @Test func `what a liar says of a member's copy is not the member's word`() {
     expectHolds(Sweep.trial(1152, faults: .seconds(60)))
   }
@@ -89,8 +90,8 @@ private let fourth = third + [.oddNames, .falseNames]
     expectHolds(Trial(seed: seed, hosts: 3 + Int(seed % 5), kinds: second))
   }
 
-  /// Not a bug in the protocol: a node that slept for longer than others remember forgets everybody when it wakes up, and
-  /// then what a member says of itself is a stranger's word.
+  /// Not a bug in the protocol: a node that slept for longer than others remember forgets everybody when it wakes up,
+  /// and then what a member says of itself is a stranger's word.
   @Test func `a sleeper that has forgotten everybody hears strangers`() {
     var trial = Trial(seed: 4521, hosts: 4, kinds: fourth)
     trial.drawsRates = true
@@ -100,14 +101,14 @@ private let fourth = third + [.oddNames, .falseNames]
     expectHolds(trial)
   }
 
-  /// A bug: a node took the time since a timer was due for a stall, though it had run since then and the timer had stayed
-  /// due. Its clock stood still for as long, so that a member that was heard meanwhile was shown as unheard.
+  /// A bug: a node took the time since a timer was due for a stall, though it had run since then and the timer had
+  /// stayed due. Its clock stood still for as long, so that a member that was heard meanwhile was shown as unheard.
   @Test func `a busy node's clock does not stand still`() {
     expectHolds(Sweep.trial(596))
   }
 
-  /// A wrong rule: after a write that others had replaced before the disk had it, it took the next write for one on top of
-  /// that. So it missed losses, and invented others.
+  /// A wrong rule: after a write that others had replaced before the disk had it, it took the next write for one on top
+  /// of that. So it missed losses, and invented others.
   @Test(arguments: [9, 73, 103, 116, 273] as [UInt64]) func `a write that was lost before the disk had it`(seed: UInt64)
   {
     for (kind, disks) in [(.crash, [2]), (.crash, [0, 1, 2, 3]), (.brokenDisk, [2])] as [(FaultKind, [Int])] {

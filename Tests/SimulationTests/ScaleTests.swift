@@ -8,9 +8,10 @@
 //
 //     SCALE=10000 swift test -c release -Xswiftc -enable-testing --filter ScaleTests
 //
-// `JOIN=1000,2000` adds sizes at which all start at once. Each node lists each other one, in 104 bytes and 24 more for its
-// turn to be probed, so ten thousand take 12.5 GB of memory; `Tests/Benchmarks/README.md` has the table and how long it
-// took. Counts are held to bounds. Times of the machine are printed only: they are the machine's as much as the code's.
+// `JOIN=1000,2000` adds sizes at which all start at once. Each node lists each other one, in 104 bytes and 24 more for
+// its turn to be probed, so ten thousand take 12.5 GB of memory; `Tests/Benchmarks/README.md` has the table and how
+// long it took. Counts are held to bounds. Times of the machine are printed only: they are the machine's as much as the
+// code's.
 
 import Foundation
 import Gossip
@@ -119,7 +120,7 @@ private func residentMemory() -> Double {
     costs.joinOfOne = (cluster.time - start).inSeconds
   }
 
-  @Test func `writes, crashes and joins cost a member of many little more than one of eight`() throws {
+  @Test func `writes, crashes and joins cost a member little more in a large cluster than in one of eight`() throws {
     let table = Table()
     table.row(
       "hosts", "packets/s", "bytes/s", "write s", "packets each", "dead on all s", "packets each", "join of one s",
@@ -219,7 +220,7 @@ private struct ChangeFeed {
     let identity = Identity(address: records[0].address, name: "n0", httpPort: DefaultPort.http)
     var settings = Settings()
     settings.reportInterval = .zero
-    // Nobody here answers pings, but the member that tells of the changes must stay alive.
+    // Nobody here answers pings, but the member that reports the changes must stay alive.
     settings.pingsBeforeDeath = .max
     // In so short a time, a longer burst would hide the rate.
     settings.pushBurst = 120
@@ -234,7 +235,7 @@ private struct ChangeFeed {
     node.status(at: now).members.reduce(0) { $0 + Int($1.incarnation - HostClock.epoch) }
   }
 
-  /// In turn, each member but the first two gets a new incarnation, and the second tells of it.
+  /// In turn, each member but the first two gets a new incarnation, and the second reports it.
   mutating func play(_ changes: Int) {
     for _ in 0..<changes {
       let index = 2 + played % (records.count - 2)

@@ -50,7 +50,7 @@ import Testing
     #expect(Set(cluster.running.map { cluster.stamp(of: $0) }).count == 1)
   }
 
-  /// Accept, prefer, require: the way for those who cannot send a signal.
+  /// Accept, prefer, require: the procedure for operators who cannot send a signal.
   @Test func `a running cluster gets its first key in three rolling restarts`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 3, seeds: (0..<5).map { _ in [[0], [1], [2]] }))
     cluster.run(for: .seconds(5))

@@ -62,7 +62,8 @@ import Testing
   }
 
   @Test(arguments: Cause.allCases)
-  func `clusters settle within a median and a 99 % that timers twice as slow do not keep`(cause: Cause) async {
+  func `clusters settle within a median and a 99th percentile that timers twice as slow would miss`(cause: Cause) async
+  {
     let (median, most) = Self.bounds(cause)
     let times = await Self.distribution(cause, slowly: false)
     #expect(times.median <= median)

@@ -28,7 +28,7 @@ import Testing
   }
 
   /// The next round of pushes reaches the nodes that one round misses.
-  @Test func `a tenth of all datagrams lost costs few writes`() throws {
+  @Test func `losing a tenth of all datagrams costs few writes`() throws {
     let found = try stream(20, perSecond: 50, loss: 0.1)
     #expect(found.lostShare <= 0.01 && found.unfinished == 0, "\(found)")
   }
@@ -63,7 +63,7 @@ import Testing
     let found = try stream(5, perSecond: 10_000, writes: 10_000)
     let settings = Settings()
     let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
-    // And fifty for the probes and what is answered to them.
+    // And fifty for the probes and their answers.
     #expect(found.sent.packets < Double(limit + 50), "\(found.sent.packets)")
     #expect(found.lost > 0 && found.told <= found.lost && found.unfinished == 0)
   }

@@ -28,7 +28,7 @@ func plainSwim() -> Settings {
   return settings
 }
 
-/// A cluster whose members know each other from the start, after it has run for so long.
+/// A cluster whose members know each other from the start, after it has run for this long.
 func acquainted(
   _ hosts: Int, _ settings: Settings, _ conditions: Conditions = .lan, seed: UInt64 = 1, quiet: Duration = .seconds(3)
 ) -> Cluster {
@@ -38,7 +38,8 @@ func acquainted(
   return cluster
 }
 
-/// A table that people read in the log of a test run. It is printed as a whole in the end, because other tests print meanwhile.
+/// A table that people read in the log of a test run. It is printed as a whole in the end, because other tests print
+/// meanwhile.
 final class Table {
   private var lines: [String] = []
 
@@ -131,7 +132,7 @@ func short(_ value: Double) -> String { Distribution.short(value) }
   /// probability m and k helpers are asked; all members are healthy here (q = 1). The paper's bound on false detections
   /// of a member in a period is e/(e - 1) times that. Slightly fewer fail, because another packet of the target may
   /// come instead of the ack.
-  @Test func `without suspicion an active member is called dead as often as the formula says`() throws {
+  @Test func `without suspicion an active member is declared dead as often as the formula says`() throws {
     let table = Table()
     table.row("helpers", "loss", "expected", "measured", "bound", "deaths off", "deaths on")
     for (helpers, loss) in [(0, 0.05), (1, 0.1), (3, 0.2)] {

@@ -54,11 +54,11 @@ import Testing
         "loss 3: only HTTP passes between n0 | n1"
       ),
     ] as [(Action, String)])
-  func `what is done to a cluster is told in words`(action: Action, words: String) {
+  func `each action on a cluster is described in words`(action: Action, words: String) {
     #expect(told(action) == ["-- \(words)"])
   }
 
-  @Test func `what a client or somebody outside asks is told with what came of it`() {
+  @Test func `a request from a client or an outsider is described with its outcome`() {
     #expect(
       told(.set(0, 5)) == [
         "-- a client sets 5 on n0", "n0 holds 5 of generation 1", "n0 answers request 1: it is 5 of generation 1",
@@ -71,7 +71,7 @@ import Testing
     #expect(told(.notify(1, ahead: 2, 8)) == ["-- somebody outside notifies n1 of 8, 2 generations ahead"])
   }
 
-  @Test func `everything that is wrong with the network is told`() {
+  @Test func `every fault of the network is described`() {
     var conditions = Conditions.none
     (conditions.loss, conditions.burst, conditions.burstLength) = (0.1, 0.004, .milliseconds(120))
     (conditions.delay, conditions.jitter) = (.milliseconds(30), .milliseconds(70))
@@ -86,7 +86,7 @@ import Testing
       ])
   }
 
-  @Test func `a write that waits is told when it is answered`() {
+  @Test func `a write that waits is reported when it is answered`() {
     var cluster = Cluster(seed: 1, telling: Trace.Telling { _, _ in [] })
     cluster.startHosts(3)
     cluster.perform(.set(1, 5))
@@ -97,7 +97,7 @@ import Testing
     #expect(!lines.contains { $0.contains("n0 answers") }, "notifies are answered, too")
   }
 
-  @Test func `small shares, whole seconds and groups of nobody are told as people would`() {
+  @Test func `small shares, whole seconds and empty groups are worded as people would word them`() {
     var conditions = Conditions.none
     (conditions.burst, conditions.burstLength) = (0.0004, .seconds(1))
     #expect(told(.worsen(FaultID(1), conditions)) == ["-- loss 1: 0.04 % begins a loss of all for 1 s"])
@@ -106,7 +106,7 @@ import Testing
       told(.impair(FaultID(1), Impairment.partition([[0], [1], []]))) == ["-- loss 1: nothing passes between n0 | n1"])
   }
 
-  @Test func `what makes no sense is not told`() {
+  @Test func `an action that makes no sense is left out`() {
     #expect(
       told(
         .start(0), .crash(2), .move(0), .pause(2), .resume(0), .leave(2), .set(2, 1), .notify(2, ahead: 1, 1),

@@ -87,13 +87,13 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
     #expect(order(0) != order(1))
   }
 
-  @Test func `some hundred seeds have clusters of every size, most of them small`() {
+  @Test func `a few hundred seeds give clusters of every size, most of them small`() {
     let sizes = (1...256 as ClosedRange<UInt64>).map { Sweep.trial($0).hosts }
     #expect(Set(sizes) == Set(Sweep.sizes))
     #expect(sizes.count { $0 > 7 } == 16)
   }
 
-  @Test func `the same seed is the same run, and another is another`() {
+  @Test func `the same seed gives the same run, and another seed a different one`() {
     let first = Trial(seed: 7, faults: .seconds(20)).run()
     #expect(first.trace.hash == Trial(seed: 7, faults: .seconds(20)).run().trace.hash)
     #expect(first.trace.hash != Trial(seed: 8, faults: .seconds(20)).run().trace.hash)

@@ -1,4 +1,5 @@
-// Nodes of this version beside nodes of a made-up later one, which add to each datagram whatever a later version may add.
+// Nodes of this version beside nodes of a made-up later one, which add to each datagram whatever a later version may
+// add.
 
 import Gossip
 import Simulation

@@ -72,12 +72,12 @@ enum ValuePlants {
     Plant("a write is answered with another value", .answersAreTrue) { bug in
       bug.plant { event, effects in answers(event, effects) { $0.value += 1 } }
     },
-    Plant("a lost write is forgotten without a word", .lossIsTold, under: [.writes], onlyIt: true) { bug in
+    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
       bug.effects = { _, _, effects in
         effects.filter { if case .report(.writeContested) = $0 { false } else { true } }
       }
     },
-    Plant("a lost write is told the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
+    Plant("a lost write is reported the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
       bug.effects = { _, _, effects in
         effects.map { effect in
           guard case .report(.writeContested(let write, let winner)) = effect else { return effect }
@@ -166,8 +166,8 @@ enum ValuePlants {
 }
 
 extension Mutation {
-  /// What members bring is looked at only after longer than stamps take to spread, and less than the second that each write
-  /// gets in the quiet time.
+  /// What members bring is looked at only after longer than stamps take to spread, and less than the second that each
+  /// write gets in the quiet time.
   fileprivate mutating func hearLate() {
     let delay: Duration = .milliseconds(800)
     var now = Instant(microseconds: 0)
@@ -185,7 +185,7 @@ extension Mutation {
     })
   }
 
-  /// Tells each node's own write as lost when it hears such a stamp, and not a second time when it really is.
+  /// Reports each node's own write as lost when it hears such a stamp, and not again when it really is lost.
   fileprivate mutating func tellLosses(when isLost: @escaping (_ own: Stamp, _ other: Stamp) -> Bool) {
     var own: [Int: Stamp] = [:]
     var told: [Int: Stamp] = [:]

@@ -64,7 +64,7 @@ import Testing
   /// Every kind of fault except those that turn clocks, because the test turns them.
   private static let kinds = FaultKind.allCases.filter { $0 != .clockJump && $0 != .restartInThePast }
 
-  /// A trial in which each clock is set again and again, wrong by up to so many years.
+  /// A trial in which each clock is set again and again, wrong by up to this many years.
   private func trial(seed: UInt64, years: Int64, isSetRight: Bool) -> Cluster {
     let hosts = 5
     var generator = Generator(seed: seed)
@@ -87,7 +87,7 @@ import Testing
     for second in stride(from: 1, to: 60, by: 3) {
       let offset = Int64(generator.below(Int(2 * years * Self.year))) - years * Self.year
       turn(generator.below(hosts), to: offset, at: start + .seconds(second))
-      // What somebody outside can do to such a cluster at worst.
+      // The worst that an outsider can do to such a cluster.
       let stamp = Action.notifyNearCeiling(generator.below(hosts), below: 0, Int64(second))
       cluster.schedule(stamp, at: start + .seconds(second) + .milliseconds(500))
     }
@@ -97,7 +97,7 @@ import Testing
   }
 
   @Test(arguments: 1...10 as ClosedRange<UInt64>)
-  func `a cluster converges whose clocks are wrong by up to a year`(seed: UInt64) {
+  func `a cluster converges though its clocks are wrong by up to a year`(seed: UInt64) {
     var cluster = trial(seed: seed, years: 1, isSetRight: false)
     cluster.settle(within: .seconds(240))
     cluster.run(for: .seconds(60))
@@ -107,7 +107,7 @@ import Testing
   }
 
   @Test(arguments: 1...10 as ClosedRange<UInt64>)
-  func `whose clocks were wrong by many years converge once they are set right`(seed: UInt64) {
+  func `nodes whose clocks were wrong by many years converge once they are set right`(seed: UInt64) {
     var cluster = trial(seed: seed, years: 6, isSetRight: true)
     cluster.settle(within: .seconds(240))
     cluster.run(for: .seconds(60))
@@ -117,7 +117,7 @@ import Testing
   }
 
   @Test(arguments: [1, 5])
-  func `one notify wedges nobody whose clock was years ahead`(wrong: Int) {
+  func `one notify cannot wedge a node whose clock was years ahead`(wrong: Int) {
     var cluster = cluster(seed: 3, wrongBy: (0..<5).map { $0 < wrong ? 3 * Self.year : 0 })
     cluster.perform(.set(4, 7))
     cluster.run(for: .seconds(2))

@@ -1,8 +1,8 @@
-// A real node with its sockets, and its clients in the same process: what a request and a datagram cost, from the system
-// call that brings them to the one that answers.
+// A real node with its sockets, and its clients in the same process: what a request and a datagram cost, from the
+// system call that brings them to the one that answers.
 //
 // Clients wait for each answer, so that the server wakes once for each request and the counts repeat. The counts
-// include the client itself, some hundred instructions around two system calls. Rejected: an embedded channel, which
+// include the client itself, a few hundred instructions around two system calls. Rejected: an embedded channel, which
 // leaves out the event loop and the socket, half of the work.
 
 import Agent
@@ -13,7 +13,7 @@ import NIOPosix
 
 /// Runs a node and sends it requests.
 enum Clients {
-  /// Requests this so often, with so many requests in one segment, and checks that each is answered with 200.
+  /// Repeats a request, in batches of one segment each, and checks that each is answered with 200.
   static func ask(_ line: String, _ count: Int, pipelined: Int = 1) async throws {
     let agent = try await start()
     let socket = try ClientSocket(SOCK_STREAM, port: agent.httpAddress.port)
@@ -38,7 +38,7 @@ enum Clients {
     }
   }
 
-  /// Becomes a member, pings so often, and checks that each ping gets an ack.
+  /// Becomes a member, pings repeatedly, and checks that each ping gets an ack.
   static func ping(_ count: Int) async throws {
     let agent = try await start()
     let socket = try ClientSocket(SOCK_DGRAM, port: agent.datagramAddress.port)
@@ -53,7 +53,7 @@ enum Clients {
       try socket.send(Wire.encode(message, cluster: Hash.of(Settings().cluster)))
     }
     try send(.join, nonce: 1, introduces: true)
-    // The node asks who is there; it may have news to tell before.
+    // The node asks who is there; it may send news first.
     var asked: UInt64?
     while asked == nil {
       let message = try Wire.decode(try socket.receive(), cluster: Hash.of(Settings().cluster))

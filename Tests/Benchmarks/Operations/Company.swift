@@ -11,7 +11,7 @@ import Logging
 import NIOPosix
 
 enum Company {
-  /// Starts so many nodes, prints the address of the first one, and runs until standard input ends.
+  /// Starts this many nodes, prints the address of the first one, and runs until standard input ends.
   static func keep(_ count: Int) async throws {
     let udp = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let http = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -30,7 +30,7 @@ enum Company {
       if number % group == 0, let first = agents.first { try await wait(until: number + 1, areKnownTo: first) }
     }
     guard let first = agents.first else { return }
-    // Each pulls the list from others from time to time, so all soon know whom the first one knows.
+    // Each pulls the list from others from time to time, so all soon know the first one's members.
     try await wait(until: count, areKnownTo: first)
     print("gossip on 127.0.0.1:\(first.datagramAddress.port)")
     fflush(nil)

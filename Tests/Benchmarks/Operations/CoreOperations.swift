@@ -1,5 +1,5 @@
-// The core's frequent operations, on one node whose members exist only as records: what a datagram, a write and a change of a
-// member cost a node, with the datagrams that it relays.
+// The core's frequent operations, on one node whose members exist only as records: what a datagram, a write and a
+// change of a member cost a node, with the datagrams that it relays.
 //
 // The node's own tickers are set to an hour, so that the counts do not include probes that happen to fall between two
 // operations. Each operation must have its effects, or the cheapest node would be one that does nothing.
@@ -16,13 +16,13 @@ struct CoreOperations {
 
   private static let wall: UInt64 = 1_800_000_000_000_000
   private static let start = wall - 1_000_000
-  /// So many records fit into one datagram, with room to spare.
+  /// This many records fit into one datagram, with room to spare.
   private static let recordsPerDatagram = 20
   /// The time between two operations. All rounds of pushes are over then, and the limit of pushes a second is never
   /// reached (each operation takes twelve, and a hundred a second are allowed).
   private static let quiet: Duration = .milliseconds(200)
 
-  /// A node with so many members besides itself. It has relayed all news of them before it is used.
+  /// A node with this many members besides itself. It has relayed all news of them before it is used.
   private init(members count: Int) {
     var settings = Settings()
     settings.firstStampTimeout = .zero
@@ -61,7 +61,7 @@ struct CoreOperations {
     guard listed == members.count + 1 else { fatalError("\(listed) members instead of \(members.count + 1)") }
   }
 
-  /// The first member tells of others, and each answers the ping that follows.
+  /// The first member announces others, and each answers the ping that follows.
   private mutating func meet(_ others: ArraySlice<Address>) {
     let told = CoreOperations.message(from: members[0], .gossip, rumours: others.map { CoreOperations.record($0) })
     for case .send(let bytes, let address) in handle(.received(told, from: members[0])) {
@@ -96,7 +96,8 @@ struct CoreOperations {
     guard core.node.stamp.generation == count else { fatalError("the node holds \(core.node.stamp)") }
   }
 
-  /// Clients' writes, each pushed to four members in three rounds: the node has measured no loss yet, and so uses fan-out.
+  /// Clients' writes, each pushed to four members in three rounds: the node has measured no loss yet, and so uses
+  /// fan-out.
   static func writes(_ count: Int, members: Int) {
     let core = pushes(count, members: members) { core, number in
       core.handle(.setRequested(Int64(number), RequestID(UInt64(number))))
@@ -104,7 +105,7 @@ struct CoreOperations {
     guard core.node.stamp.value == count else { fatalError("the node holds \(core.node.stamp)") }
   }
 
-  /// Restarts of members, one after another, as told by the first member. Each is relayed like a write.
+  /// Restarts of members, one after another, as reported by the first member. Each is relayed like a write.
   static func changes(_ count: Int, members: Int) {
     let core = pushes(count, members: members) { core, number in
       let member = core.members[1 + (number - 1) % (core.members.count - 1)]
@@ -116,7 +117,7 @@ struct CoreOperations {
     guard restarted.count == min(count, members - 1) else { fatalError("\(restarted.count) members changed") }
   }
 
-  /// A node after so many operations, numbered from one. It pushed each to four members in three rounds.
+  /// A node after this many operations, numbered from one. It pushed each to four members in three rounds.
   private static func pushes(
     _ count: Int, members: Int, _ operation: (inout CoreOperations, Int) -> Void
   ) -> CoreOperations {
@@ -142,7 +143,7 @@ struct CoreOperations {
   @discardableResult
   private mutating func handle(_ event: Event) -> [Effect] {
     let effects = node.handle(event, at: now)
-    // Whom nobody pings asks every five seconds whether it is reached; that belongs to no operation.
+    // A node that nobody pings asks every five seconds whether it can be reached; that is not part of any operation.
     for case .send(let bytes, _) in effects where bytes[Wire.kindOffset] != Message.Kind.join.rawValue { sent += 1 }
     return effects
   }

@@ -1,9 +1,10 @@
 // Repeats one frequent operation, then exits: `operations NAME COUNT`. `Tests/Benchmarks/counters` counts the
-// instructions and allocations of COUNT and of twice COUNT. From the difference follows the cost of one operation,
+// instructions and allocations of COUNT and of twice COUNT. The difference gives the cost of one operation,
 // without start and end.
 //
-// It counts and does not time. Counts are the same on a busy machine as on a quiet one, to a fraction of a percent, so a
-// change that costs two percent shows. Rejected: a benchmark framework, which measures times and takes minutes for each.
+// It counts and does not time. Counts are the same on a busy machine as on a quiet one, to a fraction of a percent, so
+// a change that costs two percent shows. Rejected: a benchmark framework, which measures times and takes minutes for
+// each.
 
 import Glibc
 
@@ -27,7 +28,7 @@ enum Operation: String, CaseIterable {
   case change1000 = "change-1000"
   /// A ping, sealed by one node and opened by another.
   case seal
-  /// Not counted: so many nodes that answer, until standard input ends (`Tests/Benchmarks/http many`).
+  /// Not counted: this many nodes that answer, until standard input ends (`Tests/Benchmarks/http many`).
   case company
 
   func run(_ count: Int) async throws {

@@ -5,7 +5,7 @@ import Gossip
 
 /// Seals and opens datagrams.
 enum Seals {
-  /// Seals a ping so often, and opens it on the other side.
+  /// Seals a ping this many times, and opens it on the other side.
   static func exchange(_ count: Int) {
     let keys = ClusterKey(Array(repeating: 1, count: ClusterKey.size)).flatMap { KeyRing([$0]) }
     let (sender, receiver) = (DatagramSeal(keys, cluster: "unum"), DatagramSeal(keys, cluster: "unum"))

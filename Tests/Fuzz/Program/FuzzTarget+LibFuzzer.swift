@@ -4,7 +4,8 @@ import FuzzTargets
 import Glibc
 
 extension FuzzTarget {
-  /// Read only once, because every input needs it. A global of this file would be set by Swift's `main`, which never runs.
+  /// Read only once, because every input needs it. A global of this file would be set by Swift's `main`, which never
+  /// runs.
   fileprivate static let chosen: FuzzTarget = {
     let name = unsafe getenv("UNUM_FUZZ_TARGET").map { unsafe String(cString: $0) } ?? ""
     guard let target = FuzzTarget(rawValue: name) else { fatalError("UNUM_FUZZ_TARGET=\(name) names no target") }

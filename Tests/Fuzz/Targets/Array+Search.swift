@@ -1,7 +1,7 @@
 // Finds bytes among bytes, for the rules that read whole answers.
 //
-// Rejected: the standard library's `firstRange(of:)`, which is not specialised for bytes and took three quarters of the HTTP target's
-// time, and a loop of our own, in which the fuzzer would trace each comparison.
+// Rejected: the standard library's `firstRange(of:)`, which is not specialised for bytes and took three quarters of the
+// HTTP target's time, and a loop of our own, in which the fuzzer would trace each comparison.
 
 #if canImport(Darwin)
   import Darwin

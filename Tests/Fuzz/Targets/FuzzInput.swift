@@ -23,7 +23,7 @@ struct FuzzInput {
     (0..<Integer.bitWidth / 8).reduce(0) { value, _ in (value << 8) | Integer(truncatingIfNeeded: byte()) }
   }
 
-  /// Up to so many of the remaining bytes.
+  /// Up to this many of the remaining bytes.
   mutating func take(_ count: Int) -> [UInt8] {
     defer { bytes = bytes.dropFirst(count) }
     return Array(bytes.prefix(count))

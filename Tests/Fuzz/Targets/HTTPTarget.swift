@@ -154,7 +154,8 @@ private struct AnswerHead {
     "X-Content-Type-Options", "Cross-Origin-Resource-Policy", "X-Accel-Buffering", "Transfer-Encoding",
     "Content-Security-Policy", "Referrer-Policy",
   ]
-  /// Browsers must not take any answer for a script, nor show it to a page of another site, and caches look for the date.
+  /// Browsers must not take any answer for a script, nor show it to a page of another site, and caches look for the
+  /// date.
   private static let needed: Set<Substring> = [
     "Date", "X-Content-Type-Options: nosniff", "Cross-Origin-Resource-Policy: same-origin",
   ]
@@ -246,7 +247,7 @@ private final class NodeBackend: Backend {
     return status
   }
 
-  /// Nothing changes but by this client, which waits.
+  /// Only this client could change anything, and it is waiting.
   func atNextChange(_ wake: @escaping @Sendable () -> Void) {}
 
   /// One line, with what the client asked about.

@@ -8,8 +8,8 @@ import Gossip
 
 /// The fuzz target `options`.
 enum OptionsTarget {
-  /// Each line is a setting; a line without `=` is the host name. The result must be a configuration with which a node can
-  /// run, or an error of one line.
+  /// Each line is a setting; a line without `=` is the host name. The result must be a configuration with which a node
+  /// can run, or an error of one line.
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     try checkTokens(bytes)
     try checkKeys(bytes)
@@ -109,7 +109,7 @@ enum OptionsTarget {
 }
 
 private enum Limits {
-  /// A value is cut to 80 characters, each of which may have many bytes. A host in a list is not cut; it has at most 253
-  /// bytes, or what was typed. Input has at most 4 KiB, and an escaped byte takes at most 8.
+  /// A value is cut to 80 characters, each of which may have many bytes. A host in a list is not cut; it has at most
+  /// 253 bytes, or what was typed. Input has at most 4 KiB, and an escaped byte takes at most 8.
   static let errorLine = 40_000
 }

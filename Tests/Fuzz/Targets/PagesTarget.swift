@@ -27,8 +27,8 @@ enum PagesTarget {
 
   // MARK: Rumours
 
-  /// Adds claims and takes them for datagrams. Each is sent at most as often as it may be, the least sent go first, those
-  /// that do not fit stay, and the queue keeps to its limit.
+  /// Adds claims and takes them for datagrams. Each is sent at most as often as it may be, the least sent go first,
+  /// those that do not fit stay, and the queue keeps to its limit.
   private static func fuzzRumours(_ input: inout FuzzInput) throws(BrokenRule) {
     var rumours = Rumours()
     var sent: [UInt64: Int] = [:]
@@ -107,7 +107,7 @@ private struct PageReader {
     }
   }
 
-  /// The peer tells of a member, which answers the ping that follows; then the peer says again what became of it.
+  /// The peer announces a member, which answers the ping that follows; then the peer says again what became of it.
   private mutating func teach(_ record: Record) {
     for case .send(let bytes, record.address) in receive(message(.gossip, [record])) {
       guard let request = try? Wire.decode(bytes, cluster: FuzzInput.cluster) else { continue }
@@ -126,7 +126,7 @@ private struct PageReader {
     for index in 0..<node.context.members.count {
       let address = node.context.members[index].address
       guard address != peer, address != FuzzInput.node else { continue }
-      // A bucket is folded onto the one that as many before it leave over.
+      // Buckets are folded modulo the number of digests.
       let bucket = Membership.bucket(of: address) % buckets.count
       let folded = stride(from: bucket, to: Wire.buckets, by: buckets.count)
       if folded.reduce(0, { $0 &+ node.context.members.buckets[$1] }) != buckets[bucket] { expected.append(address) }
