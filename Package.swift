@@ -180,6 +180,6 @@ if isSanitized {
     "AdvertisedTests", "ClusterTests", "CommandTests", "HealthTests", "OpenFilesTests", "SignalTests",
     "SimulateTrialsTests",
     // What these use.
-    "Document", "OwnThreads", "Running", "RunningNode", "SocketType", "SpawnArguments",
+    "Document", "OwnThreads", "Running", "RunningNode", "SocketType", "SpawnArguments", "TestMachine",
   ].map { $0 + ".swift" }
 }

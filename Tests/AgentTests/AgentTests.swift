@@ -69,7 +69,8 @@ import Testing
     #expect("\(StartError.portInUse(.http, first.httpAddress))".contains("\(first.httpAddress)"))
   }
 
-  @Test func aFailedStartLeavesNoSocketBehind() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func aFailedStartLeavesNoSocketBehind() async throws {
     let first = try await Support.start()
     let free = try await Datagrams.bind(to: Support.ownLoopback(3), loop: Support.group.next())
     await free.close()

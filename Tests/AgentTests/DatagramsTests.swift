@@ -111,7 +111,8 @@ import Testing
     await two.close()
   }
 
-  @Test func aSocketThatIsLostIsBoundAgainOnTheSamePort() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func aSocketThatIsLostIsBoundAgainOnTheSamePort() async throws {
     let (datagrams, received) = try await open(Support.ownLoopback(2))
     for round in 1...2 {
       try await datagrams.currentChannel()?.close()
@@ -122,7 +123,8 @@ import Testing
     await datagrams.close()
   }
 
-  @Test func `a socket that is lost is bound again even if somebody else had its port for a while`() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func `a socket that is lost is bound again even if somebody else had its port for a while`() async throws {
     let (datagrams, received) = try await open(Support.ownLoopback(6))
     let place = try SocketAddress(datagrams.localAddress)
     var taken: (any Channel)?
@@ -148,7 +150,8 @@ import Testing
     await datagrams.close()
   }
 
-  @Test func aClosedSocketStaysClosedAndFreesItsPort() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func aClosedSocketStaysClosedAndFreesItsPort() async throws {
     let (datagrams, _) = try await open(Support.ownLoopback(1))
     await datagrams.close()
     #expect(try await datagrams.currentChannel()?.isActive != true)

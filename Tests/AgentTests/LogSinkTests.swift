@@ -150,7 +150,8 @@ import Testing
   }
 
   /// While the disk is full, the line that reports the loss is lost too. It must be neither counted nor forgotten.
-  @Test func `lines lost to a full disk are counted, and reported once there is room`() {
+  @Test(.enabled(if: TestMachine.isLinux, "needs /dev/full"))
+  func `lines lost to a full disk are counted, and reported once there is room`() {
     let number = unsafe open("/dev/full", O_WRONLY)
     let writer = LogWriter(descriptor: Descriptor(number))
     let log = logger(.text, writer)

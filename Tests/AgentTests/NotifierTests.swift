@@ -87,7 +87,8 @@ import Testing
     try await server.close()
   }
 
-  @Test func aRefusedPortIsReported() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func aRefusedPortIsReported() async throws {
     let server = try await RawHTTPServer(answer: NotifierTests.empty, host: Support.ownLoopback(4).host)
     let nobody = server.address
     try await server.close()
@@ -170,7 +171,8 @@ import Testing
     try await server.close()
   }
 
-  @Test func aPeerIsAskedAtItsNextAddressIfNobodyListensAtTheFirst() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func aPeerIsAskedAtItsNextAddressIfNobodyListensAtTheFirst() async throws {
     let gone = try await RawHTTPServer(answer: nil, host: Support.ownLoopback(5).host)
     try await gone.close()
     let server = try await RawHTTPServer(answer: NotifierTests.empty)

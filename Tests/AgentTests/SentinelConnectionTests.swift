@@ -98,7 +98,8 @@ import Testing
     throw ChannelError.connectTimeout(.zero)
   }
 
-  @Test func `a port says whether something listens there`() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func `a port says whether something listens there`() async throws {
     let server = try await RawHTTPServer(answer: nil, host: Support.ownLoopback(7).host)
     #expect(try await Self.isOpen(server.address))
     try await Support.eventually("the connection is closed") { !server.closed.all.isEmpty }

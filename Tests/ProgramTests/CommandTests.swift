@@ -86,7 +86,9 @@ import Testing
     #expect(outcome.status == 0, "\(outcome.standardError)")
   }
 
-  @Test(arguments: ["--nodes 3 --seconds 1", "--trials 1 --seconds 1", "--trials 1 --seconds 1 --trace"])
+  @Test(
+    .enabled(if: TestMachine.isLinux, "needs /dev/full"),
+    arguments: ["--nodes 3 --seconds 1", "--trials 1 --seconds 1", "--trials 1 --seconds 1 --trace"])
   func outputThatDoesNotFitOnTheDiskIsAFailure(options: String) async throws {
     let script = "exec \"$0\" simulate \(options) > /dev/full"
     let program = Running.products.appendingPathComponent("unum").path

@@ -3,7 +3,8 @@
 import Foundation
 import Testing
 
-@Suite(.ownThreads) struct CompletionTests {
+@Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "completes paths in /proc"))
+struct CompletionTests {
   /// Each prints, for each line that it is given, what the last word becomes.
   private enum Shell: String, CaseIterable {
     case bash, zsh, fish

@@ -24,7 +24,8 @@ import Testing
     ProcessInfo.processInfo.environment[$0] != nil
   }
 
-  @Test(.enabled(if: Running.hasProc && !isWatched)) func `a crowd shuts out no probe, and its memory is released`()
+  @Test(.enabled(if: TestMachine.isLinux, "needs /proc and all of 127.0.0.0/8"), .enabled(if: !isWatched))
+  func `a crowd shuts out no probe, and its memory is released`()
     async throws
   {
     let node = try await RunningNode("crowded")
@@ -65,7 +66,9 @@ import Testing
     except BlockingIOError: print("stays")
     """
 
-  @Test(arguments: [([], "stays\n"), (["--connections-per-client", "1000"], "gone\n")] as [([String], String)])
+  @Test(
+    .enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"),
+    arguments: [([], "stays\n"), (["--connections-per-client", "1000"], "gone\n")] as [([String], String)])
   func `a machine with more than its share makes way first, and the share is a setting`(
     options: [String], first: String
   ) async throws {

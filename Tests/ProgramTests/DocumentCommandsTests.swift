@@ -224,7 +224,8 @@ import Testing
   }
 
   /// The nodes of the README's cluster by hand find each other, and the next commands print what the README shows.
-  @Test func theClusterByHandWorks() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func theClusterByHandWorks() async throws {
     let readme = try Document("README.md")
     let typed = try #require(readme.blocks.first { $0.commands.first?.hasPrefix("unum --name a --bind") == true })
     let shown = try #require(readme.blocks.first { $0.commands.first?.hasPrefix("curl 127.0.0.1:") == true })
@@ -249,7 +250,8 @@ import Testing
   }
 
   /// What the agent's page tells clients to do prints the output shown below it.
-  @Test func theClientsOfTheAgentsPageWork() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func theClientsOfTheAgentsPageWork() async throws {
     let blocks = try Document("Sources/Agent/README.md").blocks.filter { block in
       // Those with tokens need a node of their own (`TokenTests`).
       block.commands.first?.hasPrefix("curl ") == true && !block.commands.contains { $0.contains("tokens") }

@@ -19,7 +19,8 @@ import Testing
 
   /// Machines with two addresses answer from the one that leads to the asker, as one with temporary IPv6 addresses
   /// does.
-  @Test func `a node with another cluster's name waits though its seed answers from another address`() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func `a node with another cluster's name waits though its seed answers from another address`() async throws {
     let seed = try await RunningNode("two-addresses", gossip: "0.0.0.0:0", advertise: "127.0.0.1")
     #expect(try await seed.get("/set/7") == "7")
     let port = try #require(seed.gossip.split(separator: ":").last)

@@ -3,7 +3,8 @@
 import Foundation
 import Testing
 
-@Suite(.ownThreads) struct JournalTests {
+@Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs /proc and GNU stat"))
+struct JournalTests {
   /// Starts a node with this `JOURNAL_STREAM`, stops it once it is ready, and returns its whole log.
   private func log(stream: String, _ options: [String] = []) async throws -> [Substring] {
     let unum = Running.products.appendingPathComponent("unum").path

@@ -4,7 +4,8 @@
 import Foundation
 import Testing
 
-@Suite(.ownThreads) struct NoNetworkTests {
+@Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs network namespaces"))
+struct NoNetworkTests {
   private static let ownNetwork = ["--user", "--map-root-user", "--net"]
   private static let path = ["PATH": "/usr/sbin:/usr/bin:/sbin:/bin"]
 

@@ -4,13 +4,15 @@ import Foundation
 import Testing
 
 @Suite(.ownThreads) struct OpenFilesTests {
-  @Test(.enabled(if: Running.hasProc)) func aNodeRaisesItsSoftLimitOfOpenFilesToTheHardOne() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs /proc"))
+  func aNodeRaisesItsSoftLimitOfOpenFilesToTheHardOne() async throws {
     let node = try await RunningNode("raised", openFiles: (soft: 200, hard: 300))
     let limits = try String(contentsOfFile: "/proc/\(node.process.pid)/limits", encoding: .utf8)
     #expect(limits.contains(/Max open files +300 +300/), "\(limits)")
   }
 
-  @Test(.enabled(if: Running.hasProc)) func aSoftLimitThatCanBeRaisedKeepsNoNodeFromStarting() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs /proc"))
+  func aSoftLimitThatCanBeRaisedKeepsNoNodeFromStarting() async throws {
     let node = try await RunningNode("low", openFiles: (soft: 20, hard: 300))
     let limits = try String(contentsOfFile: "/proc/\(node.process.pid)/limits", encoding: .utf8)
     #expect(limits.contains(/Max open files +300 +300/), "\(limits)")
@@ -102,7 +104,8 @@ import Testing
     print(client.recv(15).decode())
     """
 
-  @Test func `a node without a free file idles until it has one, then answers the waiting client`() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs prlimit and /proc"))
+  func `a node without a free file idles until it has one, then answers the waiting client`() async throws {
     let node = try await RunningNode("starved")
     let port = try #require(node.http.split(separator: ":").last)
     let outcome = try await Running.run(

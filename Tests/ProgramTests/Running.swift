@@ -55,9 +55,6 @@ final class Running {
   /// The status from `waitpid`, once the process has ended.
   private var status: Int32?
 
-  /// Whether `/proc` says what a process uses. On macOS there is none, and tests that read it are skipped.
-  static let hasProc = FileManager.default.fileExists(atPath: "/proc/self/status")
-
   /// The built products are beside the test bundle, in debug and release alike. On Linux the bundle itself runs.
   static let products: URL = {
     let runner = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()

@@ -148,7 +148,7 @@ private struct Disagreement: Error, CustomStringConvertible {
   /// The seeds for real processes, half a minute each and all at once. They are chosen to have every kind of cut.
   private static let seeds: [UInt64] = [3, 5, 6, 10]
 
-  @Test(arguments: ScriptTests.seeds)
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"), arguments: ScriptTests.seeds)
   func `real processes that follow a script reach the same stamps and statuses as simulated ones`(
     seed: UInt64
   ) async throws {

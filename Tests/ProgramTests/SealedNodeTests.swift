@@ -108,7 +108,8 @@ import Testing
     #expect(answer.standardOutput == "401")
   }
 
-  @Test func `the commands of the documents make a key, and show who uses it`() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs GNU stat"))
+  func `the commands of the documents make a key, and show who uses it`() async throws {
     let blocks = try Document("Sources/Agent/README.md").section("### Keys").components(separatedBy: "```")
     let (setup, console) = (blocks[1].components(separatedBy: "\n"), blocks[3].components(separatedBy: "\n"))
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keygen-\(UUID().uuidString)")

@@ -4,7 +4,7 @@
 import Foundation
 import Testing
 
-@Suite(.ownThreads, .enabled(if: Running.hasProc)) struct ThreadTests {
+@Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs /proc")) struct ThreadTests {
   @Test func `a trace takes one more thread on a machine with many processors`() async throws {
     // Only NIO's shared pools would start a thread for each processor. These variables simulate 64.
     let node = try await RunningNode(

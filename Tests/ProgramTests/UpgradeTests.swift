@@ -5,7 +5,8 @@ import Foundation
 import Testing
 
 @Suite(.ownThreads) struct UpgradeTests {
-  @Test func `five nodes are replaced one by one under writes, and the value never goes back`() async throws {
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func `five nodes are replaced one by one under writes, and the value never goes back`() async throws {
     let relay = try Relay(names: (0..<5).map { "n\($0)" }, number: 14)
     var nodes: [RunningNode] = []
     for node in 0..<5 { nodes.append(try await start(node, relay)) }

@@ -1,7 +1,12 @@
 // Every test run feeds the corpus to the fuzzer's entry functions, so that bugs once found stay fixed.
 
-import FoundationEssentials
 import Testing
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
 
 @Suite struct ReplayTests {
   private static let corpus = #filePath.components(separatedBy: "/Replay/")[0] + "/Corpus"
