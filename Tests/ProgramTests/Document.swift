@@ -80,6 +80,10 @@ struct Document {
   init(_ path: String) throws {
     self.path = path
     text = try Document.file(path)
+    blocks = Document.blocks(in: text)
+  }
+
+  private static func blocks(in text: String) -> [Block] {
     var blocks: [Block] = []
     var isInside = false
     for line in text.components(separatedBy: "\n") {
@@ -90,7 +94,7 @@ struct Document {
         blocks[blocks.count - 1].lines.append(line)
       }
     }
-    self.blocks = blocks
+    return blocks
   }
 
   /// Every command in the document.
@@ -103,6 +107,13 @@ struct Document {
     let rest = text[start.upperBound...]
     let ends = (1...rank).compactMap { rest.range(of: "\n\(String(repeating: "#", count: $0)) ")?.lowerBound }
     return String(rest[..<(ends.min() ?? rest.endIndex)])
+  }
+
+  /// The example of a section: its first block sets a node up, and its second shows a session with that node.
+  func example(in heading: String) throws -> (setup: Block, console: Block) {
+    let found = Document.blocks(in: try section(heading))
+    try #require(found.count >= 2, "\(heading) of \(path) has no example")
+    return (found[0], found[1])
   }
 
   /// The rows of the tables in a part of a document, without heads, as cells without backticks.

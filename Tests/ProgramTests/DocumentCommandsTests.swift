@@ -17,8 +17,10 @@ import Testing
     case asScript(String, [String])
     /// A run of tests: a test must read the variables, and the filter must find a suite.
     case asTests([String: String], [String])
-    /// Another test of this file, or of another one, runs it.
-    case byTest(String)
+    /// Another test runs the commands of these blocks, and it must be one of them.
+    case byTest([Document.Block])
+    /// A test in this file has its own copy of the command, so the file must quote it.
+    case quotedByTest(String)
     /// Started for real, with options that need no network of their own, until it serves.
     case asNode([String])
     case asLocal([String])
@@ -28,21 +30,23 @@ import Testing
     case asProgram([String])
   }
 
-  private func run(of command: String, in path: String) -> Run? {
+  private func run(of command: String, in path: String) throws -> Run? {
     var words = command.split(separator: " ").map(String.init)
     if let words = DocumentCommandsTests.deployment[command] { return .byTheDeployment(words) }
     if command.hasPrefix("swift run -c release unum local") { return .asLocal(Array(words.dropFirst(5))) }
     if command.hasPrefix("swift run -c release unum simulate") { return .asForecast(Array(words.dropFirst(5))) }
-    if command == "unum simulate --trials 16 --seconds 10" { return .byTest("SimulateTrialsTests.swift") }
-    if ["README.md", "Sources/Agent/README.md"].contains(path), words[0] == "curl" {
-      return .byTest("DocumentCommandsTests.swift")
-    }
+    if command == "unum simulate --trials 16 --seconds 10" { return .quotedByTest("SimulateTrialsTests.swift") }
+    if path == "README.md", words[0] == "curl" { return .byTest([try DocumentCommandsTests.sessionByHand()]) }
     if words[0] == ".build/release/unum" || command.hasPrefix("unum simulate") {
       return .asProgram(Array(words.dropFirst()))
     }
-    if path == "Sources/Agent/README.md", command.contains("tokens") { return .byTest("TokenTests.swift") }
-    if path == "Sources/Agent/README.md", command.contains("key") { return .byTest("SealedNodeTests.swift") }
-    if command.hasPrefix("unum trace") { return .byTest("ClientCommandTests.swift") }
+    if path == "Sources/Agent/README.md", words[0] == "curl" || command.contains("tokens") || command.contains("key") {
+      let tokens = try TokenTests.example()
+      let keys = try SealedNodeTests.example()
+      let clients = try DocumentCommandsTests.clientSessions()
+      return .byTest(clients + [tokens.setup, tokens.console, keys.setup, keys.console])
+    }
+    if command.hasPrefix("unum trace") { return .quotedByTest("ClientCommandTests.swift") }
     if words[0] == "unum" { return .asNode(Array(words.dropFirst())) }
     if words[0].contains("/"), Document.exists(words[0]) { return .asScript(words[0], Array(words.dropFirst())) }
     var variables: [String: String] = [:]
@@ -106,7 +110,7 @@ import Testing
     var done: Set<String> = []
     for document in try Document.all() {
       for command in document.commands where done.insert(command).inserted {
-        guard let run = run(of: command, in: document.path) else {
+        guard let run = try run(of: command, in: document.path) else {
           Issue.record("nothing here runs `\(command)` of \(document.path)")
           continue
         }
@@ -126,12 +130,12 @@ import Testing
     case .byTheDeployment(let words): try expect(words, in: Document.file("Tests/Deploy/run"), of: command)
     case .asScript(let path, let words): try expectScript(path, words)
     case .asTests(let variables, let arguments): try expectTests(command, variables, arguments)
-    case .byTest(let file):
+    case .byTest(let blocks):
+      let commands = blocks.flatMap(\.commands)
+      #expect(commands.contains(command), "no test runs `\(command)`")
+    case .quotedByTest(let file):
       let text = try Document.file("Tests/ProgramTests/" + file)
-      #expect(
-        text.contains("theClusterByHand") || text.contains("### Tokens") || text.contains("### Keys")
-          || text.contains(String(command.dropFirst(5))),
-        "\(command)")
+      #expect(text.contains(String(command.dropFirst("unum ".count))), "\(command)")
     case .asNode(let arguments): try await expectNode(arguments)
     case .asLocal(let arguments): try await expectLocal(arguments)
     case .asForecast(let arguments): try await expectForecast(arguments)
@@ -223,12 +227,26 @@ import Testing
     lines.map { $0.replacing(/[0-9]+/, with: "#").replacing(/\s+/, with: " ") }
   }
 
+  /// The README's session with its cluster by hand.
+  private static func sessionByHand() throws -> Document.Block {
+    let blocks = try Document("README.md").blocks
+    return try #require(blocks.first { $0.commands.first?.hasPrefix("curl 127.0.0.1:") == true })
+  }
+
+  /// The sessions of clients on the agent's page. Those with tokens need a node of their own (`TokenTests`).
+  private static func clientSessions() throws -> [Document.Block] {
+    try Document("Sources/Agent/README.md").blocks.filter { block in
+      block.language == "console" && block.commands.first?.hasPrefix("curl ") == true
+        && !block.commands.contains { $0.contains("tokens") }
+    }
+  }
+
   /// The nodes of the README's cluster by hand find each other, and the next commands print what the README shows.
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func theClusterByHandWorks() async throws {
     let readme = try Document("README.md")
     let typed = try #require(readme.blocks.first { $0.commands.first?.hasPrefix("unum --name a --bind") == true })
-    let shown = try #require(readme.blocks.first { $0.commands.first?.hasPrefix("curl 127.0.0.1:") == true })
+    let shown = try DocumentCommandsTests.sessionByHand()
     // Its own address in 127.0.0.0/8, so that the ports are free.
     let own = "127.\(192 + getpid() / 250 % 60).\(getpid() % 250).1"
     let moved = { (line: String) in line.replacing("127.0.0.1:", with: "\(own):") }
@@ -252,11 +270,7 @@ import Testing
   /// What the agent's page tells clients to do prints the output shown below it.
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func theClientsOfTheAgentsPageWork() async throws {
-    let blocks = try Document("Sources/Agent/README.md").blocks.filter { block in
-      // Those with tokens need a node of their own (`TokenTests`).
-      block.commands.first?.hasPrefix("curl ") == true && !block.commands.contains { $0.contains("tokens") }
-    }
-    let exchanges = blocks.flatMap(\.exchanges)
+    let exchanges = try DocumentCommandsTests.clientSessions().flatMap(\.exchanges)
     #expect(exchanges.count == 4)
     let own = "127.\(192 + getpid() / 250 % 60).\(getpid() % 250).2"
     var nodes: [RunningNode] = []

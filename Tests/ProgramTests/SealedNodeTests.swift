@@ -108,17 +108,22 @@ import Testing
     #expect(answer.standardOutput == "401")
   }
 
+  /// The blocks whose commands the next test runs. `DocumentCommandsTests` relies on it to run every one of them.
+  static func example() throws -> (setup: Document.Block, console: Document.Block) {
+    try Document("Sources/Agent/README.md").example(in: "### Keys")
+  }
+
   @Test(.enabled(if: TestMachine.isLinux, "needs GNU stat"))
   func `the commands of the documents make a key, and show who uses it`() async throws {
-    let blocks = try Document("Sources/Agent/README.md").section("### Keys").components(separatedBy: "```")
-    let (setup, console) = (blocks[1].components(separatedBy: "\n"), blocks[3].components(separatedBy: "\n"))
+    let (setup, console) = try SealedNodeTests.example()
+    try #require(setup.commands.count == 2)
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keygen-\(UUID().uuidString)")
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: false)
     defer { try? FileManager.default.removeItem(at: folder) }
     let path = "cd '\(folder.path)' && PATH=$PATH:'\(Running.products.path)'"
-    let command = "\(path) && \(setup[1]) && stat -c %a keys && cat keys"
+    let command = "\(path) && \(setup.commands[0]) && stat -c %a keys && cat keys"
     let made = try await Running.run(["-c", command], program: "/bin/bash").standardOutput.split(separator: "\n")
-    try #require(made.count == 2 && setup[2] == "unum --key-file keys" && console[1] == "$ unum keys")
+    try #require(made.count == 2 && setup.commands[1] == "unum --key-file keys" && console.commands == ["unum keys"])
     #expect(made[0] == "600")
     let one = try await Node("a", [String(made[1])])
     let two = try await Node("b", [String(made[1])], join: [one.gossip])
@@ -126,7 +131,7 @@ import Testing
     func shape(_ text: String) -> [Substring] {
       text.replacing(/[0-9a-f]{16}/, with: "KEY").replacing(/[0-9.]+:[0-9]+ +/, with: "ADDRESS ").split(separator: "\n")
     }
-    let shown = shape(console.dropFirst(2).dropLast().joined(separator: "\n"))
+    let shown = shape(console.lines.dropFirst().joined(separator: "\n"))
     _ = try await eventually("what the documents show") {
       let said = shape(try await Running.run(["keys", two.http]).standardOutput)
       // Members are in the order of their ports.

@@ -38,18 +38,24 @@ import Testing
     return (node, String(http))
   }
 
+  /// The blocks whose commands the next test runs. `DocumentCommandsTests` relies on it to run every one of them.
+  static func example() throws -> (setup: Document.Block, console: Document.Block) {
+    try Document("Sources/Agent/README.md").example(in: "### Tokens")
+  }
+
   @Test func `the commands of the documents work, and a change of tokens counts at once`() async throws {
-    let blocks = try Document("Sources/Agent/README.md").section("### Tokens").components(separatedBy: "```")
-    let (setup, console) = (blocks[1].components(separatedBy: "\n"), blocks[3].components(separatedBy: "\n"))
+    let (setup, console) = try TokenTests.example()
+    try #require(setup.commands.count == 2)
     let shell = try Shell()
-    #expect(try await shell.run(setup[1]).status == 0)
-    #expect(setup[2] == "unum --token-file tokens")
+    #expect(try await shell.run(setup.commands[0]).status == 0)
+    #expect(setup.commands[1] == "unum --token-file tokens")
     let (node, http) = try await start(shell)
-    let exchanges = zip(console.dropFirst(), console.dropFirst(2)).filter { $0.0.hasPrefix("$ ") }
-    #expect(exchanges.count == 3)
+    let exchanges = console.exchanges
+    #expect(exchanges.count == 3 && console.commands.count == 3)
     for (command, output) in exchanges {
-      let said = try await shell.run(String(command.dropFirst(2)).replacing("localhost:8080", with: http), at: http)
-      #expect(said.standardOutput.trimmingCharacters(in: .newlines) == output, "\(command): \(said.standardError)")
+      let said = try await shell.run(command.replacing("localhost:8080", with: http), at: http)
+      let shown = output.joined(separator: "\n")
+      #expect(said.standardOutput.trimmingCharacters(in: .newlines) == shown, "\(command): \(said.standardError)")
     }
     #expect(try await shell.run("unum set 7", at: http).status == 1)
     #expect(try await shell.run("unum get", at: http).standardOutput == "6\n")
