@@ -188,7 +188,7 @@ import Testing
 @Suite struct TokenFileTests {
   private static let good = "abcdefghijklmnopqrstuv"
 
-  @Test func `a file has a scope and a token in each line`() throws {
+  @Test func `a file has a scope and a token on each line`() throws {
     let text = "\u{FEFF}# ours\r\n\nread \(Self.good)\r\n\twrite   \(Self.good)+/=\n"
     let tokens = try TokenFile.tokens(in: Array(text.utf8))
     #expect(tokens.map(\.scope) == [.read, .write])

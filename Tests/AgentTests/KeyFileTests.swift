@@ -12,7 +12,7 @@ import Testing
     try KeyFile.ring(in: Array(text.utf8), mode: mode)
   }
 
-  @Test func `a file has a key in each line, and may name the mode`() throws {
+  @Test func `a file has a key on each line, and may name the mode`() throws {
     let text = "\u{FEFF}# ours\n\n \(Self.texts[0])\t\r\n\(Self.texts[1])\n"
     let keys = try ring(text)
     let first = try ring(Self.texts[0]).first

@@ -68,7 +68,7 @@ import Testing
         .clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5)),
         .init(
           .error,
-          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: set the clocks of all nodes right. A day "
+          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. A day "
             + "off does no harm; more than a year off, nodes may refuse each other's writes. No restart is needed")
       ),
       (

@@ -55,7 +55,7 @@ import Testing
     let text = try Self.answer(backend, "/trace?last=5s&about=n%203")
     #expect(text.hasPrefix("HTTP/1.1 200 OK"))
     #expect(text.contains("Z << ping\n") && !text.contains("\u{1B}"), "\(text)")
-    #expect(text.contains("7 events, run again in 2.000 ms; the replay ended in the node's own state."), "\(text)")
+    #expect(text.contains("7 events, replayed in 2.000 ms; the replay ended in the node's own state."), "\(text)")
     #expect(backend.state.withLockedValue { $0.replayed } == [ReplayWanted(last: .seconds(5), about: "n 3")])
     let json = try Self.answer(backend, "/trace?format=json")
     #expect(json.contains("\"direction\":\"in\"") && json.contains("\"exact\":true"), "\(json)")

@@ -141,7 +141,7 @@ def use_broken_files(search, cluster, option, file, texts):
         done = subprocess.run([cluster.program, option, file], capture_output=True, timeout=30, check=False)
         proxy.expect(f"the status with file {number} for {option}", done.returncode, 64)
         search.look(f"the start with file {number} for {option}", done.stderr + done.stdout)
-    read_again(cluster, file, right, b"read the tokens and keys again")
+    read_again(cluster, file, right, b"reloaded the tokens and keys")
 
 
 def read_again(cluster, file, text, answer):

@@ -316,7 +316,7 @@ class FilesEngine(Engine):
     def logs(self, node):
         first, *others = self.rings[node]
         return f"Keys: {name(first)} seals all datagrams, and others are dropped" + (
-            f"; {len(others)} more opens what others send" if others else "")
+            f"; {len(others)} more key is accepted" if others else "")
 
 
 class KeysTest(unittest.TestCase):

@@ -434,7 +434,7 @@ class FakeEngine(Engine):
         if self.seals:
             first, *others = self.nodes[node].read_keys(self.files[node])
             self.taken[node] = f"Keys: {keys.name(first)} seals all datagrams, and others are dropped" + (
-                f"; {len(others)} more opens what others send" if others else "")
+                f"; {len(others)} more key is accepted" if others else "")
 
     def logs(self, node):
         return self.taken[node]

@@ -46,7 +46,7 @@ import Testing
       _ = try await eventually("new keys") { read > before ? true : nil }
     }
 
-    private var read: Int { process.standardError.components(separatedBy: "SIGHUP: read the keys again").count }
+    private var read: Int { process.standardError.components(separatedBy: "SIGHUP: reloaded the keys").count }
 
     func get(_ path: String) async throws -> String? { try await Running.curl("http://\(http)\(path)") }
 

@@ -40,7 +40,7 @@ import Testing
         .flood(FaultID(9), 1, Flood(.some(10), .introductions)),
         "loss 9: n1 is flooded with introductions by 10 addresses outside, 3000 a second"
       ),
-      (.misname(FaultID(8), .stale), "loss 8: names stand for addresses of the past"),
+      (.misname(FaultID(8), .stale), "loss 8: names stand for stale addresses"),
       (.noise(0), "the adversary sends n0 random bytes"), (.lie(1), "the adversary sends n1 a well-formed lie"),
       (.forge(1, as: 0), "the adversary sends n1 a lie from n0's address"),
       (
@@ -80,9 +80,9 @@ import Testing
     (conditions.corruption, conditions.truncation, conditions.replay) = (0.02, 0.01, 0.09)
     #expect(
       told(.worsen(FaultID(1), conditions)) == [
-        "-- loss 1: 10 % is lost, 0.4 % begins a loss of all for 0.12 s, takes 0.03 s to 0.1 s, "
+        "-- loss 1: 10 % is lost, 0.4 % starts an outage of 0.12 s, takes 0.03 s to 0.1 s, "
           + "3 % is held up for 0.012 s or far longer, 100 % comes twice, 50 % waits up to 0.02 s more, "
-          + "2 % is corrupted, 1 % is cut short, an old one follows 9 %"
+          + "2 % is corrupted, 1 % is cut short, 9 % is followed by a replay"
       ])
   }
 
@@ -100,7 +100,7 @@ import Testing
   @Test func `small shares, whole seconds and empty groups are worded as people would word them`() {
     var conditions = Conditions.none
     (conditions.burst, conditions.burstLength) = (0.0004, .seconds(1))
-    #expect(told(.worsen(FaultID(1), conditions)) == ["-- loss 1: 0.04 % begins a loss of all for 1 s"])
+    #expect(told(.worsen(FaultID(1), conditions)) == ["-- loss 1: 0.04 % starts an outage of 1 s"])
     #expect(told(.turnClock(0, by: .seconds(-7200))) == ["-- n0's wall clock is turned by -7200 s"])
     #expect(
       told(.impair(FaultID(1), Impairment.partition([[0], [1], []]))) == ["-- loss 1: nothing passes between n0 | n1"])
@@ -131,7 +131,7 @@ import Testing
     cluster.run(until: cluster.time + .seconds(3))
     let bytes = #/n[01] (<<|>>) \w+ of \d+ bytes (from|to) 10\.0\.0\.[12]:7946/#
     for words in [
-      "<< its timer fires", ">> look up seed 0", "<< seed 0 is at 10.0.0.1:7946", ">> notify of ", "n1 << ",
+      "<< its timer fires", ">> looks up seed 0", "<< seed 0 is at 10.0.0.1:7946", ">> notify of ", "n1 << ",
     ] {
       #expect(cluster.trace.lines.contains { $0.contains(words) }, "\(words)")
     }

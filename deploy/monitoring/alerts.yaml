@@ -95,5 +95,5 @@ groups:
       - alert: UnumReplayDiffers
         expr: increase(unum_replays_total{outcome="different"}[1h]) > 0
         annotations:
-          summary: "A replay on {{ $labels.instance }} ended in another state than the node"
+          summary: "A replay on {{ $labels.instance }} ended in a different state from the node"
           description: "This is a bug in Unum. Please report it, with what /trace says."

@@ -197,6 +197,6 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a, outcome: different}
             exp_annotations:
-              summary: "A replay on a ended in another state than the node"
+              summary: "A replay on a ended in a different state from the node"
               description: "This is a bug in Unum. Please report it, with what /trace says."
       - {eval_time: 80m, alertname: UnumReplayDiffers, exp_alerts: []}

@@ -28,10 +28,11 @@ extension LogLines {
   /// Says which key seals datagrams, and how many more can open them.
   package static func sealing(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
-    let more = others == 0 ? "" : "; \(others) more open\(others == 1 ? "s" : "") what others send"
+    let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
     return switch keys.mode {
     case .require: LogLine(.info, "Keys: \(keys.first.id) seals all datagrams, and others are dropped\(more)")
-    case .prefer: LogLine(.warning, "Keys: \(keys.first.id) seals our datagrams, and plain ones are taken too\(more)")
+    case .prefer:
+      LogLine(.warning, "Keys: \(keys.first.id) seals our datagrams, and plain ones are accepted too\(more)")
     case .accept:
       LogLine(.warning, "Keys: \(keys.first.id) opens datagrams, but does not seal ours yet: they are plain\(more)")
     }

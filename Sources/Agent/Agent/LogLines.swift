@@ -203,7 +203,7 @@ package struct LogLines: Sendable {
     LogLine(
       .error,
       "The clock of member \(ForeignText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days ahead of "
-        + "ours: set the clocks of all nodes right. A day off does no harm; more than a year off, nodes may refuse each "
+        + "ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may refuse each "
         + "other's writes. No restart is needed")
   }
 
@@ -236,7 +236,7 @@ extension LogLines {
   /// The line for a replay that did not end in the node's own state.
   static let replayDiffers = LogLine(
     .error,
-    "A replay of this node's last minutes ended in another state than the node. This is a bug in Unum: please report it, with "
+    "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please report it, with "
       + "what /trace says")
 
   private static func diskLine(_ reason: String) -> LogLine {

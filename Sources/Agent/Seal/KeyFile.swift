@@ -4,7 +4,7 @@ package import Gossip
 
 /// Reads the keys from such a file.
 package enum KeyFile {
-  private static let form = "write one key in each line, as unum keygen prints it"
+  private static let form = "write one key per line, as unum keygen prints it"
 
   /// The keys in the text, in order.
   /// - Parameter mode: the mode to use unless a line names another. Such a line is how a running cluster gets its first

@@ -19,7 +19,7 @@ extension Event {
     case .connectionEnded(let member): "the connection to \(member) ended"
     case .portAnswered(let member, let isOpen): "\(member) \(isOpen ? "accepts" : "refuses") a connection"
     case .copiesWanted(let stamp, _, _, let request): "request \(request.number): copies of \(stamp.inWords)"
-    case .copiesUnwanted(let request): "request \(request.number) waits no longer"
+    case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .stored: "its disk has the stamp"
     case .storeFailed(let reason): "its disk failed: \(reason)"
     case .leaveRequested: "it is asked to leave"
@@ -38,20 +38,20 @@ extension Effect {
       "watches " + (members.isEmpty ? "nobody" : members.map(\.description).joined(separator: " "))
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.inWords)"
-    case .retract(let stamp): "holds \(stamp.inWords) in place of what no clock allows"
+    case .retract(let stamp): "holds \(stamp.inWords) in place of a stamp above the ceiling"
     case .answer(let request, .accepted(let stamp)): "answers request \(request.number): it is \(stamp.inWords)"
     case .answer(let request, .aboveCeiling(let most)): "refuses request \(request.number): above generation \(most)"
-    case .answer(let request, .overloaded): "refuses request \(request.number): too many wait"
+    case .answer(let request, .overloaded): "refuses request \(request.number): too many are waiting"
     case .answer(let request, .heldBack(let obstacle)):
       "refuses request \(request.number): held back by \(obstacle.node) (\(obstacle.why))"
     case .answer(let request, .notStored(let reason)): "refuses request \(request.number): its disk failed (\(reason))"
     case .answer(let request, .copied(let receipt)):
       "answers request \(request.number): \(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
     case .store(let stamp, _): "stores \(stamp.inWords)"
-    case .resolve(let seed): "look up seed \(seed)"
+    case .resolve(let seed): "looks up seed \(seed)"
     case .readiness(let state): "is \(state)"
     case .report: ""
-    case .left(let confirmed): "has left; it is known that \(confirmed) heard of it"
+    case .left(let confirmed): "has left, confirmed by \(confirmed)"
     }
   }
 }

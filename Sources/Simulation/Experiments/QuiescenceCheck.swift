@@ -14,7 +14,7 @@ package enum QuiescenceCheck {
     let accusations = cluster.membershipLog.falseAlarms.suspicions
     for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > accusations {
-      cluster.breaks(.quiescent, 0, "somebody was accused in quiet")
+      cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
     }
     if cluster.violation == nil { checkAwareness(&cluster) }
     if cluster.violation == nil { checkGoodbye(&cluster) }
@@ -45,7 +45,7 @@ package enum QuiescenceCheck {
     cluster.perform(.set(host, value))
     cluster.run(for: .seconds(1))
     if cluster.violation == nil, cluster.nodes[host].stamp.value != value {
-      cluster.breaks(.writable, host, "a write was refused or lost in quiet")
+      cluster.breaks(.writable, host, "a write was refused or lost on a quiet network")
     }
     if cluster.violation == nil, let (host, finding) = cluster.disagreement() {
       cluster.breaks(.quiescent, host, finding.detail)

@@ -21,7 +21,7 @@ enum TombstoneCheck {
       cluster.status(of: host).members.contains { !$0.status.isActive }
     }
     if let keeper {
-      let detail = "still lists somebody who has gone for \(lifetime.inSeconds) s and more"
+      let detail = "still lists a member that has been gone for over \(lifetime.inSeconds) s"
       return cluster.breaks(.deadAreForgotten, keeper, detail)
     }
     // Nobody knows the hosts that return now, and they know nobody.
@@ -53,7 +53,7 @@ enum TombstoneCheck {
       $0.time >= morning && $0.from == nil && $0.to == .alive && !$0.wasRunning
     }
     if cluster.violation == nil, let returned {
-      let detail = "lists \(returned.address) again, by a sleeper's memory"
+      let detail = "lists \(returned.address) again, because a paused node remembered it"
       return cluster.breaks(.deadAreForgotten, returned.observer, detail)
     }
     cluster.settle(within: bound)

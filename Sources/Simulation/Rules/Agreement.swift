@@ -44,7 +44,7 @@ enum Agreement {
     } else if view.status.readiness == nil {
       findings.broken(.readyInTheEnd, "is not ready")
     } else if let why = view.status.addressProblem {
-      findings.broken(.readyInTheEnd, "is said to be not at its address: \(why)")
+      findings.broken(.readyInTheEnd, "is reported unreachable at its address: \(why)")
     }
     if !view.isLeaving, view.owesAnswer { findings.broken(.answeredOnce, "owes an answer") }
   }
@@ -70,7 +70,7 @@ enum Agreement {
         continue
       }
       if member.status != .alive {
-        findings.broken(.aliveIsAlive, "holds n\(peer.host) \(member.status), which runs")
+        findings.broken(.aliveIsAlive, "lists n\(peer.host) as \(member.status), but it is running")
       }
       let own = peer.status.members.first(where: \.isSelf)
       if member.status.isActive, own?.incarnation != member.incarnation {

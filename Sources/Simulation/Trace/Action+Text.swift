@@ -18,7 +18,7 @@ extension Action {
     case .proxy(let host, let isThere): "n\(host)'s HTTP port is \(isThere ? "behind a proxy" : "its own again")"
     case .move(let host): "n\(host) gets another address"
     case .pause(let host): "n\(host) is stopped"
-    case .resume(let host): "n\(host) goes on"
+    case .resume(let host): "n\(host) resumes"
     case .leave(let host): "n\(host) is asked to leave"
     case .set(let host, let value): "a client sets \(value) on n\(host)"
     case .awaitCopies(let host, let goal): "a client waits for copies of n\(host)'s value (\(goal))"
@@ -108,7 +108,7 @@ extension Flood {
 extension NameLie {
   fileprivate var inWords: String {
     switch self {
-    case .stale: "addresses of the past"
+    case .stale: "stale addresses"
     case .foreign: "addresses of another network"
     }
   }
@@ -123,7 +123,7 @@ extension Conditions {
   fileprivate var inWords: String {
     var words: [String] = []
     if loss > 0 { words.append("\(loss.inPercent) is lost") }
-    if burst > 0 { words.append("\(burst.inPercent) begins a loss of all for \(burstLength.inWords)") }
+    if burst > 0 { words.append("\(burst.inPercent) starts an outage of \(burstLength.inWords)") }
     if delay > .zero || jitter > .zero {
       words.append("takes \(delay.inWords) to \((delay + jitter).inWords)")
     }
@@ -132,7 +132,7 @@ extension Conditions {
     if reordering > 0 { words.append("\(reordering.inPercent) waits up to \(reorderDelay.inWords) more") }
     if corruption > 0 { words.append("\(corruption.inPercent) is corrupted") }
     if truncation > 0 { words.append("\(truncation.inPercent) is cut short") }
-    if replay > 0 { words.append("an old one follows \(replay.inPercent)") }
+    if replay > 0 { words.append("\(replay.inPercent) is followed by a replay") }
     return words.joined(separator: ", ")
   }
 }

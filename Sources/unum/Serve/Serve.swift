@@ -36,7 +36,7 @@ struct Serve: AsyncParsableCommand {
       { @Sendable () -> Void in
         do {
           change.yield(try secrets.read())
-          logger.notice("SIGHUP: read the \(names) again")
+          logger.notice("SIGHUP: reloaded the \(names)")
         } catch {
           logger.error("SIGHUP: the \(names) stay as they are: \(error)")
         }

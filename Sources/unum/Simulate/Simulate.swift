@@ -44,7 +44,7 @@ struct Simulate: AsyncParsableCommand {
   @Option(help: help("Number of machines that vanish.", "count", SimulateFlags().vanish)) var vanish: String?
   @Option(help: help("Number of writes.", "count", SimulateFlags().writes)) var writes: String?
   @Option(help: ArgumentHelp("Stream the writes, this many a second.", valueName: "count")) var writeRate: String?
-  @Option(help: help("Seconds before the writes; kills fall here.", "count", SimulateFlags().seconds)) var seconds:
+  @Option(help: help("Seconds before the writes; kills happen here.", "count", SimulateFlags().seconds)) var seconds:
     String?
   @Option(help: help("Random seed.", "number", SimulateFlags().seed)) var seed: String?
   @Flag(help: "Print JSON instead of text.") var json = false

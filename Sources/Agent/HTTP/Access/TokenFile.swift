@@ -2,7 +2,7 @@
 
 /// Reads the tokens from such a file.
 package enum TokenFile {
-  private static let form = "write a scope (read, write or admin), a blank and a token in each line"
+  private static let form = "write a scope (read, write or admin), a space and a token on each line"
 
   /// The tokens in the text, in order.
   package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {

@@ -38,9 +38,9 @@ enum TraceText {
       return "\(Timestamp.text(microseconds: line.time)) \(mark) \(ForeignText.visible(line.text, limit: .max))\n"
     }
     let end =
-      replay.isExact ? "ended in the node's own state" : "ENDED IN ANOTHER STATE than the node: please report this"
+      replay.isExact ? "ended in the node's own state" : "ENDED IN A DIFFERENT STATE from the node: please report this"
     return lines.joined()
-      + "\n\(replay.events) events, run again in \(replay.time.inMilliseconds) ms; the replay \(end).\n"
+      + "\n\(replay.events) events, replayed in \(replay.time.inMilliseconds) ms; the replay \(end).\n"
   }
 
   private static func json(_ replay: Replay) -> String {
