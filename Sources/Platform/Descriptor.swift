@@ -44,27 +44,27 @@ package struct Descriptor: Sendable {
   }
 
   /// Writes all bytes; a pipe takes them in pieces.
-  /// - Parameter isPatient: whether to wait for a reader, however long. If not, a descriptor without room is an error.
+  /// - Parameter mayBlock: whether to wait for a reader, however long. If not, a descriptor without room is an error.
   ///   But if others write to it at the same time, they may take the room, and then this waits all the same.
-  package func put(_ text: String, isPatient: Bool = true) throws(SystemError) {
-    if let error = putAsMuchAsFits(text, isPatient: isPatient).error { throw error }
+  package func put(_ text: String, mayBlock: Bool = true) throws(SystemError) {
+    if let error = putAsMuchAsFits(text, mayBlock: mayBlock).error { throw error }
   }
 
   /// The same, for callers that must know how much was written: a disk may fill up in the middle of a text.
   /// - Returns: the bytes written, and the error that stopped the write, if any.
-  package func putAsMuchAsFits(_ text: String, isPatient: Bool = true) -> (written: Int, error: SystemError?) {
+  package func putAsMuchAsFits(_ text: String, mayBlock: Bool = true) -> (written: Int, error: SystemError?) {
     var text = text
     return text.withUTF8 { bytes in
       var rest = UnsafeRawBufferPointer(bytes)
-      let error = unsafe putAll(&rest, isPatient)
+      let error = unsafe putAll(&rest, mayBlock)
       return (bytes.count - rest.count, error)
     }
   }
 
   /// Leaves in `rest` what was not written.
-  private func putAll(_ rest: inout UnsafeRawBufferPointer, _ isPatient: Bool) -> SystemError? {
+  private func putAll(_ rest: inout UnsafeRawBufferPointer, _ mayBlock: Bool) -> SystemError? {
     while let start = rest.baseAddress, rest.count > 0 {
-      guard isPatient || hasRoom else { return .wouldBlock }
+      guard mayBlock || hasRoom else { return .wouldBlock }
       let written = unsafe write(number, start, rest.count)
       // If nothing was written, retrying would loop for ever.
       guard written != 0 else { return .wouldBlock }
@@ -74,7 +74,7 @@ package struct Descriptor: Sendable {
       }
       switch SystemError.last {
       case .interrupted: break
-      case .wouldBlock where isPatient:
+      case .wouldBlock where mayBlock:
         var room = pollfd(fd: number, events: Int16(POLLOUT), revents: 0)
         _ = unsafe poll(&room, 1, -1)
       case let error: return error

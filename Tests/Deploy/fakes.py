@@ -23,7 +23,7 @@ FIRST = (0, 42)
 # How long a node that is asked to stop still takes writes.
 DRAINING = 0.05
 # How often a node checks whether there is something new for a watcher.
-GLANCE = 0.01
+POLL_INTERVAL = 0.01
 
 
 class Node:
@@ -318,7 +318,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         """Goes on until the client closes the connection, which makes it readable."""
         with contextlib.suppress(ConnectionError):
             self.answer(200, "retry: 1000\n\n")
-            while node.runs and not select.select([self.connection], [], [], GLANCE)[0]:
+            while node.runs and not select.select([self.connection], [], [], POLL_INTERVAL)[0]:
                 if not node.paused and (stamp := node.event(seen)):
                     self.wfile.write(f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n".encode())
                     seen = stamp

@@ -31,7 +31,7 @@ from prometheus import UNREADABLE, Prometheus, unanswered  # noqa: E402
 
 LEFT_OUT = {"UnumReplayDiffers"}
 # The slowest alert waits for 15 s, and then looks 15 s back. The rest is for a busy machine.
-PATIENCE = 60
+TIMEOUT = 60
 # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
 AHEAD = 2 * 86_400 + 15
 # How many connections a node has room for.
@@ -69,7 +69,7 @@ class Watch:
 
     def until(self, what, missing):
         """Waits until nothing is missing."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while rest := missing():
             if time.monotonic() > deadline:
                 sys.exit(f"never happened: {what}; left: {rest}; firing: {self.prometheus.firing()}")

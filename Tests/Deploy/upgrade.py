@@ -24,7 +24,7 @@ from netns_engine import NetnsEngine, enter  # noqa: E402
 
 NODES = 5
 # A node is ready after three seconds at most; the rest is for a busy machine.
-PATIENCE = 60
+TIMEOUT = 60
 # Why a node drops a datagram that it does not understand, as its metrics name it.
 REASONS = ["malformed", "version", "unsupported", "corrupted", "cluster"]
 # Where a datagram says the highest version that its sender understands.
@@ -53,7 +53,7 @@ class Traffic:
 
     def until(self, what, holds):
         """Writes and watches until the condition holds."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while not holds():
             if time.monotonic() > deadline:
                 sys.exit(f"never happened: {what}")
@@ -73,7 +73,7 @@ class Traffic:
         self.settle()
 
     def settle(self):
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while any(stamp < self.last for stamp in self.stamps().values()):
             if time.monotonic() > deadline:
                 sys.exit(f"the nodes never all held {self.last}, but {self.stamps()}")
@@ -101,7 +101,7 @@ def highest_version(program):
     """The highest version that the program announces when it contacts a seed, played by this script."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as seed:
         seed.bind(("127.0.0.1", 0))
-        seed.settimeout(PATIENCE)
+        seed.settimeout(TIMEOUT)
         variables = {"CLUSTER_ADDR": f"127.0.0.1:{seed.getsockname()[1]}", "BIND_ADDR": "127.0.0.1:0", "HTTP_ADDR": "127.0.0.1:0"}
         node = subprocess.Popen([program], env=variables, stderr=subprocess.DEVNULL)
         try:

@@ -18,7 +18,7 @@ PART = 100
 # take a minute or more, because some let hours pass, and a hundred trials take some seconds.
 TIME = {"tests": 400, "trials": 240}
 # A wall-clock limit too: a process that waits for something that never comes uses no processor time.
-PATIENCE = 4 * 3600
+TIMEOUT = 4 * 3600
 # In KiB.
 MEMORY = 4 << 20
 # A mutant that never ends, or eats all memory, counts as caught.
@@ -41,7 +41,7 @@ def run(kind, command, number, is_failure):
     process = subprocess.Popen(
         limited, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", env=environment
     )
-    timer = threading.Timer(PATIENCE, process.kill)
+    timer = threading.Timer(TIMEOUT, process.kill)
     timer.start()
     failure, last = "", ""
     for line in process.stdout:

@@ -141,7 +141,7 @@ import Testing
   @Test func `the format's sizes are those that are stated`() throws {
     let text = try gossip.section("## The wire format")
     #expect(text.contains("at most \(Wire.maximumSize.formatted) bytes, of which \(Wire.sealSize) are"))
-    #expect(text.contains("need no more than \(Wire.modestPlainSize + Wire.sealSize)."))
+    #expect(text.contains("need no more than \(Wire.safePlainSize + Wire.sealSize)."))
     #expect(text.contains("\(Wire.buckets) digests"))
     #expect(text.contains("| 0 | 1 | version: \(Wire.version) |"))
     #expect(text.contains("| \(Wire.kindOffset) | 1 | kind |"))

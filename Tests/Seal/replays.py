@@ -67,7 +67,7 @@ class Attacker:
         expect(f"refused and answered datagrams {what}", (sum(counts.values()), len(answers)), (len(datagrams), 0))
         print(f"{what}: {len(datagrams)} datagrams, all refused in silence")
 
-    def expect_thrift(self, what, target, datagrams, key):
+    def expect_no_amplification(self, what, target, datagrams, key):
         """Sends what the node has not seen, half of it from a member's address, and then all again. Returns the number of
         answers.
         """
@@ -105,8 +105,8 @@ def check_replays(nodes, recorder, old, new):
     time.sleep(1)
     attacker.expect_silence("sent again after a second", target, latest, "replayed")
     # The attacker is on the machine of the nodes, and a node takes its own datagrams for its own if they come from there.
-    attacker.expect_thrift("sent back", target, recorded(new, source=target), new)
-    attacker.expect_thrift("for another node", target, recorded(new, source=first, target=third), new)
+    attacker.expect_no_amplification("sent back", target, recorded(new, source=target), new)
+    attacker.expect_no_amplification("for another node", target, recorded(new, source=first, target=third), new)
     whole, generator = recorded(new, source=first, target=target)[-1], random.Random(1)
     attacker.expect_silence("that are cut", target, [whole[:size] for size in range(0, len(whole), len(whole) // MOST + 1)],
                             "unsealed", "malformed", "forged")
@@ -117,12 +117,12 @@ def check_replays(nodes, recorder, old, new):
     nodes.restart(target)
     nodes.await_ready()
     attacker.expect_silence("from before the receiver's restart", target, before, "replayed")
-    attacker.expect_thrift("of the receiver's last process", target, own, new)
+    attacker.expect_no_amplification("of the receiver's last process", target, own, new)
 
     subprocess.run(["ip", "addr", "add", f"{NEIGHBOUR}/32", "dev", "lo"], check=True)
     nodes.start(NEIGHBOUR, "--key-file", nodes.keys, "--cluster", "other", "--join", "none")
     eventually("the other cluster's node is ready", lambda: plainly(NEIGHBOUR, "/readyz") == 200)
-    attacker.expect_thrift("for another cluster", NEIGHBOUR, recorded(new, source=first, target=target), new)
+    attacker.expect_no_amplification("for another cluster", NEIGHBOUR, recorded(new, source=first, target=target), new)
     nodes.kill(NEIGHBOUR)
 
     gone = recorded(new, source=third, target=target)
@@ -132,4 +132,4 @@ def check_replays(nodes, recorder, old, new):
         ["alive", "alive", "dead"], ["alive", "alive"]])
     # If no answer came, the earlier silence could mean that the attacker cannot receive at all.
     expect("whether the attacker gets answers",
-           attacker.expect_thrift("of a member that is gone", target, gone, new) > 0, True)
+           attacker.expect_no_amplification("of a member that is gone", target, gone, new) > 0, True)

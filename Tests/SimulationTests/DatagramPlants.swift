@@ -27,7 +27,7 @@ enum DatagramPlants {
         guard let stranger = event.stranger else { return effects }
         return effects.map { effect in
           guard case .send(let bytes, to: stranger.address) = effect else { return effect }
-          let room = max(0, Wire.modestPlainSize - bytes.count)
+          let room = max(0, Wire.safePlainSize - bytes.count)
           return .send(bytes + [UInt8](repeating: 0, count: room), to: stranger.address)
         }
       }
@@ -134,7 +134,7 @@ enum DatagramPlants {
         if host == Plant.place { settings.joinTimeout = .seconds(3600) }
         return settings
       }
-      bug.plant(hearing: { event in event.retold { $0.sender.isReady = false } })
+      bug.plant(hearing: { event in event.retold { $0.sender.vouches = false } })
     },
     Plant("a leave never ends", .leaveEnds, onlyIt: true) { bug in
       bug.effects = { _, _, effects in effects.filter { if case .left = $0 { false } else { true } } }

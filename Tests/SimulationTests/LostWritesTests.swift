@@ -44,7 +44,7 @@ import Testing
     let cases = (2...7).flatMap { hosts in (1...40 as ClosedRange<UInt64>).map { (hosts, $0) } }
     let found = await Parallel.map(cases) { hosts, seed in
       let cluster = Self.part(hosts, seed: seed, writes: 1...8)
-      let (told, unknown) = cluster.toldLosses
+      let (told, unknown) = cluster.reportedLosses
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
       let hasCollision = real.count < hosts
       let lost = (real.reduce(0) { $0 + $1.lowerBound }, real.reduce(0) { $0 + $1.upperBound })
@@ -76,7 +76,7 @@ import Testing
     let found = await Parallel.map(Array(1...20 as ClosedRange<UInt64>)) { seed in
       let cluster = Self.part(5, seed: seed, writes: 20...40, before: 100, quiet: .seconds(610))
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
-      return (cluster.toldLosses, real.reduce(0) { $0 + $1.lowerBound }, cluster.violation)
+      return (cluster.reportedLosses, real.reduce(0) { $0 + $1.lowerBound }, cluster.violation)
     }
     for (told, lost, violation) in found {
       let counted = told.lost + told.unknown

@@ -20,7 +20,7 @@ import Testing
       .pull(after: sender, buckets: .init(repeating: 5, count: 16)), .notice(.taken),
     ]
     return bodies.flatMap { body in
-      [0, Wire.introductionSize, Wire.modestPlainSize, Wire.maximumPlainSize].map { size in
+      [0, Wire.introductionSize, Wire.safePlainSize, Wire.maximumPlainSize].map { size in
         var message = Message(
           sender: Message.Sender(address: sender, incarnation: 4, wantsIntroduction: true),
           stamp: Stamp(generation: 2, value: -1), digest: 3, nonce: 4, body: body, rumours: records)
@@ -35,7 +35,7 @@ import Testing
     for message in Self.messages(from: sender) {
       let ours = Wire.encode(message, cluster: Self.cluster)
       let later = LaterVersion.rewritten(ours)
-      let limit = ours.count <= Wire.modestPlainSize ? Wire.modestPlainSize : Wire.maximumPlainSize
+      let limit = ours.count <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
       #expect(later.count <= limit, "\(message)")
       #expect(later.count == ours.count || message.paddedSize == 0)
       var expected = message

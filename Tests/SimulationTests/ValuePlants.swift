@@ -102,7 +102,7 @@ enum ValuePlants {
       bug.show { $0.unknownWrites = 0 }
     },
     Plant("a node vouches from its first moment", .vouchesForWhatIsKnown, under: [.writes], onlyIt: true) { bug in
-      bug.plant { _, effects in effects.retold { message, _ in message.sender.isReady = true } }
+      bug.plant { _, effects in effects.retold { message, _ in message.sender.vouches = true } }
     },
     Plant("a restarted node writes at once", .vouchesForWhatIsKnown, under: [.crash, .writes]) { bug in
       bug.settings = { host, settings in

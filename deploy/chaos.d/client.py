@@ -11,7 +11,7 @@ TIMEOUT = 2.0
 # Just after its start a node holds a write until it knows the cluster's value, for at most 2.4 s.
 WRITE_TIMEOUT = 5.0
 # How often a watcher that hears nothing checks whether it should keep watching.
-GLANCE = 0.05
+POLL_INTERVAL = 0.05
 # A node replays some ten thousand events a second.
 TRACE_TIMEOUT = 30.0
 
@@ -76,7 +76,7 @@ def watch(address, seen, stays):
         with socket.create_connection(address, TIMEOUT) as stream:
             stream.sendall(request.encode())
             while stays():
-                if not select.select([stream], [], [], GLANCE)[0]:
+                if not select.select([stream], [], [], POLL_INTERVAL)[0]:
                     continue
                 if not (piece := stream.recv(1 << 16)):
                     break

@@ -15,7 +15,7 @@ import client
 from truth import DOWN, PAUSED, UP
 
 # How often we check whether the nodes have loaded their keys.
-GLANCE = 0.1
+POLL_INTERVAL = 0.1
 # What a node logs at its start and after each change: the name of the key that seals, and how many others it opens with.
 TAKEN = re.compile(r"Keys: ([0-9a-f]{16}) seals all datagrams[^;\n]*(?:; (\d+) more)?")
 
@@ -71,7 +71,7 @@ class Keys:
                 elif asked.get(node) != states[node].epoch and self._listens(node):
                     asked[node] = states[node].epoch
                     self.engine.hang_up(node)
-            time.sleep(GLANCE / self.pace)
+            time.sleep(POLL_INTERVAL / self.pace)
 
     def _uses(self, node, keys):
         taken = TAKEN.findall(self.engine.logs(node))

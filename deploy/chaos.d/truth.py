@@ -68,7 +68,7 @@ class Debt:
 
 
 @dataclass
-class Estate:
+class Handover:
     """What a node owed when it was asked to stop, and which nodes must hold it some time later.
 
     The node hands its value to up to three others. We do not know which, so all nodes that were within its reach must stay as
@@ -123,7 +123,7 @@ class Truth:
             heirs = {other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)}
             # Somebody must have been there for long enough to be known to the node.
             known = [other for other in heirs if self.states[other].since <= now - self.spread_bound]
-            return Estate(heirs) if known and leaving.since <= now - self.spread_bound else None
+            return Handover(heirs) if known and leaving.since <= now - self.spread_bound else None
 
     def left(self, node, estate, now):
         """The process is gone. The others inherit what it owed in the end, with the writes that it took while it left."""

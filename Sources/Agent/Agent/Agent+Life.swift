@@ -173,7 +173,7 @@ extension Agent {
     }
     guard isFirst else { return await stopped.wait() }
     settled.open()
-    await serveOn(for: configuration.stopTimes.lameDuck)
+    await keepServing(for: configuration.stopTimes.lameDuck)
     logger.info("Leaving: finishing requests, then telling the members")
     let (server, workers) = bindings.withLockedValue { ($0.server, $0.workers) }
     await server?.drain(within: configuration.stopTimes.drain)
@@ -196,14 +196,14 @@ extension Agent {
       timer.value?.cancel()
       timer.value = nil
     }
-    eventLog.tellRest()
+    eventLog.logHeldBack()
     stopped.open()
     logger.info("Stopped")
   }
 
   /// Serves as before, while `/readyz` already says no. This is not a sleep, because a cancelled task would not sleep,
   /// and the clients are still there.
-  private func serveOn(for time: Duration) async {
+  private func keepServing(for time: Duration) async {
     guard time > .zero else { return }
     logger.info("Leaving: not ready any more, but serving for another \(time.inWords)")
     let isOver = Latch()

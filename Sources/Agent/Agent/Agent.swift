@@ -167,7 +167,7 @@ extension Agent {
   private func give(_ answer: Answer, to client: AgentCore.Client?, _ retractions: UInt64) {
     if case .accepted(let stamp) = answer {
       publish(stamp, retractions)
-      if client?.isWrite == true { eventLog.tell(.written(stamp), .valueWritten) }
+      if client?.isWrite == true { eventLog.record(.written(stamp), .valueWritten) }
     }
     client?.answer(answer)
   }
@@ -206,7 +206,7 @@ extension Agent {
       case .readiness:
         showPresent { $0.show($1.readinessState) }
         if readiness != .starting { settled.open() }
-      case .report(let report): tell(report)
+      case .report(let report): writeToLog(report)
       case .left: left.open()
       }
     }
@@ -244,8 +244,8 @@ extension Agent {
     }
   }
 
-  private func tell(_ report: Report) {
-    if let kind = LineKind(report) { return eventLog.tell(.report(report), kind) }
+  private func writeToLog(_ report: Report) {
+    if let kind = LineKind(report) { return eventLog.record(.report(report), kind) }
     let isNews = if case .summary = report { false } else { true }
     for line in lines.lines(for: report, unresolved: workers?.resolver.unresolved ?? [:]) {
       nodeLog.write(line, isNews: isNews)

@@ -26,7 +26,7 @@ final class EventLog: Sendable {
   }
 
   /// Logs an entry, now or within a second.
-  func tell(_ entry: LogEntry, _ kind: LineKind) {
+  func record(_ entry: LogEntry, _ kind: LineKind) {
     switch limits.withLockedValue({ $0.add(entry, kind, at: clocks.now().monotonic) }) {
     case .log: write(entry)
     case .wait(let time):
@@ -37,7 +37,7 @@ final class EventLog: Sendable {
   }
 
   /// Logs all pending entries. Once a node has ended, there is no reason to hold them back.
-  func tellRest() {
+  func logHeldBack() {
     for kind in LineKind.allCases { release(kind) }
   }
 

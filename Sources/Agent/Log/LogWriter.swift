@@ -31,7 +31,7 @@ package final class LogWriter: Sendable {
     var isWriting = false
     var dropped: UInt64 = 0
     /// Losses that no line has reported yet, by reason.
-    var untold: [Loss] = []
+    var unreported: [Loss] = []
     /// Whether the last line in the file is unterminated, because the disk filled up in the middle of it. The next one
     /// must not continue it.
     var isTorn = false
@@ -53,10 +53,10 @@ package final class LogWriter: Sendable {
     mutating func lose(_ line: Line, because error: SystemError?) {
       if line.told == nil { dropped += 1 }
       let loss = line.told ?? Loss(lines: 1, error: error)
-      if let index = untold.firstIndex(where: { $0.error == loss.error }) {
-        untold[index].lines += loss.lines
+      if let index = unreported.firstIndex(where: { $0.error == loss.error }) {
+        unreported[index].lines += loss.lines
       } else {
-        untold.append(loss)
+        unreported.append(loss)
       }
     }
   }
@@ -116,9 +116,9 @@ package final class LogWriter: Sendable {
   /// The lines lost since the last call, once there is room to say so. Report each with `write(_:telling:)`.
   func takeUntold() -> [Loss] {
     state.withLockedValue { state in
-      guard !state.untold.isEmpty, state.bytes <= capacity / 2 else { return [] }
-      defer { state.untold = [] }
-      return state.untold
+      guard !state.unreported.isEmpty, state.bytes <= capacity / 2 else { return [] }
+      defer { state.unreported = [] }
+      return state.unreported
     }
   }
 

@@ -128,7 +128,7 @@ package final class Notifier: Sendable {
       let others = state.value.watched
       state.value.watched = members.map { .member($0) }
       for key in state.value.watched { state.value.peers[key]?.idle?.cancel() }
-      for key in others where state.value.peers[key]?.isBusy == false { letRest(key) }
+      for key in others where state.value.peers[key]?.isBusy == false { keepIdle(key) }
     }
   }
 
@@ -263,14 +263,14 @@ extension Notifier {
     peer.connection = connection.flatMap { $0.isOpen && !peer.hasMoved ? $0 : nil }
     peer.hasMoved = false
     state.value.peers[key] = peer
-    if let next { post(next, key, peer.place) } else { letRest(key) }
+    if let next { post(next, key, peer.place) } else { keepIdle(key) }
     guard case .member(let member) = key else { return }
     if outcome == .delivered { report(.notifyDelivered(member)) }
     if outcome == .refused { report(.connectionRefused(member)) }
   }
 
   /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.
-  private func letRest(_ key: Key) {
+  private func keepIdle(_ key: Key) {
     if state.value.watched.contains(key), state.value.peers[key]?.connection != nil { return }
     let kept = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
     guard state.value.peers[key]?.connection != nil, kept <= Notifier.keptConnections else { return forget(key) }

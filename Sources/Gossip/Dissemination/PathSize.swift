@@ -20,10 +20,10 @@ struct PathSize: Equatable, Sendable {
   init(at now: Instant) { smallUntil = now }
 
   /// The size limit of a datagram that may be lost.
-  func limit(at now: Instant) -> Int { now < smallUntil ? Wire.modestPlainSize : Wire.maximumPlainSize }
+  func limit(at now: Instant) -> Int { now < smallUntil ? Wire.safePlainSize : Wire.maximumPlainSize }
 
   /// The size of the pull that is try number `number` for its page at this peer.
-  func sizeOfPull(ofTry number: Int, at now: Instant) -> Int { number > 1 ? Wire.modestPlainSize : limit(at: now) }
+  func sizeOfPull(ofTry number: Int, at now: Instant) -> Int { number > 1 ? Wire.safePlainSize : limit(at: now) }
 
   /// A page arrived after this many tries. A peer that answers none of them is gone, which says nothing about sizes.
   mutating func pageCame(afterTries tries: Int, at now: Instant, _ settings: Settings) {

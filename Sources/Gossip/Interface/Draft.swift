@@ -18,7 +18,7 @@ struct Draft {
   init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit: @autoclosure () -> Int) {
     // Only news is repeated to others, and so may be lost.
     let isNews = datagram.body == .gossip || datagram.body == .directMail
-    let usual = isNews ? newsLimit() : Wire.modestPlainSize
+    let usual = isNews ? newsLimit() : Wire.safePlainSize
     let size = Wire.size(of: envelope)
     // A ping carries no records if the datagram that caused it was too short to pay for a record in the answer.
     let bare = datagram.expectedRecord == 0 ? size : nil

@@ -43,7 +43,7 @@ struct AdmissionControl: Equatable, Sendable {
     // One machine has thousands of ports, and can prove them all.
     proven = FairShare(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
     hearsay = FairShare(
-      perSecond: rate / AdmissionControl.hearsayRest, burst: rate, key: key.derived(for: 5), at: now)
+      perSecond: rate / AdmissionControl.hearsayRateDivisor, burst: rate, key: key.derived(for: 5), at: now)
     foreign = FairShare(perSecond: rate, key: key.derived(for: 6), at: now)
     pings = FairShare(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
   }
@@ -105,7 +105,7 @@ struct AdmissionControl: Equatable, Sendable {
   /// Hearsay has the same burst as the other shares, but refills this many times more slowly. Honest members hardly
   /// notice, as answers give their shares back. But the kernel holds datagrams to an unused address in our own subnet
   /// for three seconds, and they take up room that datagrams to members need.
-  private static let hearsayRest = 4
+  private static let hearsayRateDivisor = 4
 }
 
 /// How many times each address was challenged in the present slot.

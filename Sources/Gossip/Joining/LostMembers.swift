@@ -56,7 +56,7 @@ struct LostMembers: Equatable, Sendable {
   mutating func add(_ address: Address, room: Int, at now: Instant, using generator: inout Generator) {
     remove(address)
     guard room > 0 else { return }
-    if losses.last.map({ now - $0.began > LostMembers.atOneTime }) ?? true {
+    if losses.last.map({ now - $0.began > LostMembers.lossWindow }) ?? true {
       losses.removeAll { $0.held == 0 }
       number += 1
       losses.append(Loss(number: number, began: now))
@@ -92,5 +92,5 @@ struct LostMembers: Equatable, Sendable {
   /// Members lost within this time form one loss. When a hundred nodes are partitioned, both sides declare each other
   /// dead within seconds; at the worst local health it takes a minute. A longer time would mistake unrelated crashes
   /// for a partition.
-  private static let atOneTime: Duration = .seconds(60)
+  private static let lossWindow: Duration = .seconds(60)
 }

@@ -28,7 +28,7 @@ struct Reachability: Equatable, Sendable {
   private var listedBy: Address?
   /// How many members in a row listed us.
   private var listings = 0
-  private var tellAt: Instant
+  private var reportAt: Instant
   private var silence = Reachability.usualSilence
 
   /// A notice that we accept.
@@ -39,7 +39,7 @@ struct Reachability: Equatable, Sendable {
 
   init(at now: Instant) {
     deadline = now + Reachability.firstRecheckInterval
-    tellAt = now
+    reportAt = now
   }
 
   /// A member pinged us, or showed in another way that it lists us. Reports this if our address was considered wrong
@@ -70,8 +70,8 @@ struct Reachability: Equatable, Sendable {
     let isSecond = others < 2 ? first != nil || why == .taken : first.map { $0 != member } ?? false
     guard complaint != nil || isSecond else { return false }
     complaint = Complaint(why: why, by: member)
-    guard tellAt <= now else { return false }
-    tellAt = now + silence.wait()
+    guard reportAt <= now else { return false }
+    reportAt = now + silence.wait()
     return true
   }
 
@@ -117,7 +117,7 @@ struct Reachability: Equatable, Sendable {
       complaint = nil
       noticedAt = nil
       doubter = nil
-      tellAt = now
+      reportAt = now
       silence.reset()
     }
     return complaint != nil

@@ -32,7 +32,7 @@ struct ReadinessGate: Equatable, Sendable {
   private var obstacles = Obstacles()
   /// Until this time we wait for a second header to confirm one that may have been damaged, or for others to tell us.
   private var heldUntil: Instant
-  private var tellAt: Instant
+  private var reportAt: Instant
   private var silence = ReadinessGate.usualSilence
 
   init(at now: Instant, _ settings: Settings) {
@@ -43,7 +43,7 @@ struct ReadinessGate: Equatable, Sendable {
     hasSeeds = !settings.seeds.isEmpty
     startsAlone = settings.startsAlone
     heldUntil = now
-    tellAt = now
+    reportAt = now
   }
 
   /// Why we do not know the value; nil if we know it, or if nobody else knows it either.
@@ -108,12 +108,12 @@ struct ReadinessGate: Equatable, Sendable {
     guard isAlone, mayHoldBack(because: obstacle.why, origin, at: now) else {
       // A key may also become wrong while a node runs.
       let isNews = obstacle.isAboutKeys || state == .alone && !hasFirstStamp
-      return isNews && mayTell(at: now) ? .goOn(without: obstacle) : .nothing
+      return isNews && mayReport(at: now) ? .goOn(without: obstacle) : .nothing
     }
     if obstacles.received(header, obstacle, at: now) { return hold(at: now) }
     // One request at a time, or with seeds of two versions we would ask each of them in turn for ever.
     guard heldUntil <= now else { return .nothing }
-    heldUntil = now + ReadinessGate.secondLook
+    heldUntil = now + ReadinessGate.confirmationTimeout
     return .ask
   }
 
@@ -137,7 +137,7 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// Gives others time to tell us the value, or that we cannot understand them, before we go on alone.
   private mutating func askAll(at now: Instant) -> Consequence {
-    heldUntil = now + ReadinessGate.secondLook
+    heldUntil = now + ReadinessGate.confirmationTimeout
     return .askAll
   }
 
@@ -167,12 +167,12 @@ struct ReadinessGate: Equatable, Sendable {
 
   private mutating func hold(at now: Instant) -> Consequence {
     state = nil
-    return .wait(isReported: mayTell(at: now))
+    return .wait(isReported: mayReport(at: now))
   }
 
-  private mutating func mayTell(at now: Instant) -> Bool {
-    guard tellAt <= now else { return false }
-    tellAt = now + silence.wait()
+  private mutating func mayReport(at now: Instant) -> Bool {
+    guard reportAt <= now else { return false }
+    reportAt = now + silence.wait()
     return true
   }
 
@@ -181,7 +181,7 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// Time for a `join` and its answer, and for the next ones if those are lost. More would only delay a node that
   /// received a damaged datagram from its seed.
-  private static let secondLook: Duration = .seconds(3)
+  private static let confirmationTimeout: Duration = .seconds(3)
 
   /// The wait until the next report doubles each time: the line must neither get lost among others nor fill the log.
   private static let usualSilence = Backoff(from: .seconds(10), to: .seconds(600))

@@ -3,18 +3,18 @@
 
 /// When we may next report that clocks differ by too much.
 struct SkewWatch: Equatable, Sendable {
-  private var tellAt: Instant
+  private var reportAt: Instant
   private var silence = SkewWatch.usualSilence
 
-  init(at now: Instant) { tellAt = now }
+  init(at now: Instant) { reportAt = now }
 
   /// A member's claim shows that its clock is far ahead, or ours far behind. Reports it at once, and then more and more
   /// rarely. After an hour of quiet it starts over.
   mutating func differs(from member: Address, by ahead: UInt64, _ context: Context, into outbox: inout Outbox) {
     let now = context.time
-    guard tellAt <= now else { return }
-    if now - tellAt > SkewWatch.longestSilence { silence.reset() }
-    tellAt = now + silence.wait()
+    guard reportAt <= now else { return }
+    if now - reportAt > SkewWatch.longestSilence { silence.reset() }
+    reportAt = now + silence.wait()
     let name = context.members.index(of: member).map { context.members[$0].name } ?? ""
     outbox.report(.clocksDiffer(name: name, member, by: .seconds(ahead / 1_000_000)))
   }

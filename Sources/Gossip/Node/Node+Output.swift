@@ -54,7 +54,7 @@ extension Node {
     var message = Message(
       sender: Message.Sender(
         address: context.ourselves, incarnation: context.ownIncarnation,
-        isReady: !leaving.isUnderWay && vouches,
+        vouches: !leaving.isUnderWay && vouches,
         wantsIntroduction: datagram.introducesUs || datagram.expectedRecord != nil, isHeldBack: readiness.isHeldBack),
       stamp: register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
     message.lineage = register.lineage

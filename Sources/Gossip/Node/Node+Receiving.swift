@@ -71,7 +71,7 @@ extension Node {
     // A stamp counts for the listed member only if it comes from that incarnation and from itself: an earlier
     // incarnation, one that we do not know yet, or another process says nothing about what it holds.
     let copy = isOwnWord && sender.incarnation == held ? index : nil
-    if receiveStamp(in: message, from: copy, name: name), sender.isReady { receivedFirstStamp() }
+    if receiveStamp(in: message, from: copy, name: name), sender.vouches { receivedFirstStamp() }
     if isOwnWord { heard(isHeldBack: sender.isHeldBack, from: sender.address) }
     guard let index, let held, isOwnWord else { return }
     if copy != nil {

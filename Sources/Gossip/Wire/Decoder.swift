@@ -62,7 +62,7 @@ private struct Decoder {
     let nonce = try integer(UInt64.self)
     let cookie = try integer(UInt64.self)
     var sender = Message.Sender(
-      address: try address(), incarnation: incarnation, isReady: flags & Wire.readyFlag != 0,
+      address: try address(), incarnation: incarnation, vouches: flags & Wire.vouchesFlag != 0,
       wantsIntroduction: flags & Wire.introductionFlag != 0, isHeldBack: flags & Wire.heldBackFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
     let durability = flags >> Wire.durabilityShift & 3

@@ -38,7 +38,7 @@ package struct Message: Equatable, Sendable {
     package var address: Address
     package var incarnation: UInt64
     /// It vouches for its stamp: a newcomer may start from that stamp (see `ReadinessGate`).
-    package var isReady: Bool
+    package var vouches: Bool
     /// It asks for the receiver's own record in the answer.
     package var wantsIntroduction: Bool
     /// It does not know the value, because it cannot understand a seed that may hold it.
@@ -55,12 +55,12 @@ package struct Message: Equatable, Sendable {
     package var cookie: UInt64 = 0
 
     package init(
-      address: Address, incarnation: UInt64, isReady: Bool = true, wantsIntroduction: Bool = false,
+      address: Address, incarnation: UInt64, vouches: Bool = true, wantsIntroduction: Bool = false,
       isHeldBack: Bool = false
     ) {
       self.address = address
       self.incarnation = incarnation
-      self.isReady = isReady
+      self.vouches = vouches
       self.wantsIntroduction = wantsIntroduction
       self.isHeldBack = isHeldBack
     }

@@ -20,7 +20,7 @@ package struct Peek: Sendable {
   package init?(_ bytes: [UInt8]) {
     guard bytes.count >= Wire.addressOffset + 7 else { return nil }
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
-    vouches = bytes[Wire.flagsOffset] & Wire.readyFlag != 0
+    vouches = bytes[Wire.flagsOffset] & Wire.vouchesFlag != 0
     incarnation = Peek.integer(bytes, at: Wire.incarnationOffset, size: 8)
     stamp = Stamp(
       generation: Peek.integer(bytes, at: Wire.stampOffset, size: 8),

@@ -7,7 +7,7 @@
 //                 body
 //       10     1  the highest version that the sender understands
 //       11     1  kind (`Message.Kind`); from 128 on critical
-//       12     1  sender's flags: bit 0 ready, bit 1 wants an introduction, bit 2 held
+//       12     1  sender's flags: bit 0 vouches, bit 1 wants an introduction, bit 2 held
 //                 back (it does not know the value either), bits 3-4 how it
 //                 keeps the stamp: 0 in memory, 1 on its way to the disk, 2 on
 //                 the disk, 3 on its way, and D follows; bit 5 lossy
@@ -66,7 +66,7 @@ package enum Wire {
   package static let maximumPlainSize = maximumSize - sealSize
   /// The size that every path lets through, unsealed: a packet of 576 bytes, which every host must accept (RFC 1122,
   /// section 3.3.2), less the headers of IPv4 and UDP and the seal. See `PathSize`.
-  package static let modestPlainSize = 576 - 28 - sealSize
+  package static let safePlainSize = 576 - 28 - sealSize
   /// The longest name of a member, in bytes of UTF-8: the longest DNS label is 63.
   package static let maximumName = 64
   /// How many digests an unfolded pull has.
@@ -97,7 +97,7 @@ package enum Wire {
   /// The offset of the sender's address.
   package static let addressOffset = headerSize + 67
   // The sender's flags.
-  static let readyFlag: UInt8 = 1
+  static let vouchesFlag: UInt8 = 1
   static let introductionFlag: UInt8 = 2
   static let heldBackFlag: UInt8 = 4
   static let lossyFlag: UInt8 = 32
@@ -118,7 +118,7 @@ package enum Wire {
   /// lets through, because a stranger gets no more bytes than it sends, and this has to pay for three datagrams: the
   /// answer with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong. With
   /// names of the usual length it pays for a second ping as well.
-  package static let introductionSize = modestPlainSize
+  package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let largestRecord = 96
 

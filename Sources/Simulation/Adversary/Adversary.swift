@@ -48,7 +48,7 @@ struct Adversary {
     let wall = targets.wall(of: host)
     let claimed = generator.chance(0.5) ? victim : source
     let sender = Message.Sender(
-      address: claimed, incarnation: wall + UInt64(generator.below(1_000_000)), isReady: generator.chance(0.5),
+      address: claimed, incarnation: wall + UInt64(generator.below(1_000_000)), vouches: generator.chance(0.5),
       wantsIntroduction: generator.chance(0.5))
     let stamp = Stamp(generation: wall, value: Int64(generator.below(1000)))
     var message = Message(
@@ -94,7 +94,7 @@ struct Adversary {
     let incarnation = targets.incarnations.highest(of: address) + (generator.chance(0.5) ? 1 : ahead)
     let source = targets.address(of: liar)
     let own = source == address ? incarnation : targets.incarnations.highest(of: source)
-    var sender = Message.Sender(address: source, incarnation: own, isReady: false)
+    var sender = Message.Sender(address: source, incarnation: own, vouches: false)
     sender.cookie = cookie
     var message = Message(sender: sender, stamp: .initial, digest: generator.next(), body: .gossip)
     message.rumours = [
@@ -110,7 +110,7 @@ struct Adversary {
   private mutating func ghosts(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
     let source = targets.address(of: liar)
     var sender = Message.Sender(
-      address: source, incarnation: max(1, targets.incarnations.highest(of: source)), isReady: false)
+      address: source, incarnation: max(1, targets.incarnations.highest(of: source)), vouches: false)
     sender.cookie = cookie
     var message = Message(sender: sender, stamp: .initial, digest: generator.next(), body: .gossip)
     message.rumours = (0..<12).map { _ in
@@ -141,7 +141,7 @@ struct Adversary {
     let incarnation = isHost ? max(1, targets.incarnations.highest(of: source)) : targets.wall(of: host)
     let body = body(of: flood.content, sent: sent)
     let isLong = flood.content == .introductions
-    let sender = Message.Sender(address: claimed, incarnation: incarnation, isReady: false, wantsIntroduction: isLong)
+    let sender = Message.Sender(address: claimed, incarnation: incarnation, vouches: false, wantsIntroduction: isLong)
     var message = Message(
       sender: sender, stamp: .initial, digest: generator.next(), nonce: generator.next(), body: body)
     if isLong { message.paddedSize = Wire.introductionSize }

@@ -271,7 +271,7 @@ package struct Cluster {
   package func losses(of host: Int) -> ClosedRange<Int>? { invariants.losses(of: host) }
 
   /// What running nodes say about their writes: how many were lost, and how many may have been (unknown or contested).
-  package var toldLosses: (lost: Int, unknown: Int) {
+  package var reportedLosses: (lost: Int, unknown: Int) {
     let accounts = running.map { nodes[$0].register.ownWrites }
     let open = accounts.reduce(0) { $0 + Int($1.unknown) + $1.losses.contested }
     return (accounts.reduce(0) { $0 + Int($1.losses.lost) }, open)

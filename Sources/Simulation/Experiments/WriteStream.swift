@@ -42,7 +42,7 @@ package struct WriteStream: Sendable {
     let running = cluster.running
     guard let first = running.first, writes > 0, rate > 0 else { return stream }
     let (start, generation, sent) = (cluster.time, cluster.stamp(of: first).generation, cluster.sent)
-    let told = cluster.toldLosses
+    let told = cluster.reportedLosses
     cluster.publications = []
     var made: [(stamp: Stamp, time: Instant)] = []
     for number in 0..<writes {
@@ -64,8 +64,8 @@ package struct WriteStream: Sendable {
     guard cluster.violation == nil else { return stream }
     stream.accepted = writes
     stream.lost = writes - Int(cluster.stamp(of: first).generation - generation)
-    stream.told = cluster.toldLosses.lost - told.lost
-    stream.unknown = cluster.toldLosses.unknown - told.unknown
+    stream.told = cluster.reportedLosses.lost - told.lost
+    stream.unknown = cluster.reportedLosses.unknown - told.unknown
     stream.measure(made, cluster.publications ?? [], running)
     cluster.publications = nil
     return stream

@@ -53,7 +53,7 @@ enum PathFaults {
   /// Everywhere, or between some hosts and the others.
   private static func smallPaths(_ episodes: inout Episodes) -> [Impairment] {
     // Every path lets through the size that a node falls back to, plus its seal.
-    let least = Wire.modestPlainSize + Wire.sealSize
+    let least = Wire.safePlainSize + Wire.sealSize
     let size = least + episodes.generator.below(1201 - least)
     var all = Array(0..<episodes.hosts)
     episodes.generator.shuffle(&all)

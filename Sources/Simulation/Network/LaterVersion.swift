@@ -54,7 +54,7 @@ package enum LaterVersion {
 
   private static func limit(_ size: Int, isPadded: Bool) -> Int {
     if isPadded { return size }
-    return size <= Wire.modestPlainSize ? Wire.modestPlainSize : Wire.maximumPlainSize
+    return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
   }
 
   // About the bytes that a flag, an address and another field would take.

@@ -36,7 +36,7 @@ enum Terminal {
 
   /// Writes to standard error as it is and without a newline, for lines that are drawn over themselves. If there is no
   /// room, it does not wait.
-  static func show(_ text: String) { try? Descriptor.standardError.put(text, isPatient: false) }
+  static func show(_ text: String) { try? Descriptor.standardError.put(text, mayBlock: false) }
 }
 
 /// Waits until the last lines of the log are out, but not for a reader that is stuck. If there is no room, a fifth of a

@@ -91,7 +91,7 @@ struct FuzzInput {
     let bits = byte()
     var message = Message(
       sender: Message.Sender(
-        address: sender, incarnation: bits & 4 == 0 ? FuzzInput.wall : number(near: clock), isReady: bits & 1 == 0,
+        address: sender, incarnation: bits & 4 == 0 ? FuzzInput.wall : number(near: clock), vouches: bits & 1 == 0,
         wantsIntroduction: bits & 2 != 0),
       stamp: stamp(near: clock), digest: bits & 8 == 0 ? 0 : integer(), nonce: nonce ?? integer(),
       body: body(near: clock))

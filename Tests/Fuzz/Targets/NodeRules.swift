@@ -107,7 +107,7 @@ struct NodeRules {
     let kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     let mayBeLarge = kind == .pull || kind == .page || kind == .gossip
     try expect(
-      bytes.count <= (mayBeLarge ? Wire.maximumPlainSize : Wire.modestPlainSize), "a datagram of \(bytes.count) bytes")
+      bytes.count <= (mayBeLarge ? Wire.maximumPlainSize : Wire.safePlainSize), "a datagram of \(bytes.count) bytes")
     try expect(to.isReachable, "a datagram to \(to)")
     do {
       let message = try Wire.decode(bytes, cluster: FuzzInput.cluster)

@@ -150,7 +150,7 @@ private struct PageReader {
     after: Address?, _ buckets: [UInt64]
   ) throws(BrokenRule) -> (records: [Address], more: Bool) {
     var request = message(.pull(after: after, buckets: buckets), nonce: 99, [])
-    request.paddedSize = buckets.count < Wire.buckets ? Wire.modestPlainSize : Wire.maximumPlainSize
+    request.paddedSize = buckets.count < Wire.buckets ? Wire.safePlainSize : Wire.maximumPlainSize
     let size = Wire.encode(request, cluster: FuzzInput.cluster).count
     for case .send(let bytes, to: peer) in receive(request) {
       try expect(bytes.count <= size, "\(bytes.count) bytes in answer to \(size)")

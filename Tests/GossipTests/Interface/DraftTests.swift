@@ -30,7 +30,7 @@ import Testing
   }
 
   @Test func `news may be as large as paths carry, and other datagrams stay within what every path carries`() throws {
-    for (body, limit) in [(Message.Body.gossip, 900), (.directMail, 900), (.ack, Wire.modestPlainSize)] {
+    for (body, limit) in [(Message.Body.gossip, 900), (.directMail, 900), (.ack, Wire.safePlainSize)] {
       let draft = try #require(Self.draft(body))
       #expect(Self.size(draft) + draft.room == limit)
     }

@@ -15,7 +15,7 @@ import Testing
   }
 
   /// A join of full length that names this address but comes from that one.
-  private static func contact(_ stage: inout Stage, claiming address: Address, from source: Address) -> [Effect] {
+  private static func sendJoin(_ stage: inout Stage, claiming address: Address, from source: Address) -> [Effect] {
     let peer = claiming(address)
     return stage.receive(
       .join, from: peer, source: source, nonce: 5, rumours: [peer.record()], wantsIntroduction: true,
@@ -31,7 +31,7 @@ import Testing
     var stage = Stage { $0.reach = .ipv4 }
     stage.join([Peer(1)])
     let source = Peer(9).address
-    let effects = Self.contact(&stage, claiming: claimed, from: source) + stage.pass(.seconds(2))
+    let effects = Self.sendJoin(&stage, claiming: claimed, from: source) + stage.pass(.seconds(2))
     #expect(effects.sent.allSatisfy { $0.to != claimed })
     #expect(stage.status.counters.dropped(.address) == 1)
     #expect(stage.status.members.count == 2)
@@ -43,7 +43,7 @@ import Testing
 
   @Test func `a node on our machine that is met over loopback may advertise a loopback address`() throws {
     var stage = Stage()
-    let effects = Self.contact(&stage, claiming: Self.loopback, from: Self.loopback)
+    let effects = Self.sendJoin(&stage, claiming: Self.loopback, from: Self.loopback)
     let ping = try #require(effects.sent(.ping, to: Self.loopback).first)
     let peer = Self.claiming(Self.loopback)
     stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
@@ -64,7 +64,7 @@ import Testing
   @Test func `in a flood no challenge goes to our own machine`() {
     var stage = Stage { $0.strangerRate = 1 }
     var effects: [Effect] = []
-    for _ in 1...20 { effects += Self.contact(&stage, claiming: Self.loopback, from: Peer(9).address) }
+    for _ in 1...20 { effects += Self.sendJoin(&stage, claiming: Self.loopback, from: Peer(9).address) }
     #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
   }
 

@@ -17,7 +17,7 @@ import Testing
     #expect(stage.node.counters.dropped(.flood) >= 200)
   }
 
-  private func contact(_ stage: inout Stage, from peer: Peer, source: Address? = nil, nonce: UInt64 = 5) -> [Effect] {
+  private func sendJoin(_ stage: inout Stage, from peer: Peer, source: Address? = nil, nonce: UInt64 = 5) -> [Effect] {
     stage.receive(
       .join, from: peer, source: source, nonce: nonce, rumours: [peer.record()], wantsIntroduction: true,
       padded: Wire.introductionSize
@@ -26,7 +26,7 @@ import Testing
 
   @Test func `a newcomer that finds no room is challenged, and admitted when it answers`() throws {
     var stage = flooded()
-    let asked = contact(&stage, from: Peer(1)).sent
+    let asked = sendJoin(&stage, from: Peer(1)).sent
     #expect(asked.map(\.message.body) == [.ping(target: Peer(1).address)])
     #expect(asked.map(\.to) == [Peer(1).address] && asked.allSatisfy { $0.size < 200 })
     let nonce = try #require(asked.first).message.nonce
@@ -37,14 +37,14 @@ import Testing
 
   @Test func `a challenge goes to the claimed address, and never to where the claim came from`() {
     var stage = flooded()
-    let sent = contact(&stage, from: Peer(1), source: Peer(77).address).sent
+    let sent = sendJoin(&stage, from: Peer(1), source: Peer(77).address).sent
     #expect(sent.map(\.message.body) == [.ping(target: Peer(1).address)])
     #expect(sent.map(\.to) == [Peer(1).address])
   }
 
   @Test func `a challenge is valid for one address, and for a few seconds`() throws {
     var stage = flooded()
-    let nonce = try #require(contact(&stage, from: Peer(1)).sent.first).message.nonce
+    let nonce = try #require(sendJoin(&stage, from: Peer(1)).sent.first).message.nonce
     stage.receive(.ack, from: Peer(2), nonce: nonce, rumours: [Peer(2).record()])
     stage.receive(.ack, from: Peer(1), nonce: nonce &+ 1, rumours: [Peer(1).record()])
     stage.receive(.gossip, from: Peer(1), nonce: nonce, rumours: [Peer(1).record()])
@@ -58,7 +58,7 @@ import Testing
     stage.pass(.seconds(9))
     // A later challenge has another nonce.
     flood(&stage)
-    #expect(contact(&stage, from: Peer(1)).sent.first?.message.nonce != nonce)
+    #expect(sendJoin(&stage, from: Peer(1)).sent.first?.message.nonce != nonce)
     #expect(stage.receive(.ack, from: Peer(1), nonce: 0).sent.isEmpty)
   }
 
@@ -71,11 +71,11 @@ import Testing
     ] {
       #expect(stage.receive(body, from: short, nonce: 1).sent.isEmpty, "\(body)")
     }
-    #expect(contact(&stage, from: long).sent.count == 1)
+    #expect(sendJoin(&stage, from: long).sent.count == 1)
     var sent = 0
     for number in 0..<20_000 {
       stage.time += 100
-      sent += contact(&stage, from: Peer(30_000 + number)).sent(.ping).count { $0.size < 200 }
+      sent += sendJoin(&stage, from: Peer(30_000 + number)).sent(.ping).count { $0.size < 200 }
     }
     // Two seconds after a full bucket, and some claims that there is room for.
     #expect((2_900...3_500).contains(sent), "\(sent)")
@@ -89,7 +89,7 @@ import Testing
       stage.time += 1_250
       // From one machine, and from everywhere.
       let source = Peer(number.isMultiple(of: 2) ? 77 : 30_000 + number).address
-      let sent = contact(&stage, from: victim, source: source, nonce: UInt64(number)).sent
+      let sent = sendJoin(&stage, from: victim, source: source, nonce: UInt64(number)).sent
       pings += sent.count { $0.to == victim.address }
     }
     // In ten seconds.
@@ -103,7 +103,7 @@ import Testing
     flood(&stage)
     var impostor = Peer(1)
     impostor.cookie = 1
-    #expect(contact(&stage, from: impostor, source: Peer(77).address).sent.isEmpty)
+    #expect(sendJoin(&stage, from: impostor, source: Peer(77).address).sent.isEmpty)
   }
 
   @Test func `unsolicited answers use up nobody's share`() {
@@ -124,7 +124,7 @@ import Testing
       let port = UInt16(1024 + number)
       stage.receive(.gossip, from: Peer(20_000 + number), source: Peer(99).address.with(port: port))
       guard number % 600 == 599 else { continue }
-      let effects = contact(&stage, from: Peer(number))
+      let effects = sendJoin(&stage, from: Peer(number))
       #expect(effects.sent(.ack, to: Peer(number).address).count == 1)
       #expect(effects.sent(.ping, to: Peer(number).address).count == 1)
     }
@@ -141,17 +141,17 @@ import Testing
     var returned = Peer(1)
     returned.cookie += 1
     for peer in [returned, Peer(3)] {
-      let effects = contact(&stage, from: peer)
+      let effects = sendJoin(&stage, from: peer)
       #expect(effects.sent(.ack, to: peer.address).count == 1)
       #expect(effects.sent(.ping, to: peer.address).count == 1)
     }
     // The address alone is not enough: anybody may be at another port.
     var other = Peer(1)
     other.address = other.address.with(port: 99)
-    #expect(contact(&stage, from: other).sent(.ack).isEmpty)
+    #expect(sendJoin(&stage, from: other).sent(.ack).isEmpty)
     var liar = Peer(50)
     liar.address = Peer(51).address
-    #expect(contact(&stage, from: liar, source: Peer(1).address).sent(.ack).isEmpty)
+    #expect(sendJoin(&stage, from: liar, source: Peer(1).address).sent(.ack).isEmpty)
   }
 
   @Test func `a member that left and returns gets through during a flood from elsewhere`() {
@@ -161,7 +161,7 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .left)
     stage.answering = []
     flood(&stage)
-    let effects = contact(&stage, from: Peer(1))
+    let effects = sendJoin(&stage, from: Peer(1))
     #expect(effects.sent(.ack, to: Peer(1).address).count == 1)
   }
 
@@ -180,9 +180,9 @@ import Testing
   @Test func `claims from unknown addresses leave room to verify a seed`() {
     var stage = Stage { $0.seeds = ["seed"] }
     _ = stage.handle(.resolved(seed: 0, [Peer(3).address], failure: nil))
-    for number in 0..<200 { _ = contact(&stage, from: Peer(20_000 + number)) }
+    for number in 0..<200 { _ = sendJoin(&stage, from: Peer(20_000 + number)) }
     #expect(stage.node.verifications.count == 100)
-    #expect(contact(&stage, from: Peer(3)).sent(.ping, to: Peer(3).address).count == 1)
+    #expect(sendJoin(&stage, from: Peer(3)).sent(.ping, to: Peer(3).address).count == 1)
     #expect(stage.node.verifications.count == 101)
   }
 
@@ -192,18 +192,18 @@ import Testing
       stage.time += 2000
       var peer = Peer(1)
       peer.address = peer.address.with(port: UInt16(1024 + number))
-      stage.introduce([peer], after: contact(&stage, from: peer))
+      stage.introduce([peer], after: sendJoin(&stage, from: peer))
     }
     let listed = stage.status.members.count
     #expect((50...250).contains(listed), "\(listed)")
     flood(&stage)
-    stage.introduce([Peer(2)], after: contact(&stage, from: Peer(2)))
+    stage.introduce([Peer(2)], after: sendJoin(&stage, from: Peer(2)))
     #expect(stage.member(Peer(2))?.status == .alive)
   }
 
   @Test func `the backlog after a flood and a pause is done at once, in events of limited size`() {
     var stage = Stage()
-    for number in 0..<100 { _ = contact(&stage, from: Peer(20_000 + number)) }
+    for number in 0..<100 { _ = sendJoin(&stage, from: Peer(20_000 + number)) }
     // The pause is shorter than a stall, so all second pings are due.
     stage.time += 350_000
     var (pings, events) = (0, 0)

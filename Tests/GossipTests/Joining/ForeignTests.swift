@@ -51,14 +51,14 @@ import Testing
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
     #expect(stage.handle(.setRequested(2, RequestID(2))).answers == [.heldBack(Obstacle(why, Self.seed.address))])
     let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.isReady) == [false], "it vouches for nothing")
+    #expect(ack.map(\.message.sender.vouches) == [false], "it vouches for nothing")
   }
 
   @Test func `a node becomes ready only when a peer that it understands vouches for a stamp`() {
     var stage = Self.stage()
     _ = Self.receiveTwice(Self.otherVersion, on: &stage)
     var newcomer = Peer(2)
-    newcomer.isReady = false
+    newcomer.vouches = false
     stage.join([newcomer])
     stage.pass(.seconds(10))
     #expect(!stage.node.readinessState.isReadyInAnyWay, "two newcomers know nothing either")
@@ -110,7 +110,7 @@ import Testing
     var early = restored()
     #expect(Self.reports(Self.receiveTwice(other, on: &early)) == [])
     var member = Peer(3)
-    member.isReady = false
+    member.vouches = false
     member.isHeldBack = true
     early.join([member])
     early.pass(.seconds(10))
@@ -168,7 +168,7 @@ import Testing
     // It is replaced by one that we understand, which advertises that other address.
     let contact = stage.pass(.seconds(30)).sent(.join).last { $0.to == Self.seed.address }
     var replaced = Peer(2)
-    replaced.isReady = false
+    replaced.vouches = false
     _ = stage.receive(.ack, from: replaced, source: Self.seed.address, nonce: contact?.message.nonce ?? 0)
     stage.pass(.seconds(10))
     #expect(stage.node.readinessState.isReadyInAnyWay)
@@ -305,7 +305,7 @@ import Testing
     for number in 0..<2 { _ = stage.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
     for number in [1, 2, 1] { _ = stage.handle(.received(Self.otherVersion, from: Peer(number).address)) }
     var seeds = [Peer(1), Peer(2)]
-    for index in seeds.indices { seeds[index].isReady = false }
+    for index in seeds.indices { seeds[index].vouches = false }
     stage.join([seeds[0]])
     stage.pass(.seconds(10))
     #expect(stage.node.readinessState == .heldBack(Obstacle(.version(9), Peer(2).address)))
@@ -318,7 +318,7 @@ import Testing
   @Test func `a node that waits for a held-back member goes on when that member is no longer held back`() {
     var stage = Self.stage()
     var member = Peer(3)
-    member.isReady = false
+    member.vouches = false
     member.isHeldBack = true
     let effects = stage.join([member])
     #expect(effects.contains(.readiness(.heldBack(Obstacle(.heldBack, member.address)))))
@@ -351,7 +351,7 @@ import Testing
     var alone = Self.stage()
     alone.pass(.seconds(4))
     var newcomer = Peer(3)
-    newcomer.isReady = false
+    newcomer.vouches = false
     newcomer.isHeldBack = true
     first.join([newcomer])
     alone.join([newcomer])
@@ -359,7 +359,7 @@ import Testing
     #expect(alone.node.readinessState == .ready(.alone))
     first.pass(.seconds(2))
     let ack = first.receive(.ping(target: Peer(0).address), from: newcomer, nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.isReady) == [true])
+    #expect(ack.map(\.message.sender.vouches) == [true])
   }
 
   @Test func `many seeds of one other cluster confirm each other`() {

@@ -73,7 +73,7 @@ import Testing
     _ = stage.handle(.setRequested(9, RequestID(1)))
     let effects = stage.handle(.leaveRequested)
     #expect(effects.sent(.ping).allSatisfy { $0.message.stamp == Stamp(generation: 1, value: 9) })
-    #expect(effects.sent.allSatisfy { !$0.message.sender.isReady })
+    #expect(effects.sent.allSatisfy { !$0.message.sender.vouches })
     #expect(stage.status.isLeaving)
   }
 

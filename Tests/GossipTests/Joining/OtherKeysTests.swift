@@ -50,7 +50,7 @@ import Testing
     for _ in 0..<2 { _ = stage.handle(.dropped(.sealed, from: Self.seed.address)) }
     #expect(stage.node.readinessState == .heldBack(Obstacle(.otherKey, Self.seed.address)))
     var other = Peer(2)
-    other.isReady = false
+    other.vouches = false
     stage.join([other])
     for _ in 0..<20 {
       stage.pass(.seconds(1))

@@ -21,24 +21,24 @@ import Testing
   @Test func `a node without seeds vouches for its value after 1.5 s, or once it hears a node that does`() {
     var stage = Self.stage(seeds: 0)
     let early = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
-    #expect(early.map(\.message.sender.isReady) == [false])
+    #expect(early.map(\.message.sender.vouches) == [false])
     stage.pass(.milliseconds(1_499))
     let late = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 2).sent(.ack)
-    #expect(late.map(\.message.sender.isReady) == [false])
+    #expect(late.map(\.message.sender.vouches) == [false])
     stage.pass(.milliseconds(1))
     let over = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack)
-    #expect(over.map(\.message.sender.isReady) == [true])
+    #expect(over.map(\.message.sender.vouches) == [true])
 
     var other = Self.stage(seeds: 0)
     other.join([Peer(1)])
     let told = other.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 4).sent(.ack)
-    #expect(told.map(\.message.sender.isReady) == [true])
+    #expect(told.map(\.message.sender.vouches) == [true])
   }
 
   /// Two newcomers must not start each other with (0, 42) while the seed that knows the value is slow.
   @Test func `a node with seeds vouches for its value after 2.4 s, or after 1.5 s once it has met all of them`() {
     var newcomer = Peer(1)
-    newcomer.isReady = false
+    newcomer.vouches = false
     for hasMetSeeds in [false, true] {
       var stage = Self.stage(seeds: 1)
       _ = stage.handle(.resolved(seed: 0, [Peer(hasMetSeeds ? 1 : 2).address], failure: nil))
@@ -47,7 +47,7 @@ import Testing
       for wait in [1_499, 1, 899, 1] {
         stage.pass(.milliseconds(wait))
         let acks = stage.receive(.ping(target: Peer(0).address), from: newcomer, nonce: 1).sent(.ack)
-        vouches += acks.map(\.message.sender.isReady)
+        vouches += acks.map(\.message.sender.vouches)
       }
       #expect(vouches == [false, hasMetSeeds, hasMetSeeds, true])
     }
@@ -85,7 +85,7 @@ import Testing
     #expect(Self.readiness(stage.handle(.received(bytes, from: Peer(0).address))) == [.first])
     #expect(stage.handle(.resolved(seed: 1, [Peer(0).address], failure: nil)).sent(.join).isEmpty)
     let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.isReady) == [false])
+    #expect(ack.map(\.message.sender.vouches) == [false])
     #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
   }
 
@@ -109,12 +109,12 @@ import Testing
   @Test func `a node with seeds is ready at the first stamp from a ready peer, but not from a new one`() throws {
     var stage = Self.stage(seeds: 1)
     var peer = Self.seed
-    peer.isReady = false
+    peer.vouches = false
     let contact = try #require(stage.handle(.resolved(seed: 0, [peer.address], failure: nil)).sent(.join).first)
     let first = stage.receive(.ack, from: peer, nonce: contact.message.nonce, rumours: [peer.record()])
     #expect(Self.readiness(first) == [])
     #expect(stage.status.members.count == 2)
-    peer.isReady = true
+    peer.vouches = true
     peer.stamp = Stamp(generation: 9, value: 9)
     let second = stage.receive(from: peer)
     #expect(Self.readiness(second) == [.synchronised])
@@ -158,9 +158,9 @@ import Testing
     var stage = Self.stage(seeds: 1)
     _ = stage.handle(.setRequested(7, RequestID(1)))
     var peer = Self.seed
-    peer.isReady = false
+    peer.vouches = false
     #expect(stage.join([peer]).answers.isEmpty)
-    peer.isReady = true
+    peer.vouches = true
     #expect(stage.receive(from: peer).answers == [.accepted(Stamp(generation: 1, value: 7))])
   }
 

@@ -8,7 +8,7 @@ import Testing
 /// One claim, and its speaker.
 private struct Said {
   var claim: TwinClaim
-  var sayer: TwinSayer
+  var sayer: TwinSender
   /// Nil where the state accuses nobody.
   var accuser: Address?
 }
@@ -24,7 +24,7 @@ private struct Said {
   }
 
   /// All claims with these incarnations. About itself a member says only that it is alive or leaving.
-  private static func all(incarnations: [Int], sayers: [TwinSayer]) -> [Said] {
+  private static func all(incarnations: [Int], sayers: [TwinSender]) -> [Said] {
     var all: [Said] = []
     for incarnation in incarnations {
       for state in 0...3 {
@@ -65,7 +65,7 @@ private struct Said {
   }
 
   private static func say(_ said: Said, of about: Peer, to stage: inout Stage) -> [Effect] {
-    var peer = [TwinSayer.itself: subject, .member: sayer, .stranger: stranger][said.sayer] ?? stranger
+    var peer = [TwinSender.itself: subject, .member: sayer, .stranger: stranger][said.sayer] ?? stranger
     if said.sayer == .itself { peer.incarnation = UInt64(said.claim.incarnation) }
     let record = about.record(
       state(said.claim.state), incarnation: UInt64(said.claim.incarnation), accuser: said.accuser)
@@ -76,7 +76,7 @@ private struct Said {
   private static func difference(_ said: Said, _ stage: inout Stage, _ twin: inout TwinMember, isFirst: Bool) -> String?
   {
     let before = twin
-    let reply = twin.hears(said.claim, from: said.sayer, limit: limit)
+    let reply = twin.merge(said.claim, from: said.sayer, limit: limit)
     let effects = say(said, of: subject, to: &stage)
     let held = held(subject, by: stage)
     if held != twin.held { return "held \(String(describing: before.held)), \(said): \(String(describing: held))" }
@@ -93,7 +93,7 @@ private struct Said {
 
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
   func `a node and its twin hold the same record of a member after any two claims`(state: Int?) {
-    let said = Self.all(incarnations: (0...3).map { Self.first - 1 + $0 }, sayers: TwinSayer.allCases)
+    let said = Self.all(incarnations: (0...3).map { Self.first - 1 + $0 }, sayers: TwinSender.allCases)
     let start = Self.stage(holding: state)
     #expect(Self.held(Self.subject, by: start.0) == start.1.held)
     for one in said {
@@ -114,7 +114,7 @@ private struct Said {
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
   func `a claim far ahead of our clock is accepted only from the member itself`(state: Int?) {
     let borders = [Self.limit, Self.limit + 1_100_000, 1 << 60, 1 << 62]
-    for said in Self.all(incarnations: borders, sayers: TwinSayer.allCases) {
+    for said in Self.all(incarnations: borders, sayers: TwinSender.allCases) {
       // Our clock goes on a second or more until the case is reached: the second border is clear of that.
       var (stage, twin) = Self.stage(holding: state)
       let limit = Int(stage.now.wall) + TwinValue.day
@@ -133,7 +133,7 @@ private struct Said {
         .join, from: peer, nonce: 1, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
       if twin.held != nil {
         // A member that has answered us before needs no nonce.
-        _ = twin.hears(TwinClaim(incarnation: incarnation, state: 0), from: .itself, limit: Self.limit)
+        _ = twin.merge(TwinClaim(incarnation: incarnation, state: 0), from: .itself, limit: Self.limit)
       } else {
         #expect(Self.held(peer, by: stage) == twin.held)
         let ping = try #require(asked.sent(.ping, to: peer.address).first)
@@ -152,12 +152,12 @@ private struct Said {
     for one in said {
       var (stage, twin) = (start, TwinSelf(incarnation: own))
       _ = Self.say(one, of: Peer(0), to: &stage)
-      twin.hears(one.claim, from: one.sayer)
+      twin.merge(one.claim, from: one.sayer)
       #expect(stage.own.incarnation == UInt64(twin.incarnation), "\(one)")
       for other in said {
         var (stage, twin) = (stage, twin)
         _ = Self.say(other, of: Peer(0), to: &stage)
-        twin.hears(other.claim, from: other.sayer)
+        twin.merge(other.claim, from: other.sayer)
         // "At most once a period, doubling": a second outbidding may be a period or two away.
         stage.pass(.milliseconds(900))
         if stage.own.incarnation != UInt64(twin.incarnation) || stage.own.state != .alive {
@@ -175,7 +175,7 @@ private struct Said {
     for said in Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member]) {
       var (stage, twin) = (start, TwinSelf(incarnation: own))
       let effects = Self.say(said, of: Peer(0), to: &stage)
-      twin.hears(said.claim, from: said.sayer, isLeaving: true)
+      twin.merge(said.claim, from: said.sayer, isLeaving: true)
       #expect(stage.own.incarnation == UInt64(twin.incarnation), "\(said)")
       #expect(stage.own.state == .left, "\(said)")
       let isOutbid = twin.incarnation > own
@@ -189,7 +189,7 @@ private struct Said {
     var twin = TwinSelf(incarnation: Int(stage.own.incarnation))
     let said = Said(claim: TwinClaim(incarnation: incarnation, state: 0), sayer: .member)
     _ = Self.say(said, of: Peer(0), to: &stage)
-    twin.hears(said.claim, from: .member)
+    twin.merge(said.claim, from: .member)
     #expect(stage.own.incarnation == UInt64(twin.incarnation))
   }
 }

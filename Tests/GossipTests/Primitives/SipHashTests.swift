@@ -44,17 +44,17 @@ import Testing
 
   @Test func `one output reveals the generator's state, so nonces do not come from it`() {
     var generator = Generator(seed: 77)
-    var foretold = Generator(seed: Self.state(after: generator.next()))
-    #expect(foretold.next() == generator.next())
+    var predicted = Generator(seed: Self.state(after: generator.next()))
+    #expect(predicted.next() == generator.next())
 
     var stage = Stage { $0.notifyInterval = .seconds(1000) }
     stage.join([Peer(1), Peer(2), Peer(3)])
     let nonces = stage.timeline(.seconds(20)).map(\.effect).sent(.ping).map(\.message.nonce)
     #expect(nonces.count > 40)
     for (index, nonce) in nonces.enumerated() {
-      var foretold = Generator(seed: Self.state(after: nonce))
+      var predicted = Generator(seed: Self.state(after: nonce))
       // The draws between two nonces: choices of peers, orders, delays.
-      let guesses = (0..<200).map { _ in foretold.next() }
+      let guesses = (0..<200).map { _ in predicted.next() }
       #expect(!nonces[(index + 1)...].contains { guesses.contains($0) })
     }
   }

@@ -14,7 +14,7 @@ struct Peer: Equatable {
   var name: String
   var stamp = Stamp.initial
   var lineage = Lineage.unknown
-  var isReady = true
+  var vouches = true
   var isHeldBack = false
   var isLossy = false
   /// What marks its datagrams to the node on the stage.
@@ -34,7 +34,7 @@ struct Peer: Equatable {
   }
 
   func message(_ body: Message.Body, nonce: UInt64 = 0, digest: UInt64 = 0, rumours: [Record] = []) -> Message {
-    var sender = Message.Sender(address: address, incarnation: incarnation, isReady: isReady, isHeldBack: isHeldBack)
+    var sender = Message.Sender(address: address, incarnation: incarnation, vouches: vouches, isHeldBack: isHeldBack)
     (sender.cookie, sender.isLossy) = (cookie, isLossy)
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.lineage = lineage

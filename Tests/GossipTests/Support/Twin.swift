@@ -109,7 +109,7 @@ struct TwinClaim: Equatable {
 }
 
 /// Who makes the claim.
-enum TwinSayer: CaseIterable {
+enum TwinSender: CaseIterable {
   /// The member itself, from its own address.
   case itself
   /// Another active member.
@@ -134,7 +134,7 @@ struct TwinMember: Equatable {
   }
 
   /// - Parameter limit: our effective clock plus a day. Above it, only the member's own word is accepted.
-  mutating func hears(_ claim: TwinClaim, from sayer: TwinSayer, limit: Int) -> Reply {
+  mutating func merge(_ claim: TwinClaim, from sayer: TwinSender, limit: Int) -> Reply {
     switch sayer {
     case .stranger:
       // "Nothing else is merged."
@@ -183,7 +183,7 @@ struct TwinSelf: Equatable {
 
   /// "A member always outbids every record of itself that it did not make", "a leaving member with left": whatever
   /// outranks what it says itself. A goodbye outranks the accusations of its own incarnation as it is.
-  mutating func hears(_ claim: TwinClaim, from sayer: TwinSayer, isLeaving: Bool = false) {
+  mutating func merge(_ claim: TwinClaim, from sayer: TwinSender, isLeaving: Bool = false) {
     guard sayer == .member, claim.incarnation <= TwinSelf.highestOutbid else { return }
     let own = TwinClaim(incarnation: incarnation, state: isLeaving ? 3 : 0)
     if claim.outranks(own) { incarnation = claim.incarnation + 1 }

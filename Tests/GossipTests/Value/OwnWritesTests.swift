@@ -17,7 +17,7 @@ import Testing
   }
 
   /// Merges another register's stamp, and returns the verdict.
-  private func hear(_ other: Register, _ register: inout Register) -> OwnWrites.Verdict? {
+  private func merge(_ other: Register, _ register: inout Register) -> OwnWrites.Verdict? {
     guard case .adopted(_, let verdict) = register.merge(other.stamp, other.lineage, at: now, wall: 1) else {
       return nil
     }
@@ -35,7 +35,7 @@ import Testing
     for others in 1...8 {
       var loser = register(Array(repeating: 1, count: count), onTopOf: base)
       let winner = register(Array(repeating: 2, count: others), onTopOf: base)
-      let verdict = hear(winner, &loser)
+      let verdict = merge(winner, &loser)
       let lost = others < count ? nil : OwnWrites.Verdict(contested: stamps(21...20 + UInt64(count), 1))
       #expect(verdict == lost, "\(count) against \(others)")
     }
@@ -43,7 +43,7 @@ import Testing
 
   @Test func `a write on top of ours is no loss, even eight generations later`() {
     var own = register([1, 2, 3])
-    for _ in 0..<5 { #expect(hear(register(Array(repeating: 9, count: 8), onTopOf: own), &own) == nil) }
+    for _ in 0..<5 { #expect(merge(register(Array(repeating: 9, count: 8), onTopOf: own), &own) == nil) }
     #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.unknown == 0 && own.stamp.generation == 43)
   }
 
@@ -52,11 +52,11 @@ import Testing
     var settled = own
     settled.settle()
     let later = register(Array(repeating: 9, count: 9), onTopOf: own)
-    #expect(hear(later, &own) == OwnWrites.Verdict(unknown: 3))
-    #expect(hear(later, &settled) == nil)
+    #expect(merge(later, &own) == OwnWrites.Verdict(unknown: 3))
+    #expect(merge(later, &settled) == nil)
     // What came after that is not settled.
     _ = settled.set(5, ceiling: 1 << 53, at: now)
-    #expect(hear(register(Array(repeating: 9, count: 20), onTopOf: later), &settled) == OwnWrites.Verdict(unknown: 1))
+    #expect(merge(register(Array(repeating: 9, count: 20), onTopOf: later), &settled) == OwnWrites.Verdict(unknown: 1))
   }
 
   @Test
@@ -72,23 +72,23 @@ import Testing
     let base = register([7])
     var own = register([1, 1, 1], onTopOf: base)
     let lost = own
-    #expect(hear(register([9, 9, 9], onTopOf: base), &own)?.contested == stamps(2...4, 1))
+    #expect(merge(register([9, 9, 9], onTopOf: base), &own)?.contested == stamps(2...4, 1))
     // Too far for the lineage to name more than the last of the three.
-    #expect(hear(register(Array(repeating: 5, count: 8), onTopOf: lost), &own)?.kept == stamps(2...4, 1))
+    #expect(merge(register(Array(repeating: 5, count: 8), onTopOf: lost), &own)?.kept == stamps(2...4, 1))
     #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.losses.lost == 0)
   }
 
   @Test func `a contested write that nobody can judge any more is unknown`() {
     var own = register([1])
-    _ = hear(register([9]), &own)
-    #expect(hear(register(Array(repeating: 5, count: 20)), &own) == OwnWrites.Verdict(unknown: 1))
+    _ = merge(register([9]), &own)
+    #expect(merge(register(Array(repeating: 5, count: 20)), &own) == OwnWrites.Verdict(unknown: 1))
     #expect(own.ownWrites.losses.contested == 0 && own.ownWrites.unknown == 1)
   }
 
   @Test func `if a stamp shows that not all members were asked, nothing is settled`() {
     var own = register(Array(repeating: 1, count: 20))
     own.settle()
-    let verdict = hear(register(Array(repeating: 2, count: 22)), &own)
+    let verdict = merge(register(Array(repeating: 2, count: 22)), &own)
     #expect(verdict == OwnWrites.Verdict(contested: stamps(14...20, 1), unknown: 13))
   }
 
@@ -96,7 +96,7 @@ import Testing
     var own = register(Array(repeating: 1, count: 20))
     own.settle()
     let verdict = OwnWrites.Verdict(contested: stamps(20...20, 1))
-    #expect(hear(register(Array(repeating: 1, count: 19) + [2]), &own) == verdict)
+    #expect(merge(register(Array(repeating: 1, count: 19) + [2]), &own) == verdict)
     var other = register(Array(repeating: 1, count: 20))
     other.settle()
     let outcome = other.merge(Stamp(generation: 20, value: 2), at: now, wall: 1)
@@ -106,10 +106,10 @@ import Testing
   @Test func `writes that were settled by mistake are counted as unknown only once`() {
     var own = register([1, 2, 3])
     own.settle()
-    #expect(hear(register(Array(repeating: 9, count: 9), onTopOf: own), &own) == nil)
+    #expect(merge(register(Array(repeating: 9, count: 9), onTopOf: own), &own) == nil)
     for value in 5...7 as ClosedRange<Int64> {
       own.settle()
-      _ = hear(register(Array(repeating: value, count: Int(own.stamp.generation) + 2)), &own)
+      _ = merge(register(Array(repeating: value, count: Int(own.stamp.generation) + 2)), &own)
       #expect(own.ownWrites.unknown == 3)
     }
   }
@@ -119,7 +119,7 @@ import Testing
     let (one, other) = (register([1], onTopOf: base), register([2], onTopOf: base))
     var own = register([5, 6], onTopOf: one)
     #expect(own.ownWrites.losses.contested == 0)
-    #expect(hear(register([5, 8], onTopOf: other), &own)?.contested == [Stamp(generation: 4, value: 6)])
+    #expect(merge(register([5, 8], onTopOf: other), &own)?.contested == [Stamp(generation: 4, value: 6)])
   }
 
   @Test func `a forged lineage cannot crash a node`() {
@@ -191,7 +191,7 @@ import Testing
   ) {
     var own = register([1])
     let hidden = hide(2, &own)
-    #expect(hear(register([9]), &own) == nil && own.stamp == Stamp(generation: 1, value: 9))
+    #expect(merge(register([9]), &own) == nil && own.stamp == Stamp(generation: 1, value: 9))
     if fails {
       let verdict = own.withdraw([hidden.stamp], at: Now(monotonic: now, wall: 1))
       #expect(verdict?.contested == stamps(1...1, 1))
@@ -206,10 +206,10 @@ import Testing
     var own = register([1, 1, 1])
     let lost = hide(4, &own)
     var other = register([9], onTopOf: register([1, 1, 1]))
-    #expect(hear(other, &own)?.contested == [lost.stamp])
+    #expect(merge(other, &own)?.contested == [lost.stamp])
     for _ in 0..<11 {
       other = register([9], onTopOf: other)
-      #expect(hear(other, &own) == nil)
+      #expect(merge(other, &own) == nil)
     }
     let withdrawn = hide(500, &own)
     _ = own.show(lost, at: now)
@@ -220,10 +220,10 @@ import Testing
   @Test func `nothing is settled while a write waits for the disk`() {
     var own = register([1])
     let hidden = hide(2, &own)
-    _ = hear(register([9]), &own)
+    _ = merge(register([9]), &own)
     own.settle()
     _ = own.show(hidden, at: now)
-    #expect(hear(register(Array(repeating: 9, count: 16)), &own) == OwnWrites.Verdict(unknown: 2))
+    #expect(merge(register(Array(repeating: 9, count: 16)), &own) == OwnWrites.Verdict(unknown: 2))
   }
 
   // MARK: Families
@@ -270,7 +270,7 @@ import Testing
         if generator.chance(talk) {
           let said = family[other]
           guard said.register.stamp > family[one].register.stamp else { continue }
-          _ = hear(said.register, &family[one].register)
+          _ = merge(said.register, &family[one].register)
           family[one].way = said.way
           if let mistake = mistake(family[one]), !hasCollision(family) {
             mistakes.append("seed \(seed), step \(step): \(mistake)")

@@ -12,7 +12,7 @@ import Testing
   /// A message of this kind with a different value in each field.
   static func message(_ body: Message.Body, _ rumours: [Record] = [], paddedSize: Int = 0) -> Message {
     var message = Message(
-      sender: .init(address: v4, incarnation: 0x0102_0304_0506_0708, isReady: true, wantsIntroduction: paddedSize > 0),
+      sender: .init(address: v4, incarnation: 0x0102_0304_0506_0708, vouches: true, wantsIntroduction: paddedSize > 0),
       stamp: Stamp(generation: 0x11, value: -2), digest: 0x2122_2324_2526_2728, nonce: 0x3132_3334_3536_3738,
       body: body,
       rumours: rumours)
@@ -147,12 +147,12 @@ import Testing
 
   @Test func `a peek agrees with the decoder, and finds nothing in a datagram that is too short`() {
     for (name, message) in Self.messages {
-      for isReady in [true, false] {
+      for vouches in [true, false] {
         var message = message
-        message.sender.isReady = isReady
+        message.sender.vouches = vouches
         let bytes = Wire.encode(message, cluster: 1)
         let peek = Peek(bytes)
-        #expect(peek?.kind == message.body.kind && peek?.vouches == isReady, "\(name)")
+        #expect(peek?.kind == message.body.kind && peek?.vouches == vouches, "\(name)")
         #expect(peek?.incarnation == message.sender.incarnation)
         #expect(Peek(Array(bytes.prefix(20))) == nil)
       }

@@ -51,7 +51,7 @@ import Testing
       [[], Array(records.prefix(1)), body.kind == .pull ? [] : Array(records.suffix(1))].map { rumours in
         var message = Message(
           sender: .init(
-            address: address, incarnation: number, isReady: generation == 0, wantsIntroduction: number != 1,
+            address: address, incarnation: number, vouches: generation == 0, wantsIntroduction: number != 1,
             isHeldBack: number == 1),
           stamp: Stamp(generation: generation, value: value), digest: number &- 1, nonce: .max &* generation,
           body: body,
