@@ -61,7 +61,7 @@ import Testing
     #expect(json.contains("\"direction\":\"in\"") && json.contains("\"exact\":true"), "\(json)")
     replay.isExact = false
     backend.state.withLockedValue { $0.replay = .done(replay) }
-    #expect(try Self.answer(backend, "/trace").contains("ANOTHER STATE"))
+    #expect(try Self.answer(backend, "/trace").contains("A DIFFERENT STATE"))
   }
 
   @Test func `a trace is served only to this machine, one at a time, and only if it was recorded`() throws {

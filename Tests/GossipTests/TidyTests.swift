@@ -1,7 +1,12 @@
 // Rules that grep can check. A rule that nobody checks is a wish.
 
-import FoundationEssentials
 import Testing
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
 
 @Suite struct TidyTests {
   /// A source file: its path in the tree and its lines.
@@ -120,6 +125,8 @@ import Testing
         guard let last = file.lines[number...].firstIndex(where: { $0 == end || $0.hasPrefix(end + " ") }) else {
           continue
         }
+        // A requirement of a protocol has no body, so the brace that we found belongs to a later type.
+        guard !file.lines[number..<last].contains("}") else { continue }
         #expect(last - number < 50, "\(file.path):\(number + 1) has \(last - number + 1) lines")
       }
     }
@@ -127,7 +134,8 @@ import Testing
 
   /// `Stamp.swift` declares `Stamp`, and `Stamp+Text.swift` extends it.
   @Test func `a file is named after the type in it`() {
-    for (file, code) in Self.sources {
+    let tests = Self.files(in: "Tests").map { file in (file: file, code: file.lines.map(Self.code)) }
+    for (file, code) in Self.sources + tests {
       let parts = file.path.split(separator: "/").last!.dropLast(".swift".count).split(separator: "+")
       let keywords: [Substring] = parts.count > 1 ? ["extension"] : ["struct", "class", "enum", "protocol"]
       let isThere = code.contains { line in
@@ -135,6 +143,18 @@ import Testing
         return zip(words, words.dropFirst()).contains { keywords.contains($0) && $1 == parts[0] }
       }
       #expect(isThere, "\(file.path)")
+    }
+  }
+
+  @Test(arguments: ["Sources/Gossip", "Sources/Agent"])
+  func `a target's page lists each file in the row of its folder`(target: String) throws {
+    let rows = try String(contentsOfFile: "\(Self.root)/\(target)/README.md", encoding: .utf8).split(separator: "\n")
+    let files = Self.files(in: target)
+    #expect(files.count > 50)
+    for file in files {
+      let path = file.path.dropFirst(target.count).split(separator: "/")
+      let (folder, name) = (path.dropLast().joined(separator: "/"), path[path.count - 1])
+      #expect(rows.contains { $0.hasPrefix("| `\(folder)` |") && $0.contains("`\(name)`") }, "\(file.path)")
     }
   }
 

@@ -123,7 +123,7 @@ import Testing
 
   @Test func `the whole trace has every event and every datagram`() {
     let lines = told(.set(0, 5), .leave(0), isWhole: true)
-    for words in ["n0 << request 1: set 5", "n0 << it is asked to leave", "n0 has left; "] {
+    for words in ["n0 << request 1: set 5", "n0 << it is asked to leave", "n0 has left, "] {
       #expect(lines.contains { $0.hasPrefix(words) }, "\(words) in \(lines)")
     }
     var cluster = Cluster(seed: 1, telling: Trace.Telling(isWhole: true) { _, _ in [] })

@@ -87,6 +87,7 @@ struct PendingRequests: Equatable, Sendable {
     switch (message.body, request.purpose) {
     case (.ack, .join): isExpected = true
     case (.ack, .indirect), (.ack, .pull): isExpected = false
+    // Any other purpose belongs to a ping.
     case (.ack, _): isExpected = isFromTarget
     case (.misdirected, .indirect), (.misdirected, .pull), (.misdirected, .join), (.misdirected, .reach):
       isExpected = false

@@ -37,7 +37,7 @@ package struct Record: Equatable, Sendable {
     case suspect
     /// Some member's suspicion timer ran out. Can move to: left, and alive by a higher incarnation.
     case dead
-    /// It said goodbye. Can move to: alive by a higher incarnation.
+    /// It said goodbye. Can move to: alive or dead, by a higher incarnation.
     case left
 
     package static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }

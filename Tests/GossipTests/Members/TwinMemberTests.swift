@@ -1,4 +1,4 @@
-// Compares claims about members with the dumb twin (`Twin.swift`): every two claims of every speaker, one after the
+// Compares claims about members with the dumb twin (`TwinMember`): every two claims of every speaker, one after the
 // other, on top of every record that may be held before; and the same for claims about ourselves.
 
 import Testing

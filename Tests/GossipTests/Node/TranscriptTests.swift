@@ -2,8 +2,13 @@
 //
 // `REWRITE=1 swift test --filter Transcript` rewrites them to what happens now.
 
-import FoundationEssentials
 import Testing
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
 
 @Suite struct TranscriptTests {
   private static let folder = TidyTests.root + "/Tests/GossipTests/Scenarios"

@@ -1,4 +1,4 @@
-// Compares the real node with its dumb twin (`Twin.swift`) in all small cases: every short history of writes, stamps
+// Compares the real node with its dumb twin (`TwinValue`) in all small cases: every short history of writes, stamps
 // heard and notifies, and every two claims about a member, whatever was held before and whoever makes them.
 //
 // Events go in at the node's door, and the test compares what comes out. It does not expect case by case, because tens of

@@ -5,7 +5,7 @@ import NIOCore
 import NIOHTTP1
 
 /// The side of the socket.
-private final class ConnectionBytes: ChannelInboundHandler {
+final class ConnectionBytes: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
   typealias InboundOut = ByteBuffer
   typealias OutboundOut = ByteBuffer
