@@ -20,8 +20,8 @@ struct Draft {
     let isNews = datagram.body == .gossip || datagram.body == .directMail
     let usual = isNews ? newsLimit() : Wire.safePlainSize
     let size = Wire.size(of: envelope)
-    // A ping carries no records if the datagram that caused it was too short to pay for a record in the answer.
-    let bare = datagram.expectedRecord == 0 ? size : nil
+    // A stranger has paid for no records in a notice, or in a ping that it caused with a short datagram.
+    let bare = datagram.expectedRecord == 0 || datagram.body.kind == .notice ? size : nil
     // An answer may be as long as its request, and a later version's requests may be longer than our datagrams can be.
     let limit = min(datagram.limit ?? bare ?? usual, Wire.maximumPlainSize)
     guard size <= limit else { return nil }

@@ -28,7 +28,7 @@ struct StrangerBudget: Equatable {
     join = isIntroduction && message.body == .join ? message.nonce : nil
     expectedRecord = isIntroduction ? record : nil
     barePing = isListed ? Wire.pingSize(of: address, from: ourselves) : nil
-    spendable = size - (join == nil ? 0 : Wire.answerSize(from: ourselves))
+    spendable = size - (join == nil ? 0 : Wire.noticeSize(from: ourselves))
     if isIntroduction {
       answer = spendable - Wire.answerSize(from: address) - record
     } else {

@@ -174,7 +174,9 @@ struct Verifications: Equatable, Sendable {
     case .known: request.introducesUs = true
     // The datagram that made us ask pays for no record.
     case .unrecognised: request.expectedRecord = 0
-    case .claimed, .told: request.expectedRecord = entry.recordSize
+    // The claim has paid for this size, so a tombstone of the address goes along only if it fits.
+    case .claimed: (request.expectedRecord, request.limit) = (entry.recordSize, entry.pingSize)
+    case .told: request.expectedRecord = entry.recordSize
     }
     outbox.send(request)
   }

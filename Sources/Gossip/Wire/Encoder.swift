@@ -47,10 +47,13 @@ extension Wire {
     1 + size(of: record.address) + 12 + record.name.utf8.count + (record.accuser.map { size(of: $0) } ?? 0)
   }
 
-  /// The size of an answer without records from the node at this address. Only a notice adds a body, of one byte.
+  /// The size of an answer without a body and without records, from the node at this address.
   package static func answerSize(from address: Address) -> Int {
     addressOffset + size(of: address) + 2 + 1 + checksumSize
   }
+
+  /// The size of a notice from the node at this address. A notice carries no records.
+  static func noticeSize(from address: Address) -> Int { answerSize(from: address) + size(of: .notice(.taken)) }
 
   /// The size of a ping to this address without records.
   static func pingSize(of address: Address, from sender: Address) -> Int {

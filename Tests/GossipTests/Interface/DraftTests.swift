@@ -63,7 +63,8 @@ import Testing
     #expect(Self.size(asking) == Wire.answerSize(from: Self.receiver.address) + 96)
   }
 
-  @Test func `a ping that asks for no record carries none`() {
+  @Test func `a notice carries no records, and neither does a ping that asks for none`() {
+    #expect(Self.draft(.notice(.taken))?.message.rumours == [])
     let draft = Self.draft(.ping(target: Self.receiver.address)) { $0.expectedRecord = 0 }
     #expect(draft?.message.rumours == [])
   }

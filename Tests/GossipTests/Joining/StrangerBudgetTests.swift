@@ -19,6 +19,8 @@ import Testing
   }
 
   @Test func `only a long join pays for a notice`() {
+    let notice = Wire.encode(Peer(0).message(.notice(.unreachable)), cluster: 1).count
+    #expect(Self.budget(.join, size: Self.long).credit(after: 0) == Self.long - notice)
     #expect(Self.budget(.join, size: Self.long).join == 7)
     #expect(Self.budget(.join, size: Self.long - 1).join == nil)
     #expect(Self.budget(Self.ping, size: Self.long).join == nil)

@@ -53,6 +53,33 @@ import Testing
     }
   }
 
+  /// All that a `join` causes: its answer, the pings to the address that it claims, and the notice when nobody answers.
+  /// The lengths of the names decide how close that comes to the limit. Peer 1 has left, so datagrams to it would
+  /// carry its tombstone.
+  @Test(arguments: [(source: 90, claimed: 99), (1, 99), (90, 1), (1, 1)])
+  func `a join draws no more bytes in all than it brought`(source: Int, claimed: Int) {
+    var gone = Peer(1)
+    gone.name = String(repeating: "g", count: Wire.maximumName)
+    var worst = 0
+    for ownName in stride(from: 1, through: Wire.maximumName, by: 9) {
+      var settled = Stage(name: String(repeating: "o", count: ownName))
+      settled.join([gone], answering: false)
+      settled.receive(from: gone, rumours: [gone.record(.left)])
+      settled.pass(.seconds(2))
+      for name in 1...Wire.maximumName {
+        var (stage, stranger) = (settled, Peer(claimed))
+        (stranger.name, stranger.cookie) = (String(repeating: "s", count: name), 1)
+        var effects = stage.receive(
+          .join, from: stranger, source: Peer(source).address, nonce: 5, rumours: [stranger.record()],
+          wantsIntroduction: true, padded: Wire.introductionSize)
+        effects += stage.pass(.seconds(2))
+        #expect([effects.sent(.ack).count, effects.sent(.notice).count] == [1, 1] && !effects.sent(.ping).isEmpty)
+        worst = max(worst, effects.sent.reduce(0) { $0 + $1.size })
+      }
+    }
+    #expect(worst <= Wire.introductionSize)
+  }
+
   /// With the cookie that the member knows us by, a liar could speak to it in our name.
   @Test func `a cookie depends on the address that it is sent to, whoever asks`() throws {
     var stage = Stage.settled(3)
