@@ -159,7 +159,7 @@ struct Verifications: Equatable, Sendable {
         over.append(list[index])
       }
     }
-    for entry in over { end(entry, with: .unreachable, into: &outbox) }
+    for entry in over { conclude(entry, with: .unreachable, into: &outbox) }
     schedule()
     return unreached
   }
@@ -174,7 +174,7 @@ struct Verifications: Equatable, Sendable {
     case .known: request.introducesUs = true
     // The datagram that made us ask pays for no record.
     case .unrecognised: request.expectedRecord = 0
-    // The claim has paid for this size, so a tombstone of the address goes along only if it fits.
+    // The claim has paid for this size, and not for a tombstone of the address. Our ack carries that.
     case .claimed: (request.expectedRecord, request.limit) = (entry.recordSize, entry.pingSize)
     case .told: request.expectedRecord = entry.recordSize
     }
@@ -191,7 +191,7 @@ struct Verifications: Equatable, Sendable {
     if entry.reason == .known, entry.tries == 0 { return nil }
     let isAnother = entry.claim.map { $0.isAnother(than: sender, at: entry.address) } ?? false
     if context.isActive(sender.address) || entry.reason == .known {
-      end(entry, with: isAnother ? .taken : nil, into: &outbox)
+      conclude(entry, with: isAnother ? .taken : nil, into: &outbox)
     } else {
       list[index].reason = .known
       list[index].tries = 0
@@ -205,11 +205,11 @@ struct Verifications: Equatable, Sendable {
   /// Another process answered at that address.
   mutating func misdirected(_ address: Address, into outbox: inout Outbox) {
     guard let entry = list.first(where: { $0.address == address }) else { return }
-    end(entry, with: .taken, into: &outbox)
+    conclude(entry, with: .taken, into: &outbox)
     schedule()
   }
 
-  private mutating func end(_ entry: Entry, with refused: RefusedAddress?, into outbox: inout Outbox) {
+  private mutating func conclude(_ entry: Entry, with refused: RefusedAddress?, into outbox: inout Outbox) {
     list.removeAll { $0.address == entry.address }
     guard let refused, let claim = entry.claim, let nonce = claim.join else { return }
     var notice = Outgoing(body: .notice(refused), destination: claim.source, nonce: nonce)
