@@ -68,6 +68,8 @@ import Testing
     let trace = try await run("trace", node.http)
     #expect(trace.status == 0 && trace.standardOutput.contains(": set 5\n"), "\(trace)")
     #expect(trace.standardOutput.hasSuffix("the replay ended in the node's own state.\n"))
+    let documented = try await run("trace", node.http, "--about", "n3", "--last", "4s")
+    #expect(documented.status == 0 && documented.standardOutput.hasSuffix("the node's own state.\n"), "\(documented)")
     let about = try await run("trace", node.http, "--about", "n3", "--last", "600s", "--json")
     #expect(about.standardOutput.hasPrefix("{\"events\":") && about.standardOutput.contains("\"exact\":true"))
     let wrong = try await run("trace", node.http, "--last", "soon")
