@@ -1,0 +1,16 @@
+// A planted bug: a node never sees what others say about it, so after a short pause it stays dead on all their lists.
+//
+// Violation: unaware
+
+extension Node {
+  package mutating func handle(_ event: Event, at now: Now, moreFollow: Bool = false) -> [Effect] {
+    var event = event
+    if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster) {
+      let ourselves = identity.address
+      message.rumours.removeAll { $0.address == ourselves }
+      message.paddedSize = bytes.count
+      event = .received(Wire.encode(message, cluster: cluster), from: source)
+    }
+    return handleWithoutBug(event, at: now, moreFollow: moreFollow)
+  }
+}
