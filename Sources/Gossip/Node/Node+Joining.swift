@@ -9,7 +9,7 @@ extension Node {
   /// Whether this node vouches for its stamp, and takes writes on top of it.
   var vouches: Bool { readiness.vouches(at: context.time, hasMetSeeds: book.hasMetSeeds(context)) }
 
-  /// We merged the stamp of a peer that vouches for it.
+  /// Called after we merge the stamp of a peer that vouches for it.
   mutating func receivedFirstStamp() {
     announce(readiness.receivedFirstStamp())
     releaseWrites()
@@ -31,7 +31,7 @@ extension Node {
     spread(Rumours.Claim(address: own.address, incarnation: own.incarnation, state: .left))
   }
 
-  /// After a stop longer than others remember us, our list is a list of strangers: we join again as at the start.
+  /// Joins again as at the start, after a stall so long that the others have forgotten us.
   mutating func rejoin() {
     for index in (0..<context.members.count).reversed() where context.members[index].address != context.ourselves {
       if context.members[index].isActive {
@@ -55,9 +55,9 @@ extension Node {
     announceReadiness()
   }
 
-  /// A datagram came from a node that we cannot understand. It gets our header, so that it knows as much as we do, even
-  /// at a member's address: that member may just have been upgraded, and a node that understands us ignores the header.
-  /// Such an answer gets none, or two nodes would exchange them for ever.
+  /// Handles a datagram from a node that we cannot understand. We answer with our header, so that the sender knows as
+  /// much as we do. We do so even at a member's address: that member may just have been upgraded, and a node that
+  /// understands us ignores the header. We never answer such an answer, or two nodes would exchange them for ever.
   mutating func receivedForeign(_ bytes: [UInt8], from source: Address) {
     guard source.isReachable, let header = Header(bytes) else { return }
     if bytes.count > Wire.foreignAnswerSize, admission.admitsForeign(source, at: context.time) {
@@ -71,13 +71,14 @@ extension Node {
     book.answeredByForeignSeed(at: context.time)
   }
 
-  /// A datagram was dropped unread. A seed with another key than ours answers nothing, and a node that starts would begin with the
-  /// first value, as if it were alone. So whoever cannot read a seed contacts it, and each of them learns that the other is there.
+  /// Handles a datagram that was dropped unread. A seed with a different key never answers, so a starting node would
+  /// begin with the first value, as if it were alone. A node that cannot read a seed therefore contacts it, and each
+  /// learns that the other is there.
   mutating func receivedUnreadable(_ reason: DropReason, from source: Address) {
     counters.drop(reason)
     guard reason == .sealed || reason == .unsealed, !context.isActive(source) else { return }
     if book.isSeed(source) {
-      // It takes two, as with headers of another version: somebody else may have sent one.
+      // It takes two such datagrams, as with headers of another version: a single one may be forged.
       let header = Header(flags: reason == .sealed ? Wire.sealedFlag : 0, cluster: cluster)
       let obstacle = Obstacle(reason == .sealed ? .otherKey : .noKey, source)
       let consequence = readiness.received(
@@ -90,15 +91,15 @@ extension Node {
     }
   }
 
-  /// A member's own datagram says whether it is held back.
+  /// Notes whether a member is held back, as its own datagram says.
   mutating func heard(isHeldBack: Bool, from member: Address) {
     guard isHeldBack || readiness.obstacle != nil else { return }
     holdBack(
       readiness.heard(from: member, isHeldBack: isHeldBack, register.origin, at: context.time), because: member)
   }
 
-  /// A node that we contacted could not reach us at the address that we advertise. Its ack may have come before,
-  /// because it went to where our `join` came from.
+  /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
+  /// because acks go to the source of our `join`.
   mutating func receivedNotice(_ refused: RefusedAddress, by sender: Address, _ nonce: UInt64) {
     guard pending.noticed(nonce) else { return }
     counters.count(.addressNotice)
@@ -108,7 +109,8 @@ extension Node {
     announceReadiness()
   }
 
-  /// The names of seeds were looked up: one that we could not understand may be no seed any more, or all may be this node.
+  /// Called after seeds are looked up: one that we could not understand may no longer be a seed, or all may be this
+  /// node.
   mutating func noteLookUp() {
     defer { readyIfAllSeedsAreOurselves() }
     guard readiness.obstacle != nil else { return }
@@ -116,7 +118,7 @@ extension Node {
     let consequence = readiness.lookedUp(at: context.time) { obstacle in
       switch obstacle.why {
       case .heldBack: !context.isActive(obstacle.node)
-      // Somebody may have forged its address, and a seed that is there goes on.
+      // Its address may have been forged, and a seed that really is there will keep sending.
       case .otherKey, .noKey: true
       case .version, .cluster: !book.isListed(obstacle.node)
       }
@@ -147,7 +149,7 @@ extension Node {
     announce(readiness.metOnlyOurselves())
   }
 
-  /// Announces how the node became ready, if it did now.
+  /// Announces how the node became ready, if it just did.
   mutating func announce(_ state: Readiness?) {
     guard let state else { return }
     emit(.report(.ready(state)))
@@ -175,7 +177,7 @@ extension Node {
 extension Node {
   // MARK: Strangers
 
-  /// A datagram whose sender names our own address: ours came back, or another process claims our address.
+  /// Handles a datagram that claims our own address: either ours came back, or another process uses the address.
   mutating func receivedFromOurselves(_ message: Message, _ source: Address, size: Int) {
     let request = pending.find(message.nonce)
     if case .notice(let refused) = message.body, let request, [.join, .reach].contains(request.purpose) {
@@ -194,12 +196,12 @@ extension Node {
     }
   }
 
-  /// A datagram from somebody whom we do not recognise: a newcomer, a member that restarted, or a liar.
+  /// Handles a datagram from a sender that we do not recognise: a newcomer, a member that restarted, or a liar.
   mutating func receivedFromStranger(_ message: Message, _ source: Address, size: Int) {
     guard !message.body.isAnswer else { return }
     let address = message.sender.address
     let isKnown = source == address && expects(source)
-    // A long one may make us verify its sender, which has a limit of its own.
+    // A long ping may make us verify its sender, and that has its own rate limit.
     let isPing = message.body.kind == .ping && size < Wire.introductionSize
     guard admission.admits(source, isKnown: isKnown, isPing: isPing, at: context.time) else {
       return challenge(message, from: source, size: size)
@@ -222,13 +224,13 @@ extension Node {
   }
 
   /// Whether we have reason to expect datagrams from an address that belongs to no active member: it belongs to a seed,
-  /// to another entry that we contact until it answers, or to a member that is dead here and may be alive.
+  /// to another entry that we contact until it answers, or to a member that is listed as dead but may be alive.
   private func expects(_ address: Address) -> Bool {
     context.members.index(of: address) != nil || book.contains(address)
   }
 
-  /// Answers a stranger's request with no more bytes than this. If it asks in the name of an active member, we answer
-  /// at that member's address: it may have restarted behind a port mapping.
+  /// Answers a stranger's request with at most `room` bytes. If the stranger asks in the name of an active member, we
+  /// answer at that member's address: the member may have restarted behind a port mapping.
   /// - Returns: how many bytes the answer has; nil if strangers may not send this.
   private mutating func answerStranger(_ message: Message, _ source: Address, room: Int) -> Int? {
     let address = message.sender.address
@@ -273,12 +275,12 @@ extension Node {
     else { return counters.drop(.flood) }
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
     ping.isStranger = true
-    // Not the size in the `join`: somebody else may have sent it with a short name, leaving the answer no room.
+    // Do not trust the size in the `join`: a forger could use a short name and leave no room for the answer.
     ping.expectedRecord = Wire.largestRecord
     send(ping)
   }
 
-  /// The challenge that this answers, as if we had stored it; nil if it answers none, or if too many others answer theirs.
+  /// Rebuilds the challenge that this message answers; nil if it answers none, or if too many others answer theirs.
   mutating func challengeAnswered(by message: Message) -> PendingRequests.Request? {
     let address = message.sender.address
     guard message.body == .ack, !context.isActive(address),

@@ -11,7 +11,7 @@ extension Node {
   ///
   /// - Parameters:
   ///   - sender: the node that sent it.
-  ///   - isOwnWord: the member says it of itself, with its cookie or in answer to our nonce.
+  ///   - isOwnWord: whether the record comes from the member itself, with its cookie or in answer to our nonce.
   /// - Returns: the record to send back: ours, if the sender's claim is older.
   mutating func merge(_ record: Record, from sender: Address, isOwnWord: Bool) -> Record? {
     if record.address == context.ourselves { return mergeOfOurselves(record) }
@@ -52,7 +52,7 @@ extension Node {
     case .left:
       change(to: introduced(record, isOwnWord, by: sender), because: isOwnWord ? .announced : .told(by: sender))
       spread(Rumours.Claim(record, accuser: nil))
-      // The member must be able to object to a forged goodbye; sixteen nodes that ping it are enough.
+      // The member must be able to object to a forged goodbye; pings from sixteen nodes are enough.
       if !isOwnWord, generator.chance(Node.goodbyeVerifiers / Double(context.members.activeCount)) {
         verifications.verify(record.address, because: .known, context)
       }
@@ -63,7 +63,7 @@ extension Node {
   private static let goodbyeVerifiers = 16.0
 
   /// We take a member's name and HTTP port only from the member itself, or a liar could make others post to any port.
-  /// What others say may be news of a new process, so we ask the member.
+  /// If others report different ones, the member may have restarted, so we ask it.
   private mutating func introduced(_ record: Record, _ isOwnWord: Bool, by sender: Address) -> Record {
     guard !isOwnWord, let index = context.members.index(of: record.address) else { return record }
     var introduced = record
@@ -77,8 +77,8 @@ extension Node {
     return introduced
   }
 
-  /// A member says that another one is running at an address that is not active here. Only an answer from there makes
-  /// it a member.
+  /// Verifies a hint: a member says that a node runs at an address that we do not list as active. That node becomes a
+  /// member only if it answers.
   mutating func look(for record: Record, toldBy teller: Address) {
     guard context.canReach(record.address) else { return counters.drop(.address) }
     guard admission.admitsHearsay(from: teller, at: context.time) else { return counters.drop(.flood) }
@@ -89,7 +89,7 @@ extension Node {
     if !isNew { admission.returnHearsay(to: teller, at: context.time) }
   }
 
-  /// Members reach a node that does not answer us: we list it on their word, and never send it anything but pings.
+  /// Lists a node that answers other members but not us, on their word. We never send it anything but pings.
   mutating func admitUnreached(_ address: Address, incarnation: UInt64, by helper: Address) {
     guard context.members.mayListUnreached, incarnation <= context.ceiling.forHearsay else { return }
     // It has not told us its name or its port yet.
@@ -123,7 +123,7 @@ extension Node {
     let held = context.members[index].record
     context.members.update(at: index, to: record, since: context.time)
     if record.state != .suspect { suspicions.remove(record.address) }
-    // Our earlier pings may have been lost in the partition that it returns from.
+    // Our earlier pings may have been lost in the partition from which the member is returning.
     if record.state == .alive { probe.cancel(record.address) }
     switch record.state {
     case .alive, .suspect: if held.state >= .dead { becameActive(record.address) }
@@ -176,13 +176,13 @@ extension Node {
     for address in decisions.accused { beginSuspicionWithEvidence(of: address) }
   }
 
-  /// Pings suspects, and declares dead those whose time is over.
+  /// Pings suspects, and declares dead those whose suspicion has expired.
   mutating func judgeSuspects() {
     let verdicts = suspicions.advance(
       pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
     flush()
-    // Missing as many of our pings as a death takes counts like a failed probe of our own, and comes sooner: without
-    // this, most suspicions run for twice the minimum because confirmations are missing.
+    // A suspect that misses enough of our pings to be declared dead counts as having failed our probe, only sooner.
+    // Without this, most suspicions run for twice the minimum because confirmations are missing.
     for address in verdicts.unresponsive { confirm(address, by: context.ourselves) }
     for address in verdicts.expired { declareDead(address) }
   }
@@ -211,8 +211,7 @@ extension Node {
     beginSuspicion(of: context.members[index].record, accusation, because: .connectionLost)
   }
 
-  /// Marks an active member as suspect, or as suspect at a higher incarnation, with the name and the port that belong
-  /// to it.
+  /// Marks an active member as suspect, or as suspect in a higher incarnation, with that incarnation's name and port.
   private mutating func beginSuspicion(
     of claim: Record, _ accusation: Suspicions.Accusation, because reason: Reason
   ) {
@@ -270,7 +269,7 @@ extension Node {
 
   // MARK: Ourselves
 
-  /// Another node sent a record of us. Returns our own record if theirs is older, or if we just refuted it.
+  /// Merges a record about ourselves. Returns our own record if the sender's is older, or if we just refuted it.
   private mutating func mergeOfOurselves(_ record: Record) -> Record? {
     let own = context.ownRecord
     switch refutation.merge(record, own: own) {

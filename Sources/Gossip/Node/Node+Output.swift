@@ -1,8 +1,8 @@
 // Everything that comes out of a node: effects, datagrams, and answers to queries.
 //
 // Parts say what to send, and this file adds what every datagram carries; `Draft` decides what fits. `status` copies
-// every member, which is fine for people and for occasional use. The queries that a checker makes after each step cost
-// only a search.
+// every member, which is fine for an occasional request. The queries that a checker makes after each step cost only a
+// search.
 
 extension Node {
   /// Carries out what a part put into the outbox. It runs after each part's turn, so that a datagram carries the state
@@ -26,7 +26,7 @@ extension Node {
   }
 
   /// Sends a datagram. A request gets its nonce here, which will identify its answer.
-  /// - Returns: how many bytes it has; 0 if its limit leaves no room for it.
+  /// - Returns: its size in bytes; 0 if it does not fit within its limit.
   @discardableResult
   mutating func send(_ datagram: Outgoing) -> Int {
     var nonce = datagram.nonce
@@ -100,7 +100,7 @@ extension Node {
   /// A record as we send it (see `Suspicions`).
   func withAccuser(_ record: Record) -> Record { suspicions.withAccuser(record) }
 
-  /// - Parameter address: the receiver, if it stands accused: it has the accusation already.
+  /// - Parameter address: the receiver, if it is accused: the datagram carries that accusation already.
   private mutating func news(room: Int, except address: Address?) -> [Record] {
     guard rumours.count > 0 else { return [] }
     var room = room
@@ -164,7 +164,7 @@ extension Node {
   /// How many members are listed, including dead ones and this node.
   package var memberCount: Int { context.members.count }
 
-  /// How many of them are active, and their digest: except for a chance of one in 2^64, equal digests mean equal lists.
+  /// How many members are active, and their digest. Equal digests mean equal lists, except for a chance of one in 2^64.
   package var activeMembers: (count: Int, digest: UInt64) { (context.members.activeCount, context.members.digest) }
 
   /// The claim held about the member at this position of the list, which is in address order.
@@ -173,10 +173,10 @@ extension Node {
     return HeldClaim(address: record.address, incarnation: record.incarnation, state: record.state)
   }
 
-  /// The claim held about this address; nil when it is no member, dead or alive.
+  /// The claim held about this address; nil if the address is not listed in any state.
   package func claim(about address: Address) -> HeldClaim? { context.members.index(of: address).map { claim(at: $0) } }
 
-  /// The view of the copy of the member at this position of the list.
+  /// What we know of the stamp held by the member at this position of the list.
   package func copy(at index: Int) -> ShownCopy {
     ShownCopy(
       address: context.members[index].address, incarnation: context.members[index].incarnation,
@@ -184,13 +184,13 @@ extension Node {
       convergence: Convergence(of: context.members[index], against: register.stamp, since: register.changed))
   }
 
-  /// The view of the copy of the member at this address; nil when it is no member.
+  /// What we know of the stamp held by the member at this address; nil if the address is not listed.
   package func copy(of address: Address) -> ShownCopy? { context.members.index(of: address).map { copy(at: $0) } }
 
   /// When the current probe fails if nobody answers it, by the caller's clock; nil between two probes.
   package var probeEnd: Instant? { probe.attempt.map { $0.time(of: context.settings.probeTimeout) + stalled } }
 
-  /// What marks this node's datagrams to that address.
+  /// The cookie that marks this node's datagrams to that address.
   package func cookie(for address: Address) -> UInt64 { cookies.cookie(for: address) }
 
   /// Whether a datagram with this cookie is the member's own word: the member gave it to us from its address.
@@ -201,7 +201,7 @@ extension Node {
 
   /// Takes over a member list, which must hold this node's own record. Only for a node that has met nobody yet.
   ///
-  /// - Parameter cookies: what marks the members' datagrams to this node, in the order of the list.
+  /// - Parameter cookies: the cookies that mark the members' datagrams to this node, in the order of the list.
   package mutating func preload(_ list: Membership, cookies: [UInt64]) {
     precondition(context.members.count == 1, "it has met somebody")
     guard let index = list.index(of: context.ourselves), list[index].record == context.ownRecord

@@ -1,12 +1,13 @@
 // Handles a received datagram: who sent it, whether we accept that, what it says, and what we answer.
 //
 // We accept datagrams that carry their sender's cookie, wherever they come from, and answers to our nonces. Every other
-// sender is a stranger: we merge nothing that it says, and we verify the address that it claims. We never send more
-// because of it than it sent us, so that nobody can aim us at a third party.
+// sender is a stranger: we merge nothing that it says, and we verify the address that it claims. A stranger never makes
+// us send more bytes than it sent, so nobody can aim us at a third party.
 //
-// Some legitimate races look like mistakes, and are ignored: an answer that comes twice (networks duplicate); an answer after
-// five seconds (its request is forgotten); a page of a pull that was given up; our own packet coming back (a seed is ourselves);
-// a nack for a probe that has ended; a `misdirected` from an address whose owner has just changed.
+// Some legitimate races look like mistakes, and are ignored: an answer that comes twice (networks duplicate); an answer
+// after five seconds (its request is forgotten); a page of a pull that was given up; our own datagram coming back (we
+// are one of our own seeds); a nack for a probe that has ended; a `misdirected` from an address whose owner has just
+// changed.
 
 extension Node {
   /// A datagram arrived.
@@ -31,7 +32,7 @@ extension Node {
     guard isMember || request != nil else { return receivedFromStranger(message, source, size: bytes.count) }
     heardAnswer = request != nil
     if isMember, source != message.sender.address { noteSource(source, of: message.sender.address) }
-    // A member is answered at the address that it advertises, anybody else at the source, with no more than it sent.
+    // We answer a member at its advertised address, and anybody else at the source, with no more than it sent.
     let isOwnWord = isMember || request?.target == message.sender.address
     var reply = Reply(
       source: isOwnWord ? message.sender.address : source, nonce: message.nonce, limit: isOwnWord ? nil : bytes.count)
@@ -68,8 +69,8 @@ extension Node {
     }
     let held = index.map { context.members[$0].incarnation }
     let name = index.map { context.members[$0].name } ?? sender.address.description
-    // A stamp counts for the listed member only if it comes from that incarnation and from itself: an earlier
-    // incarnation, one that we do not know yet, or another process says nothing about what it holds.
+    // A stamp counts for the listed member only if that very incarnation sent it. An earlier incarnation, one that we
+    // do not know yet, or another process tells us nothing about what the member holds.
     let copy = isOwnWord && sender.incarnation == held ? index : nil
     if receiveStamp(in: message, from: copy, name: name), sender.vouches { receivedFirstStamp() }
     if isOwnWord { heard(isHeldBack: sender.isHeldBack, from: sender.address) }
@@ -87,7 +88,7 @@ extension Node {
       verifications.verify(sender.address, because: .known, context)
     } else if sender.incarnation < held || context.members[index].state != .alive {
       reply.records.append(withAccuser(context.members[index].record))
-      // It restarted with its clock turned back. We are strangers to it, and it believes only a long ping.
+      // The member restarted with its clock turned back. We are a stranger to it, so it trusts only a long ping.
       if sender.incarnation < held, request != nil { verifications.verify(sender.address, because: .known, context) }
     } else {
       antiEntropy.compare(
@@ -96,7 +97,7 @@ extension Node {
     }
   }
 
-  /// A member's datagram came from another address than it advertises: it is behind a port mapping, or has several
+  /// A member's datagram did not come from its advertised address: the member is behind a port mapping, or has several
   /// addresses. That does no harm, but explains what an operator sees in a packet capture.
   private mutating func noteSource(_ source: Address, of member: Address) {
     guard let index = context.members.index(of: member), !context.members[index].isElsewhere else { return }
@@ -140,8 +141,9 @@ extension Node {
 
   /// Sends what we owe to a sender that gets no other answer now: a newer stamp, or newer claims.
   private mutating func sendOwedUpdates(_ message: Message, _ reply: Reply) {
-    // A newer write may overtake direct mail, which then says nothing about what its sender holds now. If each receiver answered
-    // it, a stream of writes would cost half as many datagrams again. But whoever is further behind must hear of it at once.
+    // A newer write may overtake direct mail, which then says nothing about what its sender holds now. If each receiver
+    // answered it, a stream of writes would cost half as many datagrams again. But a sender that is further behind must
+    // get our stamp at once.
     let isOvertaken = message.body == .directMail && message.stamp.generation + 2 >= register.stamp.generation
     let isOlder = message.stamp < register.stamp && !isOvertaken
     guard isOlder || !reply.records.isEmpty, push.allowsReply(at: context.time) else { return }
@@ -152,14 +154,14 @@ extension Node {
   }
 
   /// Sends a page: the records of the buckets that differ, in address order.
-  /// - Returns: how many bytes it has.
+  /// - Returns: the size of the page in bytes.
   @discardableResult
   mutating func sendPage(
     to source: Address, _ recipient: Address, nonce: UInt64, after: Address?, _ buckets: [UInt64], limit: Int
   ) -> Int {
     guard !antiEntropy.isRestarting else { return 0 }
     let limit = min(limit, Wire.maximumPlainSize)
-    // The rest of the page is the longest header, and an accusation of the asker, which goes first.
+    // Leave room for the longest header, and for an accusation of the requester, which goes first.
     let accusation = accusation(of: recipient).map { Wire.size(of: $0) } ?? 0
     let suspicions = suspicions
     let page = AntiEntropy.makePage(
@@ -176,9 +178,9 @@ extension Node {
   private struct Reply {
     let source: Address
     let nonce: UInt64
-    /// The size limit of a datagram that it did not ask for; nil means the usual limit for members.
+    /// The size limit of a datagram that the sender did not ask for; nil means the usual limit for members.
     let limit: Int?
-    /// The records that we owe it: our own, if it accused us, and those for which its claims are older.
+    /// The records that we owe the sender: our own, if it accused us, and those for which its claims are older.
     var records: [Record] = []
   }
 }
@@ -186,12 +188,13 @@ extension Node {
 // MARK: Answers to our requests
 
 extension Node {
-  /// An answer came to a request of ours.
+  /// Handles an answer to one of our requests.
   private mutating func answered(
     _ request: PendingRequests.Request, _ message: Message, from source: Address, learnt: Bool
   ) {
     let sender = message.sender.address
-    // A notice follows the ack of the same `join`, which came at once: its sender had to ping our address first.
+    // A notice comes after the ack of the same `join`: the ack is immediate, but the notice waits for pings to our
+    // address.
     if case .notice(let refused) = message.body { receivedNotice(refused, by: sender, request.nonce) }
     guard pending.answered(request.nonce) else { return }
     switch message.body {
@@ -205,7 +208,7 @@ extension Node {
     case .nack: probe.helperAnswered(sender)
     case .page(let more):
       guard case .pull(let number) = request.purpose else { break }
-      // A page may begin with an accusation of us, which is out of order.
+      // A page may begin with an accusation of us, which is not in address order.
       let last = message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
       antiEntropy.pageCame(
         ofPull: number, more: more, last: last, learnt: learnt, context, using: &generator, into: &outbox)
@@ -222,7 +225,7 @@ extension Node {
     counters.answered(after: context.time - request.asked)
     if let index = context.members.index(of: sender.address) {
       context.members.answered(at: index, after: context.time - request.asked, at: context.time)
-      // Not before it answered: a member that is active by hearsay may be gone before we ever reach it.
+      // Only now: a member that is active by hearsay may be gone before we ever reach it.
       if context.members[index].isActive { book.remove(sender.address) }
     }
     suspicions.answered(sender.address)
@@ -242,14 +245,14 @@ extension Node {
     flush()
   }
 
-  /// A node answered our `join`, perhaps one that was an obstacle under that address.
+  /// A node answered our `join`. It may have been an obstacle under that address.
   private mutating func joinAnswered(_ address: Address, by sender: Message.Sender, from source: Address) {
     book.metAnother(at: address)
     if address != sender.address { heard(isHeldBack: sender.isHeldBack, from: address) }
     if context.isActive(sender.address) {
       antiEntropy.met(sender.address, context, into: &outbox)
     } else if context.canVerify(sender.address, seenAt: source) {
-      // The address that we contacted is a name for that node, or the node is dead here and objects in a moment.
+      // Either we contacted that node under an alias, or we list it as dead and it is about to object.
       let isNew = context.members.index(of: sender.address) == nil
       verifications.verify(sender.address, because: isNew ? .told(by: address) : .known, context)
     } else {

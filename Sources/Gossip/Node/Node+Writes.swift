@@ -8,7 +8,7 @@ extension Node {
   /// How often a stamp was given up for a smaller one (see `Effect.retract`).
   package var retractions: UInt64 { register.retractions }
 
-  /// A client's write. It is accepted at once, or when the first stamp is known or we have waited long enough for it.
+  /// Handles a client's write. We accept it at once, or once we know the cluster's stamp or have waited long enough.
   mutating func handleWrite(_ value: Int64, _ request: RequestID) {
     // If the timer is late, this write must not overtake those that wait.
     releaseWrites()
@@ -34,13 +34,13 @@ extension Node {
     stampChanged(because: .write)
   }
 
-  /// Gives the newest stamp to the disk, unless it is busy.
+  /// Hands the newest stamp to the disk, unless the disk is busy.
   private mutating func store() {
     let latest = register.latest
     if writes.beginStoring(latest.stamp, at: context.time) { emit(.store(latest.stamp, latest.lineage)) }
   }
 
-  /// The disk has what it was given: our writes up to there may be seen.
+  /// The disk has stored the stamp, so our writes up to that one become visible.
   mutating func finishStoring() {
     let stored = writes.finishedStoring()
     register.accepted(stored.count)
@@ -53,7 +53,7 @@ extension Node {
     if isNews { stampChanged(because: .write) } else { store() }
   }
 
-  /// The disk failed. Reading, gossip and everything else goes on.
+  /// The disk failed. Reading, gossip and everything else go on.
   mutating func stopStoring(_ reason: String) {
     guard writes.failure == nil else { return }
     let (requests, stamps) = writes.failedStoring(reason)
@@ -73,7 +73,7 @@ extension Node {
     }
   }
 
-  /// Checks whether somebody has waited long enough for copies.
+  /// Answers clients that have their copies, or have waited long enough for them.
   mutating func judgeCopies() {
     let (register, unlisted) = (register, book.unlisted(context))
     copies.advance(
@@ -88,7 +88,7 @@ extension Node {
     for (value, request) in writes.takeEarly() { write(value, request) }
   }
 
-  /// A stamp that came through `/notify`, from anyone.
+  /// Handles a stamp that came through `/notify`, from anyone.
   mutating func handleNotify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, _ request: RequestID) {
     guard stamp.generation <= context.ceiling.forStrangers else {
       counters.drop(.notify)
@@ -98,7 +98,7 @@ extension Node {
     emit(.answer(request, .accepted(stamp)))
   }
 
-  /// A stamp in a datagram that we accept. Returns false when it is above the ceiling: then we ignore it.
+  /// Merges the stamp of an accepted datagram. Returns false, and ignores the stamp, if it is above the ceiling.
   mutating func receiveStamp(in message: Message, from member: Int?, name: String) -> Bool {
     let stamp = message.stamp
     guard stamp.generation <= context.ceiling.forMembers else {
@@ -156,7 +156,7 @@ extension Node {
     if register.ownWrites.losses.contested == 0 { rollCall.stop() }
   }
 
-  /// This node leaves before it can finish a roll call, so its contested writes are unknown.
+  /// Marks contested writes as unknown, because this node leaves before it can finish a roll call.
   mutating func abandonContestedWrites() {
     apply(register.judge(by: Losses.Evidence(expiry: .distantFuture), stored: nil), because: register.stamp)
   }
@@ -172,13 +172,13 @@ extension Node {
   private mutating func stampChanged(because cause: Push.Cause) {
     if writes.hasDisk { store() }
     summaries.changed()
-    // Alone there is nobody to push to; a node that joins causes a push itself.
+    // A lone node has nobody to push to; a newcomer will cause a push anyway.
     if context.members.count > 1 { push.changed(cause, at: context.time, context.settings) }
   }
 
-  /// Our clock was wrong when we accepted our stamp, and has been set right: no other node accepts that stamp, and
-  /// nothing can be written on top of it. The greatest stamp that members hold replaces it. If none is known, the value
-  /// stays and its generation starts over, so that it survives if all nodes were wrong.
+  /// Gives up a stamp that we accepted while our clock was wrong. No other node accepts that stamp, and nothing can be
+  /// written on top of it. The greatest stamp that members hold replaces it. If none is known, the value stays and its
+  /// generation starts over, so that it survives if all clocks were wrong.
   mutating func giveUpStampIfAboveCeiling() {
     let ceiling = context.ceiling.forMembers
     guard register.stamp.generation > ceiling else { return }

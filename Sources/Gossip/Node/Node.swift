@@ -4,11 +4,11 @@
 // socket, waits for nothing and draws its randomness from its own seed, so that the same events give the same effects
 // in every process, and a thousand nodes run in one simulation.
 //
-// The parts own their state and know nothing about each other. `Node` only joins them: it hands a part what it may read
-// (`Context`), carries its decisions to the parts that they concern, and empties the outbox. This file dispatches events
-// and timers. `Node+Receiving` handles members' datagrams, `Node+Joining` strangers and readiness, `Node+Merging` claims
-// and suspicions, `Node+Writes` the value, and `Node+Output` everything that comes out. Rejected: parts that call each
-// other through protocols, which hides that they all change one member list.
+// The parts own their state and know nothing about each other. `Node` only connects them: it hands a part what it may
+// read (`Context`), carries its decisions to the parts that they concern, and empties the outbox. This file dispatches
+// events and timers. `Node+Receiving` handles members' datagrams, `Node+Joining` strangers and readiness,
+// `Node+Merging` claims and suspicions, `Node+Writes` the value, and `Node+Output` everything that comes out. Rejected:
+// parts that call each other through protocols, which hides that they all change one member list.
 
 /// One node of a cluster.
 package struct Node: Equatable, Sendable {
@@ -25,7 +25,7 @@ package struct Node: Equatable, Sendable {
   var stalled = Duration.zero
   /// Whether the last event changed the member list.
   package private(set) var changedMembers = false
-  /// Whether the last event was an answer to a request of this node, and so cannot be an old recording.
+  /// Whether the last event was an answer to a request of this node, and so cannot be a replayed datagram.
   package internal(set) var heardAnswer = false
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
@@ -68,11 +68,12 @@ package struct Node: Equatable, Sendable {
 
   /// - Parameters:
   ///   - seed: seeds the node's random choices. An observer who watches them for long enough may find it out.
-  ///   - key: makes the numbers that nobody must guess. It comes from the system for a real node, and from the seed for
-  ///     a simulated one.
+  ///   - key: generates the numbers that must be unguessable. A real node gets it from the system, a simulated one from
+  ///     the seed.
   ///   - now: the time of the start; its wall clock is the first incarnation.
-  ///   - restored: what it held when it last ran. Read it from `stamp` before the first event: no effect announces it.
-  ///   - lastSeen: where members were when it last ran. It looks for them there, as for members that it lost.
+  ///   - restored: the write that the node held when it last ran. Read it from `stamp` before the first event: no
+  ///     effect announces it.
+  ///   - lastSeen: where members were when the node last ran. It contacts them there, as it does lost members.
   package init(
     identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
     restored: Write = .initial, lastSeen: [LastSeen] = []
@@ -118,8 +119,8 @@ package struct Node: Equatable, Sendable {
   package var settings: Settings { context.settings }
 
   /// Handles an event and returns what to do about it, in order.
-  /// - Parameter moreFollow: whether the caller has another event that waited already, and hands it over at once. All timers
-  ///   wait for the last one: judging a member, or pushing a stamp, before reading what came would be too early.
+  /// - Parameter moreFollow: whether the caller has another event waiting, and will pass it in at once. Timers wait for
+  ///   the last event, so that the node neither judges a member nor pushes a stamp before it has read its input.
   package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
     advance(to: real)
     let changes = context.members.changes
@@ -158,15 +159,15 @@ package struct Node: Equatable, Sendable {
   /// This comes first in every event: after a stop, waiting datagrams arrive before timers, and would be judged by
   /// deadlines that passed while this process could not act.
   private mutating func advance(to real: Now) {
-    // It ran at the last event, even if something stayed due then.
+    // The process was running at the last event, even if a timer was still due afterwards.
     let late = real.monotonic - max(nextDeadline, context.time + stalled)
     if late > context.settings.stallThreshold { notice(stall: late) }
     let monotonic = max(real.monotonic - stalled, context.time)
     context.now = Now(monotonic: monotonic, wall: real.wall)
   }
 
-  /// This process did not run for this long. All deadlines except those of refutations move by it, nobody is accused
-  /// because of it, and we trust ourselves less for a while (the case that Lifeguard's local health is for).
+  /// Handles a stall. All deadlines except those of refutations move by its length, nobody is accused because of it,
+  /// and we trust ourselves less for a while (this is what Lifeguard's local health is for).
   private mutating func notice(stall: Duration) {
     stalled += stall
     counters.count(.stall)
@@ -183,10 +184,10 @@ extension Node {
   /// There are no timer objects: a deadline is a number that its part keeps, and after each event all due timers run,
   /// in the order of the cases. Readiness comes first, because every datagram says whether we vouch for our stamp; then
   /// leaving and refuting, which change how others see us; then the timers that judge members, because the later ones
-  /// choose among active members; and pushes and reports last, so that they include everything that changed. Pings for copies follow
-  /// pushes: whoever got a write by a ping would push it on, though it is on its way to everybody. The cases
-  /// have numbers, so that iterating over them needs no list. Rejected: a queue of timers (it allocates, and a part
-  /// that changes its mind would have to search it).
+  /// choose among active members; and pushes and reports last, so that they include everything that changed. Pings for
+  /// copies follow pushes: a member that got a write by ping would push it on, although it is already on its way to
+  /// everybody. The cases have numbers, so that iterating over them needs no list. Rejected: a queue of timers (it
+  /// allocates, and a part that changes its mind would have to search it).
   private enum Timer: UInt8 {
     case readiness, earlyWrites, disk, leaving, refutation, relays, verifications, sentinels, suspicions, probe, book
     case reachability, antiEntropy, ticker, tombstones, rollCall, push, copies, summaries

@@ -1,9 +1,9 @@
-// What happened to a node lately, so that somebody can ask later why it did what it did.
+// A node's recent events, so that an operator can ask later why the node did what it did.
 //
-// A node is a value, and the same events give the same effects. So a copy of it from a while ago, and the events since then,
-// are all that is needed to see each datagram and each decision again. The copy costs nothing until the node changes, and an
-// event costs only the memory for its bytes, which exist anyway. Rejected: a detailed log, which costs its text all the time
-// and never has what one is looking for.
+// A node is a value, and the same events give the same effects. So a copy of it from a while ago, and the events since
+// then, are all that is needed to see each datagram and each decision again. The copy costs nothing until the node
+// changes, and an event costs only the memory for its bytes, which exist anyway. Rejected: a detailed log, which costs
+// time for formatting all day and never has what you are looking for.
 
 /// The recent past of one node.
 package struct Recorder: Sendable {
@@ -11,11 +11,12 @@ package struct Recorder: Sendable {
   package struct Entry: Sendable {
     package var event: Event
     package var now: Now
-    /// Whether the node knew that another event waited.
+    /// Whether the node knew that another event was waiting.
     package var moreFollow = false
   }
 
-  /// The node as it was. By reference, because a node has some hundred fields, and chapters move around in their array.
+  /// The node at the start of a chapter. It is a class because a node has hundreds of fields, and chapters move around
+  /// in their array.
   private final class Start: Sendable {
     let node: Node
 
@@ -34,9 +35,10 @@ package struct Recorder: Sendable {
   /// About how many bytes to use; 0 records nothing.
   private let limit: Int
 
-  /// How far back it reaches at most. To find out about earlier events, read the log.
+  /// How far back the recording reaches at most. For earlier events, read the log.
   private static let longest: Duration = .seconds(600)
-  /// A new copy begins this often, so that old ones can go. With more, each copy of the member list would cost more.
+  /// A new chapter begins this often, so that old ones can be dropped. More often would cost more copies of the member
+  /// list.
   private static let chapterTime: Duration = .seconds(60)
 
   package init(limit: Int) { self.limit = limit }
@@ -59,8 +61,8 @@ package struct Recorder: Sendable {
     if case .received(let bytes, _) = event { chapters[last].size += bytes.count + 32 }
   }
 
-  /// Begins a new chapter with the node as it is now, and drops chapters that are too old or take too much room. If somebody
-  /// still holds an earlier copy of this recorder, later events do not copy what it holds.
+  /// Begins a new chapter with the node as it is now, and drops chapters that are too old or take too much room. Later
+  /// events go into the new chapter, so they do not copy entries that an earlier copy of this recorder still shares.
   package mutating func begin(_ node: Node, at now: Instant) {
     chapters.append(Chapter(start: Start(node), began: now, size: node.memberCount * MemoryLayout<Member>.stride))
     var size = chapters.reduce(0) { $0 + $1.size }

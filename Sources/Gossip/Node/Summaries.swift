@@ -44,6 +44,6 @@ struct Summaries: Equatable, Sendable {
     outbox.report(.summary(members: listed, active: members.activeCount, stamp: stamp))
   }
 
-  /// Nobody reads a line that lists more; the log also has a line for each change.
+  /// Nobody reads a line that lists more members than this; the log also has a line for each change.
   private static let maximumChanges = 64
 }
