@@ -1,9 +1,9 @@
 // Which requests a client may make: tokens, each with a scope.
 //
-// A client sends its token with each request (RFC 6750), and the node compares it with those that it knows. Without any tokens,
-// everybody may do everything, as a node on a trusted network always did. Rejected: names and passwords (nobody remembers a
-// password for an integer, and a slow hash of it would cost a thousand writes), and sessions (a node keeps nothing about its
-// clients, and they change nodes all the time).
+// A client sends its token with each request (RFC 6750), and the node compares it with those that it knows. Without any
+// tokens, everybody may do everything, as a node on a trusted network always did. Rejected: names and passwords (nobody
+// remembers a password for an integer, and a slow hash of it would cost a thousand writes), and sessions (a node keeps
+// nothing about its clients, and clients switch nodes all the time).
 
 import Gossip
 
@@ -38,34 +38,34 @@ package struct AccessToken: Equatable, Sendable {
 
   package init(_ scope: AccessScope, _ bytes: [UInt8]) { (self.scope, self.bytes) = (scope, bytes) }
 
-  /// In bytes: 128 bits. Whoever can ask a node a million times a second guesses them after 10^25 years.
+  /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
   static let shortestSecret = 16
-  /// The same, written in base64.
+  /// The length of the shortest secret in base64.
   package static let shortest = 22
-  /// Longer ones would only make requests longer.
+  /// The longest token. Longer ones would only make requests longer.
   package static let longest = 256
 }
 
-/// Whoever prints a configuration must not print what is in the file of tokens.
+/// Printing a configuration must not reveal the tokens.
 extension AccessToken: CustomReflectable {
   package var customMirror: Mirror { Mirror(self, children: ["scope": scope]) }
 }
 
-/// The tokens of one node, and what needs none.
+/// The tokens of one node, and what clients may do without one.
 package struct AccessRules: Equatable, Sendable {
   private let tokens: [AccessToken]
   private let opensNotify: Bool
   /// What a client may do without a token.
   private var open: AccessRights
-  /// How members show that a notify is theirs; nil if this node has no key.
+  /// Verifies that a notify comes from a member; nil if this node has no key.
   private var signatures: NotifySignatures?
 
   /// - Parameters:
-  ///   - tokens: those that the node accepts; nil if it wants none.
-  ///   - opensNotify: whether anybody may tell this node a stamp, as nodes do that know no tokens.
+  ///   - tokens: the tokens that the node accepts; nil if it requires none.
+  ///   - opensNotify: whether anybody may post a stamp to this node, as nodes without tokens do.
   package init(tokens: [AccessToken]? = nil, opensNotify: Bool = false) {
     self.tokens = tokens ?? []
-    // Whoever gives out tokens for reading wants others not to read.
+    // An operator who hands out read tokens wants to keep other readers out.
     let isReadOpen = !self.tokens.contains { $0.scope == .read }
     var open: AccessRights = isReadOpen ? [.read] : []
     if opensNotify { open.insert(.notify) }
@@ -73,7 +73,8 @@ package struct AccessRules: Equatable, Sendable {
     self.opensNotify = opensNotify
   }
 
-  /// The same rules for a node with these keys: members' notifies need no token, and anybody else's do, even if writes need none.
+  /// The same rules for a node with these keys: members' notifies need no token, and anybody else's do, even if writes
+  /// need none.
   func accepting(_ signatures: NotifySignatures?) -> AccessRules {
     var rules = self
     rules.signatures = signatures
@@ -97,7 +98,7 @@ package struct AccessRules: Equatable, Sendable {
   /// What the token in these fields allows; nothing if there is none, or the node does not know it.
   private func rightsOfToken(in fields: [String]) -> AccessRights {
     guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return [] }
-    // This looks at all tokens and at all of their bytes, or its time would say how much of a guess is right.
+    // Compare every byte of every token, or the timing would reveal how much of a guess is right.
     return tokens.reduce([]) { $0.union(AccessRules.isEqual($1.bytes, token) ? $1.scope.rights : []) }
   }
 
@@ -132,7 +133,7 @@ package struct AccessRules: Equatable, Sendable {
     return httpError
   }
 
-  /// A client that may only read has seen a stamp that this node does not hold yet.
+  /// The error for a read-only client that has seen a stamp that this node does not hold yet.
   static func cannotBring(_ seen: Stamp, _ route: Route, form: Form) -> HTTPError {
     HTTPError(
       .unavailable,
@@ -147,14 +148,14 @@ package struct AccessRules: Equatable, Sendable {
     return Array(words[1])
   }
 
-  /// Takes a time that depends on the lengths alone.
+  /// Compares in a time that depends only on the lengths.
   private static func isEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
     one.count == other.count && zip(one, other).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
   }
 }
 
 extension Command {
-  /// What a client needs for it; nil if everybody may.
+  /// The rights that this command needs; nil if it is open to everybody.
   var needed: AccessRights? {
     switch self {
     case .get, .poll, .watch, .members, .metrics, .summary, .page: .read

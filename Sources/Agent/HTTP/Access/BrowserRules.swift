@@ -1,15 +1,16 @@
 // What a browser may ask a node to do.
 //
 // A browser sends whatever a page tells it to send: `<img src="http://127.0.0.1:8080/set/666">` is a write, and so is a
-// link that it fetches in advance. And a page may have its own name lead to a node's address, which makes the node part
-// of its site. Browsers say where a request comes from, in fields that no page can forge. But they say so only to
-// addresses that they trust: `localhost`, 127.0.0.1, and whatever is reached over HTTPS. To other addresses they send a
-// GET without a word, whether a user typed it or an image on another site asked for it. So there a browser, which we
-// recognise by its name, may write only with POST, which always has an Origin. Nothing else has such a name, so curl,
+// prefetched link. A page may also point its own host name at a node's address, which makes the node part of its site.
+// Browsers say where a request comes from, in fields that no page can forge, but only to addresses that they trust:
+// `localhost`, 127.0.0.1, and anything reached over HTTPS. To other addresses they send a GET without those fields,
+// whether a user typed it or an image on another site asked for it. There a browser, which we recognise by its
+// User-Agent, may write only with POST, which always has an Origin. Other clients have no such User-Agent, so curl,
 // probes, services and peers never notice these rules.
 //
-// In Firefox and Safari a page can change that name in its own requests. But it cannot keep the browser from sending
-// Accept-Language. So a request that has this field may come from a page, and must not use a name that may be the page's.
+// In Firefox and Safari a page can change the User-Agent of its own requests. But it cannot keep the browser from
+// sending Accept-Language. So a request that has this field may come from a page, and must not use a host name that may
+// belong to that page.
 //
 // Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser asks about it
 // only after it has sent a simple request.
@@ -21,21 +22,21 @@ struct BrowserFields: Equatable {
   /// `same-origin`, `none` (typed by the user), `same-site` or `cross-site`.
   private(set) var site: String?
   private(set) var origin: String?
-  /// The user has not asked for this yet.
+  /// Whether this is a prefetch, which the user has not asked for yet.
   private(set) var isInAdvance = false
-  /// It calls itself a browser.
+  /// Whether the User-Agent is that of a browser.
   private var isNamed = false
   private var hasLanguage = false
   private var hasMode = false
 
-  /// Takes a field, if it is one of these.
+  /// Takes a field, if it is one of those that matter here.
   mutating func take(_ name: String, _ value: String) {
     switch name.lowercased() {
     case "sec-fetch-site": site = value
     case "origin": origin = value
     // The last three are what browsers sent before there was a standard.
     case "sec-purpose", "purpose", "x-purpose", "x-moz": isInAdvance = isInAdvance || value.hasPrefix("pre")
-    // All browsers begin like this, and so does PowerShell, in which people type what others give to curl.
+    // Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
     case "user-agent": isNamed = value.hasPrefix("Mozilla/") && !value.contains("PowerShell")
     case "accept-language": hasLanguage = true
     case "sec-fetch-mode": hasMode = true
@@ -43,14 +44,14 @@ struct BrowserFields: Equatable {
     }
   }
 
-  /// Whether it has what only browsers send.
+  /// Whether the request has a field that only browsers send.
   fileprivate var isCertain: Bool { site != nil || origin != nil || isInAdvance }
 
   /// Whether a browser sent this.
   var isBrowser: Bool { isCertain || isNamed }
 
-  /// Whether a page may have sent this under a false name. Node.js has a language too, but also a mode, which browsers
-  /// send only together with the site.
+  /// Whether a page may have sent this with a false User-Agent. Node.js sends Accept-Language too, but with
+  /// Sec-Fetch-Mode, which browsers send only together with Sec-Fetch-Site.
   var mayBeBrowser: Bool { isBrowser || hasLanguage && !hasMode }
 }
 
@@ -63,7 +64,7 @@ package struct BrowserRules: Equatable, Sendable {
 
   /// Why this request is refused; nil if it is not.
   func httpError(for request: RoutedRequest, host: Authority?, _ fields: BrowserFields) -> HTTPError? {
-    // Monitors that ask whether a node is ready often pass for browsers.
+    // Monitors that ask whether a node is ready often pose as browsers.
     let isProbe = request.command == .livez || request.command == .readyz
     guard isProbe ? fields.isCertain : fields.mayBeBrowser else { return nil }
     guard let host, isOurs(host) else {
@@ -73,7 +74,8 @@ package struct BrowserRules: Equatable, Sendable {
         "This node does not answer browsers under the name \"\(name)\": ask for its IP address or localhost, or allow the "
           + "name with --allowed-host (ALLOWED_HOSTS).", route: request.command.route, form: request.form)
     }
-    // A page of another site cannot send a false name: the browser would ask the node first, and the node says no.
+    // A page of another site cannot fake the User-Agent: the browser would send a preflight, which the node does not
+    // grant.
     guard fields.isBrowser, request.command.writes || request.seen != nil, let reason = reason(fields, host) else {
       return nil
     }
@@ -82,7 +84,8 @@ package struct BrowserRules: Equatable, Sendable {
       route: request.command.route, form: request.form)
   }
 
-  /// Without this, the owner of any name could make it lead here, and then their page would have the same origin.
+  /// Whether browsers may use this host name. Without this check, the owner of any name could point it here, and their
+  /// page would have the same origin.
   private func isOurs(_ host: Authority) -> Bool {
     host.isNumeric || host.host == "localhost" || host.host.hasSuffix(".localhost") || names.contains(host.host)
   }

@@ -1,4 +1,4 @@
-// The text of a file of tokens: one a line, behind its scope.
+// The format of a token file: one token per line, after its scope.
 
 /// Reads the tokens from such a file.
 package enum TokenFile {
@@ -35,7 +35,7 @@ package enum TokenFile {
     return tokens
   }
 
-  /// The characters of a token in a request (RFC 6750, section 2.1).
+  /// Whether a token in a request may have this character (RFC 6750, section 2.1).
   private static func isPossible(_ byte: UInt8) -> Bool {
     let isLetter = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
     return isLetter || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "-._~+/=".utf8.contains(byte)

@@ -1,11 +1,11 @@
-// Puts an answer's bytes together, piece by piece, with room for all of it.
+// Builds an answer's bytes piece by piece, in space that is reserved up front.
 //
-// Rejected: text, which is checked and may be copied for each piece, and a `ByteBuffer`, which checks for each piece
-// whether it owns enough room. For ten pieces of ten bytes both take five times as long.
+// Rejected: a `String`, which is validated and may be copied for each piece, and a `ByteBuffer`, which checks for each
+// piece whether it owns enough room. For ten pieces of ten bytes both take five times as long.
 
 import NIOCore
 
-/// Bytes that grow.
+/// A growing array of bytes.
 struct AnswerBytes {
   private var bytes: [UInt8] = []
 

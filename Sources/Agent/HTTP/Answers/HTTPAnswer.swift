@@ -9,29 +9,29 @@ import NIOCore
 
 /// What happens to the connection after an answer.
 package enum Persistence: Equatable, Sendable {
-  /// It stays, which is the default of HTTP/1.1.
+  /// It stays open, which is the default of HTTP/1.1.
   case keep
-  /// It stays, and the answer says so: an HTTP/1.0 client asked for it.
+  /// It stays open, and the answer says so: an HTTP/1.0 client asked for it.
   case keepExplicitly
   /// It is closed.
   case close
 }
 
-/// An answer before it has a connection.
+/// An answer that is not yet tied to a connection.
 package struct HTTPAnswer: Equatable, Sendable {
   package var status: HTTPStatus
   /// The media type; nil for an answer without a body.
   package var type: String?
-  /// The stamp that it is about, which becomes its entity tag. Numbers become bytes with less work than a text does.
+  /// The stamp that the answer is about, which becomes its entity tag. Numbers are cheaper to serialize than a string.
   package var tag: Stamp?
   /// More fields, each with its line end.
   package var fields = ""
   package var body = ""
 
   private static let plainText = "text/plain; charset=utf-8"
-  /// The type of an answer that does not end.
+  /// The media type of an event stream.
   static let eventStream = "text/event-stream"
-  /// No cache may keep an answer, least of all that of a GET that writes.
+  /// No cache may keep an answer, least of all the answer to a GET that writes.
   static let noStore = "Cache-Control: no-store\r\n"
 
   /// Text for people. A value comes bare, as in the original; sentences end with a newline.
@@ -63,7 +63,7 @@ package struct HTTPAnswer: Equatable, Sendable {
 
   static let problemType = "application/problem+json"
 
-  /// Problem details, and more members. The type says that the status tells it all (RFC 9457, section 4.2.1).
+  /// Problem details, with extra members. `about:blank` means that the status says it all (RFC 9457, section 4.2.1).
   static func problem(_ status: HTTPStatus, _ sentence: String, _ more: [(String, String)] = []) -> String {
     let members = [
       ("type", JSON.string("about:blank")), ("title", JSON.string(status.reason)), ("status", "\(status.rawValue)"),
@@ -82,32 +82,32 @@ package struct HTTPAnswer: Equatable, Sendable {
     self.body = body
   }
 
-  /// Bytes of the longest head, without the added fields. With less, the buffer would be copied once; more is never
+  /// The size of the longest head, without the added fields. With less, the buffer would be copied once; more is never
   /// used.
   private static let headRoom = 192
 
   /// The fields that every answer has, for answers of this second.
   /// - Parameter wall: microseconds since 1970.
   static func commonFields(at wall: UInt64) -> String {
-    // RFC 9110 (section 6.6.1) wants the date. The other two keep browsers from taking an answer for a script, and from
-    // giving it to a page of another site.
+    // RFC 9110 (section 6.6.1) requires the date. The other two keep browsers from taking an answer for a script, and
+    // from giving it to a page of another site.
     "Date: \(Timestamp.http(microseconds: wall))\r\nX-Content-Type-Options: nosniff\r\n"
       + "Cross-Origin-Resource-Policy: same-origin\r\n"
   }
 
   /// The bytes of the answer. A HEAD request gets the fields that GET would have given, and no body.
-  /// - Parameter commonFields: those that the connection's table has made for this second.
+  /// - Parameter commonFields: the fields that the connection table has prepared for this second.
   func serialized(_ persistence: Persistence, isHead: Bool = false, commonFields: String) -> ByteBuffer {
     var bytes = AnswerBytes(
       capacity: HTTPAnswer.headRoom + commonFields.utf8.count + fields.utf8.count + body.utf8.count)
     if status == .ok, type == HTTPAnswer.plainText {
-      // Nearly every answer that is not prebuilt is one to a write.
+      // Nearly every answer that is not prebuilt answers a write.
       bytes.add("HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8")
     } else {
       addHead(to: &bytes)
     }
-    // RFC 9110 (section 8.6) wants the length that the answer to a plain GET would have, or none. A 304 does not know it, and a
-    // stream has no length.
+    // RFC 9110 (section 8.6) requires the length that the answer to a plain GET would have, or none. A 304 does not
+    // know it, and a stream has no length.
     if status != .notModified, !isHead || type != HTTPAnswer.eventStream {
       bytes.add("\r\nContent-Length: ")
       bytes.add(body.utf8.count)
@@ -162,6 +162,6 @@ extension HTTPAnswer {
     return answer
   }
 
-  /// Names one stamp, as a strong validator.
+  /// The entity tag of a stamp, which is a strong validator.
   package static func entityTag(_ stamp: Stamp) -> String { "\"" + stamp.text + "\"" }
 }

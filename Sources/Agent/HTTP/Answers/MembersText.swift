@@ -38,7 +38,7 @@ package enum MembersText {
     ])
   }
 
-  /// The cells of a member. No cell has spaces that its owner chose, unless it is in quotes: nobody can forge a column.
+  /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
   private static func row(_ member: MemberView) -> [String] {
     [
       ForeignText.name(member.name), "\(member.address)", member.reachedPort.map { "\($0)" } ?? "-",
@@ -120,6 +120,6 @@ package enum MembersText {
 }
 
 extension MemberView {
-  /// Its HTTP port; nil if it has none for other machines.
+  /// The member's HTTP port; nil if it has none that other machines can reach.
   fileprivate var reachedPort: UInt16? { httpPort == 0 ? nil : httpPort }
 }

@@ -1,10 +1,10 @@
 // `GET /`: an overview, as a page in a browser and as text in a terminal.
 //
-// The page comes with the value, the members and the log as they are, so it can be read without JavaScript; its script then
-// keeps them up to date. All of it is in the program, and the page asks nobody but the node that it came from. Its styles and
-// its script are allowed by a number that is new each time, so no text that a stranger chose can ever run, even if it got
-// past the escaping. Rejected: files beside the program, and hashes in place of the number, which would have to be changed
-// with each letter of the script.
+// The page arrives with the current value, members and log, so it can be read without JavaScript; its script then keeps
+// them up to date. All of it is embedded in the program, and the page talks only to the node that served it. A fresh
+// nonce allows its styles and its script, so no text that a stranger chose can ever run, even if it got past the
+// escaping. Rejected: files beside the program, and hashes instead of the nonce, which would change with every edit of
+// the script.
 
 package import Gossip
 
@@ -22,7 +22,7 @@ package enum PageText {
     ])
   }
 
-  /// The page for somebody who may not read yet. Its script asks for a token.
+  /// The page for a client that is not allowed to read yet. Its script asks for a token.
   static var lockedPage: HTTPAnswer {
     page(["value": "?", "generation": "?", "copies": "This node shows what it knows only to clients with a token."])
   }
@@ -56,7 +56,7 @@ package enum PageText {
       """, fields: HTTPAnswer.noStore)
   }
 
-  /// Only what came with the page runs, and it may ask only this node.
+  /// The content security policy: only the page's own script runs, and it may connect only to this node.
   private static func policy(_ nonce: String) -> String {
     "Content-Security-Policy: default-src 'none'; script-src 'nonce-\(nonce)'; style-src 'nonce-\(nonce)'; connect-src 'self'; "
       + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\nReferrer-Policy: no-referrer\r\n"
@@ -69,7 +69,7 @@ package enum PageText {
       .joined()
   }
 
-  /// The digits of that number.
+  /// The number of digits in a nonce.
   package static let nonceLength = 30
 
   private static func row(_ member: MemberView) -> String {
@@ -85,7 +85,7 @@ package enum PageText {
     "<li class=\"\(line.level)\"><time>\(Timestamp.text(microseconds: line.time))</time>\(escaped(line.message))"
   }
 
-  /// Text in a page, where a stranger's name must not become a tag.
+  /// Escapes text for the page, so that a stranger's name cannot become a tag.
   static func escaped(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {

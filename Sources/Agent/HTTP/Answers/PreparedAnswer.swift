@@ -1,4 +1,4 @@
-// The answer to a plain `GET /get`, made once for each value that a client asks for, and once a second for its date.
+// The answer to a plain `GET /get`, built once for each value that is read, and again every second for the date.
 
 import Gossip
 import NIOCore
@@ -7,8 +7,8 @@ import NIOCore
 final class PreparedAnswer {
   private var last: (stamp: Stamp, bytes: ByteBuffer)?
 
-  /// The whole answer on a kept connection. It is made for the first client that asks for this stamp, and not when the
-  /// stamp arrives: of a thousand writes a second, most are never read here.
+  /// The whole answer on a keep-alive connection. It is built for the first client that asks for this stamp, and not
+  /// when the stamp arrives: of a thousand writes a second, most are never read here.
   func bytes(for stamp: Stamp, commonFields: @autoclosure () -> String) -> ByteBuffer {
     if let last, last.stamp == stamp { return last.bytes }
     let bytes = HTTPAnswer.value(stamp, form: .text).serialized(.keep, commonFields: commonFields())
@@ -16,6 +16,6 @@ final class PreparedAnswer {
     return bytes
   }
 
-  /// Its date has passed.
+  /// Drops the answer, because its date is stale.
   func forget() { last = nil }
 }

@@ -4,7 +4,8 @@ import Gossip
 
 /// Writes receipts.
 enum ReceiptText {
-  /// The answer: the value, as for any write, or that too few members hold it. In JSON it is the receipt either way.
+  /// The answer: the value, as for any write, or an error if too few members hold it. In JSON it is the receipt either
+  /// way.
   static func answer(_ receipt: Receipt, form: Form) -> HTTPAnswer {
     var answer = HTTPAnswer.written(receipt.stamp, form: form)
     let isReached = receipt.isReached
@@ -19,7 +20,7 @@ enum ReceiptText {
     return answer
   }
 
-  /// The answer when too many clients wait already, so that we can say nothing about copies.
+  /// The answer when too many clients are already waiting, so that we cannot track this write's copies.
   static func unknown(_ stamp: Stamp, form: Form) -> HTTPAnswer {
     var answer = HTTPAnswer(
       HTTPError(

@@ -1,4 +1,4 @@
-// The answers to commands, in words, once the node has decided.
+// Turns the node's decisions about commands into HTTP answers.
 
 import Gossip
 
@@ -8,7 +8,7 @@ enum Responder {
   /// write.
   /// - Parameters:
   ///   - knownTags: the request's `If-None-Match`.
-  ///   - counts: those of the server that answers, which `/metrics` shows.
+  ///   - counts: the counters of the answering server, which `/metrics` shows.
   ///   - withdrawal: says when the client has gone; nil if the request does not need it.
   static func respond(
     to request: RoutedRequest, from backend: any Backend, knownTags: String?, counts: RequestCounts,
@@ -21,7 +21,7 @@ enum Responder {
       return completion(
         HTTPAnswer(AccessRules.cannotBring(seen, request.command.route, form: request.form)))
     }
-    // Nobody here knows what it was written on top of, until its writer's own datagram comes.
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
     backend.notify(seen, .unknown, by: "client") { answer in
       let (route, form) = (request.command.route, request.form)
       if case .aboveCeiling(let ceiling) = answer { return completion(tooNew(seen, ceiling, route, form)) }
@@ -53,8 +53,7 @@ enum Responder {
     case .get: completion(value(backend.published, form: form, knownTags: knownTags))
     case .poll(let after, _): completion(news(backend.published, after: after, form: form))
     case .watch:
-      // A client that asks for the head alone gets just that, and one that comes while the node stops gets an end at
-      // once.
+      // A HEAD request gets just the head, and a client that arrives while the node is stopping gets an empty stream.
       completion(HTTPAnswer(status: .ok, type: HTTPAnswer.eventStream, fields: HTTPAnswer.noStore))
     case .members: completion(members(backend.status(), form: form))
     case .livez:
@@ -99,7 +98,7 @@ enum Responder {
     }
   }
 
-  /// Members may hold more than a client may bring, and then this node will have it in a moment.
+  /// The answer when `seen` is above the ceiling for clients. If members hold it, this node will have it in a moment.
   private static func tooNew(_ seen: Stamp, _ ceiling: UInt64, _ route: Route, _ form: Form) -> HTTPAnswer {
     HTTPAnswer(
       HTTPError(
@@ -108,8 +107,9 @@ enum Responder {
           + "\(ceiling): try again, or leave out seen=.", route: route, form: form, retryAfter: 1))
   }
 
-  /// Answers a notify. If it was accepted, the answer is empty: only then can the original's clients reuse a connection.
-  /// - Parameter route: what brought it.
+  /// Answers a notify. If it was accepted, the answer is empty: only then can the original's clients reuse a
+  /// connection.
+  /// - Parameter route: the route that brought the stamp.
   private static func notify(_ stamp: Stamp, _ answer: Answer, route: Route, form: Form) -> HTTPAnswer {
     switch answer {
     // A notify waits neither for copies nor for a disk.
@@ -131,8 +131,8 @@ enum Responder {
     return HTTPAnswer(status: .notModified, tag: answer.tag, fields: answer.fields)
   }
 
-  /// The value, if it is newer than what the client knows. If this node is behind, we do not tell the client, because
-  /// it would go back.
+  /// The value, if it is newer than what the client knows. If this node is behind, we withhold its value, or the client
+  /// would go back in time.
   private static func news(_ stamp: Stamp, after known: Stamp, form: Form) -> HTTPAnswer {
     guard stamp <= known else { return .value(stamp, form: form) }
     return HTTPAnswer(status: .notModified, tag: known, fields: HTTPAnswer.value(known, form: form).fields)

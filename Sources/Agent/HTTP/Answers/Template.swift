@@ -1,6 +1,6 @@
-// A text with places to fill in.
+// A text with placeholders.
 
-/// A text in which each `{{name}}` is a place. Rejected: a library for templates, for eight places on one page.
+/// A text in which each `{{name}}` is a placeholder. Rejected: a template library, for eight placeholders on one page.
 struct Template {
   private var pieces: [(text: String, place: String)] = []
 
@@ -11,7 +11,7 @@ struct Template {
     }
   }
 
-  /// The names of the places, in order.
+  /// The names of the placeholders, in order.
   var places: [String] { pieces.map(\.place).filter { !$0.isEmpty } }
 
   func filled(_ values: [String: String]) -> String {

@@ -24,7 +24,8 @@ enum TraceText {
     }
   }
 
-  /// Traces say who said what to whom, which is for those who run the node.
+  /// The error for a client on another machine. Traces show who said what to whom, so they are for the node's
+  /// operators.
   static func onlyHere(form: Form) -> HTTPError {
     HTTPError(
       .forbidden,

@@ -1,15 +1,15 @@
 // What a connection is doing, as far as it matters for when it must end.
 //
-// Each second the server ends connections that have done the same for too long. And when there is no room for another
-// one, the connection that loses least makes way: first one that waits for nothing, then the slowest request. Rejected:
-// refusing the newcomer instead. Then a thousand silent connections would keep out the probes of an orchestrator, which
-// would kill the process, and the value with it.
+// Every second the server ends connections that have been in one state for too long. When there is no room for another
+// one, it evicts the connection that has least to lose: first an idle one, then the slowest request. Rejected: refusing
+// the newcomer instead. Then a thousand silent connections would keep out the probes of an orchestrator, which would
+// kill the process, and the value with it.
 
 /// The phase of a connection.
 enum ConnectionPhase {
   /// Waits for a request, or the rest of one. Can move to: answering, closing.
   case reading
-  /// Waits for the node, with what the answer must know of its request. Can move to: reading, closing.
+  /// Waits for the node, and keeps what the answer needs to know about the request. Can move to: reading, closing.
   case answering(isHead: Bool, Persistence)
   /// The last answer is written, and we throw away input until the client closes. Can move to: nothing.
   case closing(isFlushed: Bool)
@@ -23,7 +23,7 @@ enum ConnectionPhase {
     }
   }
 
-  /// What this means, with the sweeps at which the current request began to arrive and something last happened.
+  /// The standing in this phase, given the sweeps at which the current request began and something last happened.
   func standing(isWritable: Bool, requestBegan: Int?, lastMoved: Int) -> ConnectionStanding {
     switch self {
     case .closing(let isFlushed): isFlushed ? .answered(since: lastMoved) : .blocked(since: lastMoved)
@@ -34,7 +34,7 @@ enum ConnectionPhase {
   }
 }
 
-/// The state of a connection, and the sweep at which it began. The least one makes way first.
+/// The state of a connection, and the sweep at which it began. The lowest is evicted first.
 enum ConnectionStanding: Comparable {
   /// It has its last answer, and the client has not closed it yet.
   case answered(since: Int)
@@ -51,7 +51,7 @@ enum ConnectionStanding: Comparable {
 
   /// How a connection is ended.
   enum Ending {
-    /// Without a word: the client has what it asked for.
+    /// Without an answer: the client has what it asked for.
     case silent
     /// With an answer that says why.
     case explained

@@ -1,7 +1,7 @@
 // The connections of one event loop, and what they share there.
 //
 // Each part is its own type: how connections age (`SweepClock`), whose turn is next (`TurnQueue`), and the answer that
-// nearly all clients want (`PreparedAnswer`). This file knows who is connected, who makes way when there is no room,
+// nearly all clients want (`PreparedAnswer`). This file knows who is connected, who is evicted when there is no room,
 // and how all connections end.
 
 import Gossip
@@ -23,7 +23,7 @@ final class ConnectionTable {
   private var connections: [ObjectIdentifier: HTTPConnection] = [:]
   private var clients: [Address: Client] = [:]
   private var lastNumber = 0
-  /// The most connections since memory was given back, and how many there were a second ago.
+  /// The peak number of connections since we last released memory, and their number a second ago.
   private var peak = 0
   private var before = 0
   private var admitted = EvictionOrder(of: .admitted)
@@ -74,11 +74,11 @@ final class ConnectionTable {
     before = connections.count
   }
 
-  /// This many connections take some megabytes, which are worth giving back once they are gone.
+  /// This many connections take some megabytes, which are worth releasing once they are gone.
   private static let crowd = 256
 
-  /// Takes in a connection from this address.
-  /// - Returns: its number, which rises, and whose it is.
+  /// Adds a connection from this address.
+  /// - Returns: its serial number, and the machine that it belongs to.
   func add(_ connection: HTTPConnection, from address: Address?) -> (number: Int, client: Client) {
     connections[ObjectIdentifier(connection)] = connection
     peak = max(peak, connections.count)
@@ -90,7 +90,7 @@ final class ConnectionTable {
     return (lastNumber, client)
   }
 
-  /// Like the core's limits: a network of 2^64 addresses is one machine.
+  /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
   private static func machine(at address: Address?) -> Address {
     Address(high: address?.high ?? 0, low: address.map { $0.isIPv4 ? $0.low : 0 } ?? 0, port: 0)
   }
@@ -106,7 +106,7 @@ final class ConnectionTable {
     if client.connections == 0 { clients[client.machine] = nil }
   }
 
-  /// Finds a place for a new connection, if need be by ending another one.
+  /// Finds a place for a new connection, evicting another one if need be.
   func admit(_ counts: RequestCounts, _ limits: HTTPLimits) -> RequestCounts.Admission {
     if counts.enter(.admitted, limits) { return .admitted }
     counts.noteFull()
@@ -120,9 +120,8 @@ final class ConnectionTable {
     return counts.enter(.guest, limits) ? .guest : .dropped
   }
 
-  /// Finds a place for this client among those that wait for a change. A watcher makes way only if its machine has more
-  /// than its share and this client's machine does not: a client that is sent away comes back at once, and a crowd
-  /// would take turns for ever.
+  /// Finds a place for this client among the watchers. We evict a watcher only if its machine has more than its share
+  /// and this client's machine does not: an evicted client comes back at once, and a crowd would take turns for ever.
   func admitWatcher(of client: Client, _ counts: RequestCounts, _ limits: HTTPLimits) -> Bool {
     if counts.enter(.watcher, limits) { return true }
     let isGreedy = { (client: Client) in client.connections > limits.connectionsPerClient }
@@ -134,7 +133,7 @@ final class ConnectionTable {
     return counts.enter(.watcher, limits)
   }
 
-  /// From now on these rules count, also for clients that are here already.
+  /// Applies these rules from now on, also to clients that are already connected.
   func change(_ rules: AccessRules) {
     guard rules != access.rules else { return }
     access.rules = rules
@@ -144,8 +143,8 @@ final class ConnectionTable {
   /// From now on each connection ends after its next answer.
   func beginDraining() { isDraining = true }
 
-  /// The same, and connections without a request end at once.
-  /// - Returns: a future that completes once all of them are closed.
+  /// Begins draining, and ends connections without a request at once.
+  /// - Returns: for each connection, a future that completes when it is closed.
   func drainAll() -> [EventLoopFuture<Void>] {
     beginDraining()
     let closed = connections.values.compactMap(\.closed)

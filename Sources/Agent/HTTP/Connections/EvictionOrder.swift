@@ -1,22 +1,22 @@
-// Which connection makes way for a newcomer when there is no room.
+// Which connection to evict for a newcomer when there is no room.
 //
-// A crowd that is sent away comes back at once, so the choice must be cheap. All connections are ranked in one go, and the
-// ranking serves until it is used up or a second is over; a connection that did something since then has lost its rank
-// and is passed over. Rejected: a look at all connections for each newcomer, which took ten times as long as accepting
-// it.
+// An evicted crowd comes back at once, so the choice must be cheap. All connections are ranked in one go, and the
+// ranking lasts until it is used up or a second has passed; a connection that did something since then has lost its
+// rank and is passed over. Rejected: scanning all connections for each newcomer, which took ten times as long as
+// accepting it.
 
-/// The ranking of one kind of connections. Used only on their loop.
+/// The ranking of one kind of connection. Used only on their loop.
 struct EvictionOrder {
-  /// The least goes first.
+  /// A connection's place in the order. The lowest is evicted first.
   struct Rank: Comparable {
-    /// Whether its machine has no more than its share. Connections of other machines go first, whatever they do,
-    /// because each machine can open as many as it likes.
+    /// Whether its machine has no more than its share. Connections of machines above their share are evicted first,
+    /// whatever they are doing, because a machine can open as many as it likes.
     let isWithinShare: Bool
     let standing: ConnectionStanding
     let number: Int
 
-    /// Nil for a connection that must not go, because its client waits for us. A connection that waits for its next turn asks
-    /// for a lot at once, and may do so only within its machine's share.
+    /// Nil for a connection that must not be evicted, because its client is waiting for us. A connection that waits for
+    /// its next turn has asked for a lot at once, so it is protected only within its machine's share.
     init?(_ connection: HTTPConnection, _ limits: HTTPLimits, at tick: Int) {
       guard let place = connection.place else { return nil }
       isWithinShare = place.client.connections <= limits.connectionsPerClient
@@ -37,18 +37,18 @@ struct EvictionOrder {
   }
 
   private let kind: RequestCounts.Admission
-  /// The last one goes first.
+  /// The ranking. The last entry is evicted first.
   private var ranked: [(rank: Rank, connection: HTTPConnection)] = []
-  /// After a search that found nobody, this many newcomers come before the next search.
+  /// After a search that found nothing to evict, how many newcomers to skip before we search again.
   private var pause = 0
 
   init(of kind: RequestCounts.Admission) { self.kind = kind }
 
-  /// The connection that makes way; nil if all are busy.
+  /// The connection to evict; nil if all are busy.
   /// - Parameters:
-  ///   - tick: the present sweep.
-  ///   - isOverShare: whether a machine has more than its share now. Its newest connections are not ranked yet, and go before
-  ///     those of others.
+  ///   - tick: the current sweep.
+  ///   - isOverShare: whether a machine has more than its share now. Its newest connections are not ranked yet, but
+  ///     must be evicted before those of other machines.
   mutating func next(
     among connections: some Collection<HTTPConnection>, _ limits: HTTPLimits, at tick: Int, isOverShare: () -> Bool
   ) -> HTTPConnection? {
@@ -63,12 +63,12 @@ struct EvictionOrder {
       return (rank, connection)
     }
     ranked.sort { $0.rank > $1.rank }
-    // So each newcomer costs a look at sixteen connections, however many there are.
+    // This way we scan sixteen connections per newcomer, however many there are.
     pause = ranked.isEmpty ? connections.count / 16 : 0
     return nextRanked(limits, at: tick)
   }
 
-  /// The ranking is too old.
+  /// Discards the ranking, because it is too old.
   mutating func forget() {
     ranked = []
     pause = 0

@@ -4,7 +4,7 @@
 import NIOCore
 import NIOHTTP1
 
-/// The side of the socket.
+/// The handler on the socket's side of the decoder.
 final class ConnectionBytes: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
   typealias InboundOut = ByteBuffer
@@ -36,7 +36,8 @@ final class ConnectionBytes: ChannelInboundHandler {
     connection.writabilityChanged()
   }
 
-  /// The end of input stays here, because the decoder would take no request after it, and some may still wait for a turn.
+  /// Does not pass on the end of input: the decoder would take no request after it, and some may still await their
+  /// turn.
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if event as? ChannelEvent == .inputClosed {
       connection.inputDidEnd()
@@ -50,7 +51,7 @@ final class ConnectionBytes: ChannelInboundHandler {
   }
 }
 
-/// The side of the decoder.
+/// The handler that receives the decoder's output.
 private final class ConnectionParts: ChannelInboundHandler {
   typealias InboundIn = HTTPServerRequestPart
 

@@ -2,14 +2,14 @@
 //
 // A long poll is a request whose answer comes late: when there is something new, we handle it again, as if it had just
 // arrived. A stream is an answer that does not end (`EventStream`). A write that waits for copies is answered by the
-// node. In all three cases the connection counts among the watchers meanwhile, and a node may have more of these than
-// of others.
+// node. In all three cases the connection counts among the watchers meanwhile, and a node may have more watchers than
+// ordinary connections.
 
 import Gossip
 import NIOCore
 
 extension HTTPConnection {
-  /// How `Watchers` knows this connection.
+  /// The key of this connection in `Watchers`.
   var id: Watchers.Client { ObjectIdentifier(self) }
 
   /// Lets the client wait, if that is what it asks for.
@@ -20,9 +20,9 @@ extension HTTPConnection {
     switch request.command {
     case .trace where !limits.showsTraces && context.remoteAddress.flatMap { Address($0) }?.isLoopback != true:
       finish(HTTPAnswer(TraceText.onlyHere(form: request.form)), route: .trace)
-    // It is written at once, and answered late.
+    // The write happens at once; only its answer waits.
     case .set where request.copies != nil: return !becomeWatcher(for: request)
-    // A mistake, or a stamp that was given up. Nobody will ever hold a greater one.
+    // The client made a mistake, or has a stamp that was given up. No node will ever hold a greater one.
     case .poll(let after, _) where after.generation > table.watchers.ceiling:
       ask(RoutedRequest(command: .get, form: request.form), knownTags: nil)
     case .poll(let after, let time) where time > .zero && backend.published <= after:
@@ -60,8 +60,8 @@ extension HTTPConnection {
     if admission == .watcher, table.watchers.end(id) { closeAfterWrites() }
   }
 
-  /// The access rules have changed. A client that watches comes back, and sends its token again. One that waits for copies of its
-  /// write goes on: it was allowed to write.
+  /// The access rules have changed. A watching client must reconnect and send its token again. A client that waits for
+  /// copies of its write stays: it was allowed to write.
   func accessChanged() {
     reader.accessChanged()
     if !table.watchers.hasWritten(id) { stopWatching() }

@@ -1,9 +1,9 @@
 // One client's connection: requests one after another, and answers in the same order.
 //
-// The next request waits until the one before it is answered. So pipelined answers need no reordering, a GET behind a
-// SET sees what that wrote, and a client that pipelines without reading makes us hold only one read buffer and one
-// socket's worth of answers. Rejected: a queue of answers that complete in any order, in which a request is answered
-// before the ones in front of it have run; and NIO's pipelining handler, which cannot take prebuilt bytes.
+// The next request waits until the one before it is answered. So pipelined answers need no reordering, a GET after a
+// SET sees that write, and a client that pipelines without reading makes us hold only one read buffer and one socket's
+// worth of answers. Rejected: a queue of answers that complete in any order, in which a request is answered before the
+// ones in front of it have run; and NIO's pipelining handler, which cannot take prebuilt bytes.
 
 import Gossip
 import NIOCore
@@ -18,7 +18,7 @@ final class HTTPConnection: TurnTaker {
   let reader: RequestReader
   let output = ConnectionOutput()
   private(set) var context: ChannelHandlerContext?
-  /// What the client may ask for.
+  /// Which limit the connection counts against, and so what the client may ask for.
   private(set) var admission = RequestCounts.Admission.dropped
   /// Its place in the table, while it has one.
   private(set) var place: (number: Int, client: ConnectionTable.Client)?
@@ -100,7 +100,7 @@ final class HTTPConnection: TurnTaker {
   func writabilityChanged() {
     lastMoved = clock.tick
     if let context { output.writabilityChanged(context) }
-    // We stopped writing ourselves, within a turn that would otherwise go on for megabytes, while the kernel takes answers.
+    // Ignore a change that our own writing caused, or a turn would go on for megabytes while the kernel takes answers.
     guard !output.isFlushing, !isAdvancing else { return }
     if output.isWritable { table.watchers.catchUp(id, backend) }
     advance()
@@ -118,10 +118,10 @@ final class HTTPConnection: TurnTaker {
 
   // MARK: How it ends
 
-  /// What the connection is doing, for the code that decides which connection must end.
+  /// What the connection is doing, for timeouts and eviction.
   var standing: ConnectionStanding {
-    // A client that waits for its turn is not silent; we are late. With a thousand clients that all ask for pages about
-    // all members, a turn can be a minute away.
+    // A client that awaits its turn is not idle; we are late. If a thousand clients ask for pages, that can take a
+    // minute.
     if isResting { return .busy }
     let standing = phase.standing(isWritable: output.isWritable, requestBegan: requestBegan, lastMoved: lastMoved)
     return standing == .busy && admission == .watcher ? .watching(since: lastMoved) : standing
@@ -136,7 +136,7 @@ final class HTTPConnection: TurnTaker {
     }
   }
 
-  /// Leaves its place to another connection at once. A client that is in the middle of a request learns why.
+  /// Closes at once, to make room for another connection. A client in the middle of a request learns why.
   func evict() {
     guard let context else { return }
     if case .unfinished = standing { refuse(limits.tooManyConnections) }
@@ -150,7 +150,7 @@ final class HTTPConnection: TurnTaker {
     if case .reading = phase, reader.isBetweenRequests { closeAfterWrites() }
   }
 
-  /// From now on the connection counts among these.
+  /// Changes which limit the connection counts against.
   func move(to kind: RequestCounts.Admission) {
     counts.leave(admission)
     admission = kind
@@ -196,7 +196,7 @@ final class HTTPConnection: TurnTaker {
     }
   }
 
-  /// Flushes what was written, ends what must end, and reads on. Called after everything that may affect these.
+  /// Flushes what was written, ends what must end, and resumes reading. Called after everything that may affect these.
   func settle() {
     guard let context else { return }
     output.flush(context)
@@ -215,7 +215,7 @@ final class HTTPConnection: TurnTaker {
     context.read()
   }
 
-  /// Answers a `GET` of the value, whose answer is already made, or any other request.
+  /// Answers a `GET` of the value with the prepared bytes, and any other request in the usual way.
   private func answer(_ request: FastPathRequest) {
     guard request == .get, !table.isDraining else { return answer(ParsedRequest(request)) }
     deliver(prepared.bytes(for: backend.published, commonFields: table.commonFields), .get, .ok, .keep)
@@ -270,9 +270,9 @@ final class HTTPConnection: TurnTaker {
     deliver(bytes, httpError.route, httpError.status, .close)
   }
 
-  /// The only exit for answers, except for streams, which begin in `hold`: counts the answer, writes it, and starts or ends
-  /// what follows.
-  /// - Parameter time: since the request was complete. Where none is given, looking at the clock would take longer.
+  /// The only exit for answers other than streams (see `hold`): counts the answer, writes it, and closes if need be.
+  /// - Parameter time: since the request was complete. The default is for answers that are quicker than reading the
+  ///   clock.
   private func deliver(
     _ bytes: ByteBuffer, _ route: Route, _ status: HTTPStatus, _ persistence: Persistence, after time: Duration? = .zero
   ) {
@@ -282,8 +282,8 @@ final class HTTPConnection: TurnTaker {
     if persistence == .close { closeAfterWrites() }
   }
 
-  /// Says goodbye after the last answer. We close our side once it is written; the other side closes when the client
-  /// does, or after a moment (see `HTTPLimits.lingerSeconds`).
+  /// Closes after the last answer. We close our side once it is written; the other side closes when the client does, or
+  /// after a moment (see `HTTPLimits.lingerSeconds`).
   func closeAfterWrites() {
     guard let context else { return }
     phase = .closing(isFlushed: false)

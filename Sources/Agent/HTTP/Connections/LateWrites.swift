@@ -1,14 +1,14 @@
-// Writes that a node reads late, because its process or its machine stood still.
+// Writes that a node reads late, because its process or its machine stalled.
 //
-// Their clients may have given up meanwhile, and written the same or something else on another node. Then the old write would
-// come last and win. So it is made only if its client is still there. Rejected: refusing all that waited, for a busy machine
-// may stand still for seconds too, while clients are patient.
+// Their clients may have given up meanwhile, and written the same or something else on another node. Then the old write
+// would come last and win. So we apply it only if its client is still there. Rejected: refusing every write that
+// waited, because a busy machine may also stall for seconds while its clients wait patiently.
 
 import NIOCore
 
-/// Decides whether writes that waited while the process stood still are made.
+/// Decides whether to apply writes that waited during a stall.
 enum LateWrites {
-  /// Makes a write that may have waited for long, unless its client has closed the connection.
+  /// Applies a write that may have waited a long time, unless its client has closed the connection.
   static func ask(_ request: RoutedRequest, knownTags: String?, of connection: HTTPConnection) {
     guard let loop = connection.context?.eventLoop else { return }
     let bound = NIOLoopBound(connection, eventLoop: loop)
@@ -22,6 +22,6 @@ enum LateWrites {
     }
   }
 
-  /// Time for the loop to look at its sockets again, where the end of the connection waits behind the request.
+  /// Time for the loop to check its sockets again, where the client's close may be queued behind the request.
   private static let recheckDelay: TimeAmount = .milliseconds(10)
 }

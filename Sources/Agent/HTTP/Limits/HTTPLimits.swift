@@ -7,13 +7,13 @@ import NIOHTTP1
 
 /// The bounds of the HTTP server. Users set the share of each client; only tests change the others.
 package struct HTTPLimits: Sendable {
-  /// Bytes of the request line, including empty lines before it. Our longest request, a notify with a fully encoded
-  /// name, has 300. This is half of what RFC 9112 (section 3) recommends, because our targets are numbers.
+  /// Bytes of the request line, including empty lines before it. Our longest line, a notify with a fully encoded name,
+  /// has 300 bytes. This is half of what RFC 9112 (section 3) recommends, because our targets are numbers.
   package var requestLine = 4096
   /// Bytes of all fields. Browsers send 1 to 2 KiB, or up to 8 with cookies for other ports of the host.
   package var fields = 16_384
-  /// Bytes of a body, including the framing of chunks. Only `/set` reads one, and needs twenty bytes. Clients may send one
-  /// anywhere, but a larger one is a mistake.
+  /// Bytes of a body, including the framing of chunks. Only `/set` reads one, and needs twenty bytes. Clients may send
+  /// one anywhere, but a larger one is a mistake.
   package var body = 65_536
   /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
   /// can hold each connection for this long.
@@ -21,8 +21,8 @@ package struct HTTPLimits: Sendable {
   /// Seconds after which a silent connection is closed. Notifies come every two seconds, and monitors every 15 to 60. A
   /// shorter time makes them reconnect; a longer one keeps the connections of clients that are gone.
   package var idleSeconds = 60
-  /// Seconds that a client has to read our last answer and close. If we closed with bytes of the client unread, the
-  /// kernel would reset the connection, and the answer might be lost on the way (RFC 9112, section 9.6).
+  /// Seconds that a client has to read our last answer and close. If we closed with input unread, the kernel would
+  /// reset the connection, and the answer might be lost on the way (RFC 9112, section 9.6).
   package var lingerSeconds = 2
   /// Open connections. A cluster of a hundred nodes and its monitors opens a few hundred. With more, one careless
   /// client could take the memory that the machine's other work needs.
@@ -32,13 +32,13 @@ package struct HTTPLimits: Sendable {
   /// that open as many as they can. With more, fewer such machines could crowd out the rest. But if all clients come
   /// through one proxy, they count as one machine, which needs a higher limit (`--connections-per-client`).
   package var connectionsPerClient = HTTPLimits.mostConnections / 16
-  /// Connections a second that machines with more than their share may open while there is no room. Each takes a tenth of a
-  /// millisecond, so these take a tenth of a core. With more, a crowd delays all others; with fewer, a proxy that leaves its
-  /// connections open cannot serve its clients.
+  /// Connections per second that machines with more than their share may open while there is no room. Each takes a
+  /// tenth of a millisecond, so these take a tenth of a core. With more, a crowd delays all others; with fewer, a proxy
+  /// that leaves its connections open cannot serve its clients.
   package var replacementsPerSecond = 1000
-  /// Connections above the limit, when all others are busy. They may ask `/livez` and `/readyz`, so that an orchestrator
-  /// does not kill a node for being popular; anything else gets a 503. Beyond these, connections are closed without a word,
-  /// or the refusals themselves would become a flood.
+  /// Extra connections above the limit, for when all others are busy. They may ask `/livez` and `/readyz`, so that an
+  /// orchestrator does not kill a node for being popular; anything else gets a 503. Beyond these, connections are
+  /// closed without an answer, or the refusals themselves would become a flood.
   package var guests = 64
   /// Connections that wait for a change, in addition to the others. Each costs 8 KB, and we write to it only when
   /// something changes, so a node can have more of them; with this many, a change takes a tenth of a second to reach
@@ -47,9 +47,9 @@ package struct HTTPLimits: Sendable {
   /// Fields of one request, as a bound on allocations. Browsers send 15.
   package var fieldCount = 100
 
-  /// Requests that one connection gets answered before all others on its loop get a turn; a page about all members
-  /// fills a turn by itself. Well-meaning clients pipeline fewer, and this many take less than a millisecond of the
-  /// loop. Between two turns there is a pause (`TurnQueue.pause`), so fewer would slow down a client that is alone.
+  /// How many of one connection's requests we answer before the others on its loop get a turn; a page about all members
+  /// fills a turn by itself. Well-meaning clients pipeline fewer, and this many take the loop less than a millisecond.
+  /// Between two turns there is a pause (`TurnQueue.pause`), so fewer would slow down a lone client.
   package var requestsPerTurn = 16
 
   /// Whether other machines may ask for traces, which say who said what to whom.
@@ -64,7 +64,7 @@ package struct HTTPLimits: Sendable {
     let spare = max(files - HTTPLimits.ownFiles, 2)
     connections = min(HTTPLimits.mostConnections, max(spare - guests - HTTPLimits.room, spare / 2))
     guests = min(guests, spare - connections)
-    // If files are scarce, connections that wait take the places of others.
+    // If files are scarce, watchers take their places from the ordinary connections.
     watchers = min(HTTPLimits.mostWatchers, max(spare - connections - guests - HTTPLimits.room, connections / 4))
     if watchers == connections / 4 { connections -= watchers }
     connectionsPerClient = perClient ?? max(connections / 16, 1)
@@ -72,11 +72,11 @@ package struct HTTPLimits: Sendable {
 
   private static let mostConnections = 1024
   private static let mostWatchers = 8192
-  /// Files that a node needs for itself: some twenty for its sockets, loops, log, look-ups and notifies. If it opened
-  /// more connections than the rest, the system would refuse to accept the next one. That client would wait and never
-  /// learn why, and the loop that accepts would wake up all the time.
+  /// Files that a node needs for itself: some twenty for its sockets, loops, log, look-ups and notifies. If connections
+  /// used these up, the system would refuse to accept the next one. That client would wait and never learn why, and the
+  /// loop that accepts would wake up all the time.
   private static let ownFiles = 32
-  /// Files left over if there are enough of them. If not, admitted connections and guests get half of the rest each.
+  /// Files to keep spare, if there are enough. If not, admitted connections and guests each get half of what is left.
   private static let room = 32
 }
 
@@ -105,7 +105,7 @@ extension HTTPLimits {
       retryAfter: 1)
   }
 
-  /// For a newcomer when no other connection can make way.
+  /// For a newcomer when no connection can be evicted.
   var tooManyGuests: HTTPError {
     HTTPError(
       .unavailable,
@@ -129,7 +129,7 @@ extension HTTPLimits {
   }
 
   /// If a body or its trailers have two faults, the decoder names one or the other, depending on how the bytes were
-  /// cut. The answer must not depend on that, so it names neither.
+  /// split. The answer must not depend on that, so it names neither.
   var malformedBody: HTTPError {
     HTTPError(.badRequest, "The body of this request does not match its head.")
   }
@@ -138,7 +138,7 @@ extension HTTPLimits {
   func httpError(for error: HTTPParserError) -> HTTPError? {
     switch error {
     case .invalidVersion: otherProtocol
-    // Where it wants "HTTP/", there is another protocol, or the rest of a target with a blank.
+    // Where the decoder expects "HTTP/", it found another protocol, or the rest of a target that contains a space.
     case .invalidConstant:
       HTTPError(.badRequest, "After its target, a request says HTTP/1.1 or HTTP/1.0; a blank in a target is %20.")
     // The bytes were counted before the decoder saw them.

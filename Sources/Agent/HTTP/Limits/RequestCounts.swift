@@ -1,7 +1,7 @@
 // Counts answered requests, by route and status, and open connections, on all loops together.
 //
-// One lock around one array takes tens of nanoseconds of a request's ten microseconds. Rejected: a counter for each loop,
-// which would be added up only for display.
+// One lock around one array takes tens of nanoseconds of a request's ten microseconds. Rejected: a counter for each
+// loop, which would be added up only for display.
 
 import Gossip
 import NIOConcurrencyHelpers
@@ -16,15 +16,14 @@ package final class RequestCounts: Sendable {
     var refused: UInt64 = 0
     /// How long answers took, by route.
     var times = [TimeHistogram](repeating: TimeHistogram(), count: Route.allCases.count)
-    /// The highest number of connections.
+    /// The limit on open connections.
     var limit = 0
   }
 
   /// What happens to a new connection.
   package enum Admission: Equatable, Sendable {
     case admitted
-    /// It is above the limit. It may ask whether the node lives and is ready; for anything else it hears that there is
-    /// no room.
+    /// It is above the limit. It may ask `/livez` and `/readyz`; anything else gets a 503.
     case guest
     /// It waits for a change. These have a limit of their own.
     case watcher
@@ -54,7 +53,7 @@ package final class RequestCounts: Sendable {
   /// Open connections, except guests and those that wait for a change.
   package var open: Int { state.withLockedValue { $0.open } }
 
-  /// Counts a connection in, if there is room for one of this kind.
+  /// Counts a new connection, if there is room for one of this kind.
   package func enter(_ admission: Admission, _ limits: HTTPLimits) -> Bool {
     state.withLockedValue { state in
       state.limit = limits.connections
@@ -68,10 +67,10 @@ package final class RequestCounts: Sendable {
     }
   }
 
-  /// There was no room for a new connection, so this one or another has to go.
+  /// Counts that there was no room for a new connection, so that it or another one has to be closed.
   func noteFull() { state.withLockedValue { $0.refused += 1 } }
 
-  /// Counts a connection out, by its admission.
+  /// Stops counting a connection of this kind.
   package func leave(_ admission: Admission) {
     state.withLockedValue { state in
       switch admission {
@@ -83,8 +82,8 @@ package final class RequestCounts: Sendable {
     }
   }
 
-  /// The counters for `/metrics`. A series appears with its first answer, because a hundred series of zeros would tell nobody
-  /// anything.
+  /// The counters for `/metrics`. A series appears with its first answer, because a hundred series of zeros would tell
+  /// nobody anything.
   package var metrics: [ShellMetric] {
     let now = state.withLockedValue { $0 }
     var metrics = [
@@ -125,7 +124,7 @@ package final class RequestCounts: Sendable {
 }
 
 extension Route {
-  /// The position among all, without a search.
+  /// The route's index in `allCases`, without a search.
   fileprivate var position: Int {
     switch self {
     case .get: 0

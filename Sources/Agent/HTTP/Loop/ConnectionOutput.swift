@@ -2,8 +2,8 @@
 //
 // Nearly always there is one answer, it is short, and the socket takes it at once. Then one `send` delivers it, instead
 // of NIO's queue of pending writes, which takes a third of the work for such a request outside of the kernel. NIO does
-// everything else: several answers at once (one `writev`), a full socket, a failed one. Rejected: copying the answers
-// to one read into one buffer, which gains nothing over `writev` and copies pages.
+// everything else: several answers at once (one `writev`), a full socket, a failed one. Rejected: copying all answers
+// for one read into a single buffer, which gains nothing over `writev` and copies pages.
 
 import NIOCore
 import Platform
@@ -15,9 +15,9 @@ final class ConnectionOutput {
   private(set) var isWritable = true
   /// Nothing has been written yet.
   private(set) var isUnused = true
-  /// Bytes are being flushed, so it means nothing that the socket takes more.
+  /// Whether a flush is under way. A change of writability means nothing during one.
   private(set) var isFlushing = false
-  /// The socket under the channel, which is a shorter way; nil before `open`, after `close`, and for channels without
+  /// The socket under the channel, for sending directly; nil before `open`, after `close`, and for channels without
   /// one.
   private var transport: SocketTransport?
   /// The written answer, as long as it is the only one.

@@ -12,7 +12,7 @@ final class SweepClock {
   /// Sweeps so far. This is the time in seconds during which the loop ran.
   private(set) var tick = 0
   private var timer: RepeatedTask?
-  /// When the last sweep was, and until when the loop reads what waited while it stood still. In microseconds since boot.
+  /// When the last sweep ran, and when the loop will have caught up after a stall. In microseconds since boot.
   private var (swept, caughtUp): (Int64, Int64) = (.max, 0)
 
   /// Calls back once a second.
@@ -29,18 +29,18 @@ final class SweepClock {
     swept = now
   }
 
-  /// Whether the loop stood still until just now, because the process or its machine was stopped. What it reads then may have
-  /// waited for as long.
+  /// Whether the loop has just come out of a stall, because the process or its machine was stopped. Input that it reads
+  /// now may have waited just as long.
   var hasStalled: Bool {
     let now = SystemClock.sinceBoot
     return now < caughtUp || now - swept > SweepClock.longestGap
   }
 
-  /// Two sweeps are a second apart, so the loop stood for a second at least. Few clients give up sooner. A busy loop is late by
-  /// milliseconds.
+  /// A longer gap between sweeps is a stall. Sweeps are a second apart, so the loop then stalled for at least a second,
+  /// and few clients give up sooner. A busy loop is late only by milliseconds.
   private static let longestGap: Int64 = 2_000_000
-  /// How long it takes to read what waited, new connections included. With less, an old request may pass for a new one on a busy
-  /// machine; with more, more new ones are taken for old, which delays them.
+  /// How long it takes to read the backlog after a stall, new connections included. With less, an old request may pass
+  /// for a new one on a busy machine; with more, additional new ones are mistaken for old, which delays them.
   private static let backlog: Int64 = 2_000_000
 
   func stop() { timer?.cancel() }

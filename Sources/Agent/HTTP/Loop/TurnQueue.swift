@@ -17,12 +17,12 @@ final class TurnQueue {
   private var waiting = CircularBuffer<any TurnTaker>()
   private var isTurnDue = false
 
-  /// The pause between two turns. It must still be in the future when the loop checks its timers, a few microseconds
-  /// later, or the loop would go on without a look at its sockets. A longer pause only slows down clients that
-  /// pipeline.
+  /// The pause between two turns. Its end must still be in the future when the loop checks its timers, a few
+  /// microseconds later, or the loop would go on without checking its sockets. A longer pause only slows down clients
+  /// that pipeline.
   static let pause: TimeAmount = .microseconds(100)
 
-  /// Gives the connection another turn, after all that are waiting already and whatever else the loop must do.
+  /// Gives the connection another turn, after those already waiting and after whatever else the loop must do.
   func enqueue(_ connection: any TurnTaker, on loop: any EventLoop) {
     waiting.append(connection)
     scheduleTurn(on: loop)

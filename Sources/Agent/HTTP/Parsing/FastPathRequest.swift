@@ -4,7 +4,7 @@
 // So the connection remembers what the decoder said about the fields of such a request, and compares the next request:
 // its line with the few forms below, its fields with the remembered ones. That is a thirtieth of the work of decoding.
 // Anything that does not match in every byte goes to the decoder, which alone decides what fields mean. Tests and the
-// fuzzer compare both ways. Rejected: remembering the last head as a whole, which `/set` with a new value each time
+// fuzzer compare both paths. Rejected: remembering the last head as a whole, which `/set` with a new value each time
 // never repeats; and a matcher that also judges fields, which would be a second opinion on what a request is.
 
 import Platform
@@ -15,10 +15,10 @@ enum FastPathRequest: Equatable {
   case set(Int64)
 
   /// Reads the request line at the front of these bytes.
-  /// - Returns: the request and the length of its line, with the line end; nil for every other line, including those that only
-  ///   the decoder can judge.
+  /// - Returns: the request and the length of its line, with the line end; nil for every other line, including those
+  ///   that only the decoder can judge.
   static func line(_ bytes: Span<UInt8>) -> (request: FastPathRequest, length: Int)? {
-    // The shortest line with a value. Anything shorter is either `GET /get` or incomplete.
+    // The shortest line on the fast path. Anything shorter is incomplete, or some other request.
     guard bytes.count >= getLine.count else { return nil }
     if starts(bytes, at: 0, with: getLine) { return (.get, getLine.count) }
     for start in setStarts where starts(bytes, at: 0, with: start) {
@@ -30,7 +30,7 @@ enum FastPathRequest: Equatable {
     return nil
   }
 
-  /// The command, as its route gives it.
+  /// The command that routing would give for this request.
   var command: Command {
     switch self {
     case .get: .get

@@ -1,9 +1,9 @@
 // Finds where one request's head ends, and whether it is too long.
 //
-// NIO's decoder takes all bytes that it gets. It cannot say where in them a request began or how long its line was, and
-// it cannot stop behind it. So each head is measured here first, and handed over alone. The scanner decides nothing
-// else: the decoder says what a head means, and if the two disagree about its end, the request is refused. Rejected:
-// limits on what was decoded, which see neither padding nor a head that has not ended yet.
+// NIO's decoder consumes every byte that it gets. It cannot say where in them a request began or how long its line was,
+// and it cannot stop at the end of a request. So each head is measured here first, and handed over alone. The scanner
+// decides nothing else: the decoder says what a head means, and if the two disagree about its end, the request is
+// refused. Rejected: limits on what was decoded, which see neither padding nor a head that has not ended yet.
 
 /// Finds the end of one head in bytes that arrive piece by piece. Call `scan` again with the same bytes once there are
 /// more.
@@ -29,8 +29,8 @@ struct HeadScanner {
   private var lineStart = 0
   /// Where the fields begin; nil within the request line.
   private var fieldsStart: Int?
-  /// The tabs behind fields' values. They mean as little as blanks (RFC 9110, section 5.5), but the decoder takes them for a
-  /// part of the value.
+  /// The positions of tabs after field values. They mean no more than spaces (RFC 9110, section 5.5), but the decoder
+  /// treats them as part of the value.
   private(set) var tabs: [Int] = []
 
   init(limits: HTTPLimits) {
@@ -38,7 +38,7 @@ struct HeadScanner {
     fieldsLimit = limits.fields
   }
 
-  /// Forgets the head, for the next one.
+  /// Forgets this head, to be ready for the next one.
   mutating func reset() {
     scanned = 0
     lineStart = 0
@@ -58,7 +58,7 @@ struct HeadScanner {
     return overLimit ?? .incomplete
   }
 
-  /// At a line feed, which has just been passed.
+  /// Handles the end of a line, just after its line feed.
   private mutating func endLine(_ bytes: Span<UInt8>) -> Finding? {
     let length = scanned - 1 - lineStart
     let isEmpty = length == 0 || length == 1 && bytes[lineStart] == UInt8(ascii: "\r")
@@ -71,7 +71,7 @@ struct HeadScanner {
     return nil
   }
 
-  /// Looks from the end of a field's line for tabs before anything else.
+  /// Notes the tabs in the trailing whitespace of a field's line.
   private mutating func noteTabs(_ bytes: Span<UInt8>) {
     var index = scanned - 2
     if bytes[index] == UInt8(ascii: "\r") { index -= 1 }
@@ -100,8 +100,8 @@ struct HeadScanner {
     return head[end - 8] == UInt8(ascii: "H") && head[end - 7] == UInt8(ascii: "T")
   }
 
-  /// Methods are words in capitals, and line ends may precede them. Otherwise the server would wait in vain for the
-  /// rest of anything else, such as the start of a TLS session.
+  /// Whether a request can begin with this byte: methods are upper-case, and line ends may precede them. Without this
+  /// check the server would wait in vain for the rest of other input, such as a TLS handshake.
   private static func canBegin(_ byte: UInt8) -> Bool {
     switch byte {
     case UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "\r"), UInt8(ascii: "\n"): true

@@ -26,7 +26,7 @@ struct KnownFields {
   }
 
   /// Keeps the fields of a head that was a complete request, if the fast path knows it and the decoder agreed: a plain
-  /// request for text, on a connection that stays.
+  /// request for text, on a connection that stays open.
   mutating func remember(_ head: ByteBuffer, _ parsed: ParsedRequest) {
     guard let (request, lineLength) = FastPathRequest.line(head.readableBytesUInt8Span),
       parsed == ParsedRequest(request, parsed.rights),

@@ -1,8 +1,8 @@
 // The meaning of a decoded head: what it asks for, what follows it, and what happens to the connection.
 //
-// It depends only on the head's bytes, and all but the command depends only on the fields, so a connection may keep
-// what its fields meant (see `KnownFields`). To decide whether a request belongs on the fast path, we compare the whole
-// of it: a list of what makes a request plain would miss the field that somebody adds next year.
+// The meaning depends only on the head's bytes, and all but the command depends only on the fields, so a connection may
+// keep what its fields meant (see `KnownFields`). To decide whether a request belongs on the fast path, we compare the
+// whole `ParsedRequest`: a list of what makes a request plain would miss the field that somebody adds next year.
 
 import Gossip
 import NIOHTTP1
@@ -26,20 +26,20 @@ struct ParsedRequest: Equatable {
   let awaitsContinue: Bool
   /// The stamps that the client already has, from `If-None-Match`.
   let knownTags: String?
-  /// It has an If-Match, which a read ignores and a write refuses.
+  /// Whether the request has an If-Match, which a read ignores and a write refuses.
   let hasIfMatch: Bool
   /// What a browser said. The same fields may be right for one command and wrong for another.
   let browser: BrowserFields
   /// What the client may do.
   let rights: AccessRights
 
-  /// Whether the answer is made for this request, with a line or more for each member.
+  /// Whether the answer is built for this request and has at least a line for each member.
   var isPage: Bool {
     guard case .success(let request) = outcome else { return false }
     return [.members, .metrics, .page].contains(request.command)
   }
 
-  /// Whether it only asks whether the node is well.
+  /// Whether the request only asks whether the node is healthy.
   var isProbe: Bool {
     guard case .success(let request) = outcome else { return false }
     return request.command == .livez || request.command == .readyz
@@ -69,8 +69,8 @@ struct ParsedRequest: Equatable {
     let httpError = ParsedRequest.httpError(head, fields)
     let (framing, badLength) = ParsedRequest.framing(fields)
     self.framing = framing
-    // The client offers or asks for a second protocol, at which the decoder stops; or only the decoder knows the end of
-    // the body, and it may have taken bytes of the next request; or the head is suspect.
+    // Close if the client offers or asks for another protocol, which stops the decoder; if only the decoder knows where
+    // the body ends, as it may have consumed bytes of the next request; or if the head is suspect.
     let mustEnd = head.method == .CONNECT || fields.upgrade || framing == .chunked || httpError != nil || badLength
     if mustEnd || !head.isKeepAlive {
       persistence = .close
@@ -86,7 +86,7 @@ struct ParsedRequest: Equatable {
     }
   }
 
-  /// It is not to be carried out after all.
+  /// Refuses the request after all.
   mutating func refuse(_ httpError: HTTPError) { outcome = .failure(httpError) }
 
   /// Takes the body, which matters to a write whose target has no value.
@@ -134,13 +134,14 @@ struct ParsedRequest: Equatable {
 
   /// What is wrong with a head, whatever its target.
   private static func httpError(_ head: HTTPRequestHead, _ fields: RequestFields) -> HTTPError? {
-    // RFC 9112, section 3.2: refuse several Host fields, and HTTP/1.1 without one, because the target is then ambiguous.
+    // RFC 9112, section 3.2: refuse several Host fields, and HTTP/1.1 without one, because the target is then
+    // ambiguous.
     if fields.hosts.count > 1 || fields.hosts.isEmpty && head.version != .http1_0 {
       return HTTPError(.badRequest, "A request has exactly one Host field, and this one has \(fields.hosts.count).")
     }
     // Some probes send an empty one, which is a valid value (RFC 9110, section 7.2).
     let named = fields.hosts.filter { !$0.isEmpty } + [RequestTarget.authority(head.uri)].compactMap(\.self)
-    // This does not repeat the host, because a token may stand before it, as passwords do in a URL.
+    // The error does not repeat the host, because a token may precede it, as passwords do in a URL.
     guard named.allSatisfy({ Authority($0) != nil }) else {
       return HTTPError(
         .badRequest, "A request names its host as in node1:8080 or [fd00::1]:8080, and this one does not.")

@@ -6,15 +6,15 @@ import NIOCore
 struct RequestBody {
   private var bytes: [UInt8] = []
 
-  /// A value, some blanks, and enough of anything else to repeat it in an answer.
+  /// Room for a value, some whitespace, and enough of anything else to quote it in an answer.
   private static let longest = ForeignText.shown + 1
 
   mutating func take(_ more: ByteBuffer) {
     bytes += more.readableBytesView.prefix(RequestBody.longest - bytes.count)
   }
 
-  /// Without the blanks and line ends around it, which files and shells add. Nil if it is too long to be a value: the part that
-  /// is here may look like one.
+  /// The body without the surrounding whitespace that files and shells add. Nil if it is too long to be a value: the
+  /// part that we kept might look like one.
   var text: String? {
     guard bytes.count < RequestBody.longest else { return nil }
     let isBlank = { (byte: UInt8) in " \t\r\n".utf8.contains(byte) }

@@ -17,7 +17,7 @@ struct RequestFields {
   private(set) var ifNoneMatch: String?
   private(set) var hasIfMatch = false
   private(set) var authorization: [String] = []
-  /// What shows that a notify comes from a member (see `NotifySignatures`).
+  /// The proof that a notify comes from a member (see `NotifySignatures`).
   private(set) var signature: String?
   /// How long the client would wait for an answer, from Prefer.
   private(set) var wait: Duration?

@@ -18,7 +18,7 @@ final class RequestReader {
     case request(ParsedRequest)
     /// This request is complete too, and was recognised by its bytes.
     case fastPath(FastPathRequest)
-    /// The input is an error, and nobody knows where the next request would begin.
+    /// The input is invalid, and nobody knows where the next request would begin.
     case failed(HTTPError)
   }
 
@@ -27,14 +27,14 @@ final class RequestReader {
   private let access: CurrentAccess
   private var scanner: HeadScanner
   private var known = KnownFields()
-  /// Off only in tests that compare both ways.
+  /// Off only in tests that compare both paths.
   private let usesFastPath: Bool
   private var decoded = DecodedRequest()
-  /// Input that is not used yet.
+  /// Input that has not been consumed yet.
   private var input = ByteBuffer()
-  /// The request whose body is being skipped, and how many bytes of it may still come.
+  /// The request whose body is being read, and how many bytes of it may still come.
   private var body: (request: ParsedRequest, room: Int)?
-  /// The decoder's complaint.
+  /// The error that the decoder reported.
   private var failure: HTTPError?
 
   init(limits: HTTPLimits, browsers: BrowserRules, access: CurrentAccess, usesFastPath: Bool) {
@@ -48,15 +48,15 @@ final class RequestReader {
   /// Whether nothing of a request has arrived.
   var isBetweenRequests: Bool { body == nil && !hasBytes }
 
-  /// Whether bytes wait here.
+  /// Whether any bytes are waiting.
   var hasBytes: Bool { input.readableBytes > 0 }
 
   func takeIn(_ bytes: consuming ByteBuffer) {
     if hasBytes { input.writeBuffer(&bytes) } else { input = bytes }
   }
 
-  /// The rules have changed, so the same fields may mean something else. A request that is still arriving was judged by the old
-  /// rules, and nobody kept its fields.
+  /// The rules have changed, so the same fields may mean something else. A request that is still arriving was judged by
+  /// the old rules, and nobody kept its fields.
   func accessChanged() {
     known = KnownFields()
     body?.request.refuse(
@@ -75,7 +75,7 @@ final class RequestReader {
     if failure == nil { failure = limits.httpError(for: error) }
   }
 
-  /// Reads on. Call it again until the result is incomplete.
+  /// Reads the next request. Call it again until the result is incomplete.
   /// - Parameter decode: feeds the decoder, which calls `take` and `fail` before this returns.
   func next(decode: (ByteBuffer) -> Void) -> Reading {
     // The channel reuses a read buffer if nobody else holds it.
@@ -95,7 +95,7 @@ final class RequestReader {
     }
   }
 
-  /// - Parameter tabs: where a tab means no more than a blank.
+  /// - Parameter tabs: the positions of tabs to replace with spaces.
   private func readHead(length: Int, tabs: [Int], _ decode: (ByteBuffer) -> Void) -> Reading {
     guard var bytes = input.readSlice(length: length) else { return .incomplete }
     for tab in tabs { bytes.setInteger(UInt8(ascii: " "), at: bytes.readerIndex + tab) }
@@ -103,7 +103,7 @@ final class RequestReader {
     decode(bytes)
     if let failure { return .failed(failure) }
     guard let head = decoded.head, !decoded.isTooMuch else { return .failed(limits.malformed) }
-    // The decoder also takes the protocols that only look like HTTP.
+    // The decoder also accepts protocols that only look like HTTP.
     guard HeadScanner.isHTTP(bytes.readableBytesUInt8Span) else { return .failed(limits.otherProtocol) }
     let request = ParsedRequest(head, browsers, access.rules)
     if decoded.hasEnded {
@@ -123,13 +123,13 @@ final class RequestReader {
     return request.awaitsContinue ? .awaitsContinue : .incomplete
   }
 
-  /// Gives the decoder the body, whose end only it knows, and nothing behind it if the length is known.
+  /// Feeds the body to the decoder, which alone knows where it ends. If the length is known, feeds nothing beyond it.
   private func readBody(of request: consuming ParsedRequest, room: Int, _ decode: (ByteBuffer) -> Void) -> Reading {
     let length = min(room, input.readableBytes)
     guard let bytes = input.readSlice(length: length) else { return .incomplete }
     decode(bytes)
-    // This comes first: what the decoder thinks of bytes after the last chunk says nothing against the request before
-    // them, and the answer must not depend on whether they arrived with it. It is the last answer either way.
+    // This comes first: a decoder error in bytes after the last chunk does not invalidate the request before them, and
+    // the answer must not depend on whether they arrived with it. It is the last answer either way.
     if decoded.hasEnded {
       body = nil
       request.take(decoded.body)
@@ -157,7 +157,7 @@ private struct DecodedRequest {
     case .head(let head):
       isTooMuch = self.head != nil
       self.head = head
-    // The decoder reads on behind a chunked body, and what comes there belongs to another request.
+    // The decoder keeps reading after a chunked body, but what follows belongs to another request.
     case .body(let bytes): if !hasEnded { body.take(bytes) }
     case .end: hasEnded = true
     }

@@ -1,9 +1,9 @@
 // The host and port that a request is for, as its Host field or its target names them.
 //
-// A proxy in front may use this text to decide whom a request is for, so we refuse a text that two readers may
-// understand in two ways (RFC 9112, section 3.2). Rejected: taking anything, because every name leads to the same
-// value. Then the rules for browsers, which depend on the host, would depend on how this server reads what a browser
-// would never send.
+// A proxy in front may use this text to decide whom a request is for, so we refuse a text that two parsers might read
+// differently (RFC 9112, section 3.2). Rejected: accepting anything, because every name leads to the same value. Then
+// the rules for browsers, which depend on the host, would depend on how this server reads what a browser would never
+// send.
 
 import Gossip
 
@@ -45,8 +45,8 @@ struct Authority: Equatable {
   /// Whether this is an address, so that no name server decides where it leads.
   var isNumeric: Bool { Address(ip: host, port: 1) != nil }
 
-  /// A registered name (RFC 3986, section 3.2.2) may have more characters than any host's name uses. Encoded ones would
-  /// be a second spelling of the same name, and no client sends them.
+  /// Whether this is a host name. RFC 3986 (section 3.2.2) allows more characters than real names use. Percent-encoded
+  /// ones would be a second spelling of the same name, and no client sends them.
   private static func isName(_ text: Substring) -> Bool {
     text.utf8.allSatisfy { byte in
       (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || isDigit(byte) || "-._~".utf8.contains(byte)

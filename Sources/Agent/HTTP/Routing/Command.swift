@@ -5,9 +5,9 @@ package import Gossip
 /// What a client wants.
 package enum Command: Equatable, Sendable {
   case get
-  /// The value once it is greater than this stamp, or after this time the answer that it is not.
+  /// The value, as soon as the stamp is greater than this one; or "not modified" after this time.
   case poll(after: Stamp, for: Duration)
-  /// Each new value from now on, beginning with what comes after this stamp, and more if wanted.
+  /// Each new value after this stamp, and other news if the client wants it.
   case watch(after: Stamp?, News)
   case set(Int64)
   /// A write whose target has no value. The body may have it.
@@ -19,7 +19,7 @@ package enum Command: Equatable, Sendable {
   case metrics
   /// An overview, for people at a terminal or in a browser.
   case summary, page
-  /// The page without what it shows, for somebody who has yet to give a token.
+  /// The page without data, for a client that has yet to give a token.
   case lockedPage
   case openapi
   /// What the node did lately.

@@ -7,10 +7,10 @@ package struct CopiesWanted: Equatable, Sendable {
   package var goal: CopyGoal
   package var time: Duration
 
-  /// Short enough for people to wait, and long enough to notice dead members.
+  /// The default timeout: short enough for people to wait, and long enough to notice dead members.
   static let usualTime: Duration = .seconds(2)
 
-  /// How many members must hold a write before it is answered, and for how long to wait for them.
+  /// Reads how many members must hold a write before it is answered, and how long to wait for them.
   static func of(_ target: RequestTarget, form: Form) throws(HTTPError) -> CopiesWanted? {
     guard let text = target.parameter("wait") else {
       guard target.parameter("timeout") == nil else {

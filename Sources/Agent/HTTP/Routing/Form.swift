@@ -14,7 +14,7 @@ package enum Form: Equatable, Sendable {
     }
   }
 
-  /// Whether the client shows pages: every browser names their type when it opens an address.
+  /// Whether the client wants a page: every browser accepts `text/html` when it opens an address.
   static func isPage(_ target: RequestTarget, accept: String?) -> Bool {
     target.parameter("format") == nil && names(["text/html"], in: accept)
   }

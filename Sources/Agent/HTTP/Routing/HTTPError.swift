@@ -10,7 +10,7 @@ package struct HTTPError: Error, Equatable, Sendable {
   package var allow: String?
   /// Seconds after which to try again, for 503.
   package var retryAfter: Int?
-  /// How to prove who one is, for 401.
+  /// The `WWW-Authenticate` challenge, for 401.
   package var challenge: String?
 
   package init(

@@ -25,8 +25,8 @@ struct RequestTarget {
     }
   }
 
-  /// The host and port of a target in absolute form, as written; nil for other forms. They count instead of the Host
-  /// field (RFC 9112, section 3.2.2).
+  /// The host and port of a target in absolute form, as written; nil for other forms. They override the Host field
+  /// (RFC 9112, section 3.2.2).
   static func authority(_ target: String) -> String? {
     guard isAbsolute(target[...]) else { return nil }
     return String(target.dropFirst(scheme.utf8.count).prefix { $0 != "/" && $0 != "?" && $0 != "#" })
@@ -43,8 +43,8 @@ struct RequestTarget {
     parameters.first { $0.name == name }?.value
   }
 
-  /// The first parameter with none of these names. A request may ask for a guarantee, so a mistyped parameter must not be
-  /// ignored.
+  /// The first parameter with none of these names. A request may ask for a guarantee, so a mistyped parameter must not
+  /// be ignored.
   func unknownParameter(among names: [String]) -> String? {
     parameters.first { !names.contains($0.name) && !$0.name.isEmpty }?.name
   }
@@ -62,7 +62,7 @@ struct RequestTarget {
   }
 
   private static func split(_ text: Substring, at separator: Unicode.Scalar) -> (Substring, Substring?) {
-    // Bytes, not characters: a combining mark behind the separator must not hide it.
+    // Bytes, not characters: a combining mark after the separator must not hide it.
     let separator = UInt8(truncatingIfNeeded: separator.value)
     guard let index = text.utf8.firstIndex(of: separator) else { return (text, nil) }
     return (text[..<index], text[text.utf8.index(after: index)...])

@@ -32,7 +32,7 @@ package enum Route: String, CaseIterable, Sendable {
     }
   }
 
-  /// Those whose path is their name.
+  /// The routes whose path is their name.
   private static let plain: [Route] = [.get, .members, .watch, .livez, .readyz, .metrics, .trace]
 
   /// How the path begins.
@@ -46,8 +46,8 @@ package enum Route: String, CaseIterable, Sendable {
 
   /// The methods that it takes.
   ///
-  /// GET writes because it did in the original and every reader of the tutorial types it. HEAD never writes, because crawlers
-  /// and monitors send it in the belief that it is harmless.
+  /// GET writes because it did in the original and every reader of the tutorial types it. HEAD never writes, because
+  /// crawlers and monitors send it in the belief that it is harmless.
   package var methods: [String] {
     switch self {
     case .set: ["GET", "POST", "PUT", "OPTIONS"]

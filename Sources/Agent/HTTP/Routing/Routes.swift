@@ -55,7 +55,7 @@ package enum Routes {
       route: route, form: form, allow: list)
   }
 
-  /// Does not repeat the target, in which somebody may have put a token.
+  /// The error for an unknown path. It does not repeat the target, which might contain a token.
   private static func unknownPath(form: Form) -> HTTPError {
     HTTPError(
       .notFound,
@@ -63,7 +63,7 @@ package enum Routes {
         + "/readyz, /metrics, /trace, /openapi.json and /.", form: form)
   }
 
-  /// Without a value in its target, a GET has none at all.
+  /// Whether the target is `/set` without a value. GET cannot use that, because it has no body either.
   private static func isBareWrite(_ target: RequestTarget) -> Bool { target.segments == ["set"] }
   private static let bareWriting = ["POST", "PUT", "OPTIONS"]
 
@@ -92,7 +92,7 @@ package enum Routes {
       throw HTTPError(
         .badRequest, "A notify waits for no copies: leave wait= out, or write with /set.", route: .notify, form: form)
     }
-    // We cut a long name instead of refusing it, because it is no reason to lose the value that comes with it.
+    // We truncate a long name instead of refusing it: a name is no reason to lose the value that comes with it.
     let notifier = ForeignText.prefix(target.parameter("notifier") ?? "", bytes: Wire.maximumName)
     return RoutedRequest(command: .notify(stamp, try lineage(target, form: form), by: notifier), form: form)
   }
@@ -101,7 +101,7 @@ package enum Routes {
   private static func routeRead(
     _ target: RequestTarget, isHead: Bool, form: Form
   ) throws(HTTPError) -> RoutedRequest {
-    // A crawler that follows a link with HEAD changes nothing.
+    // A crawler that follows a link with HEAD must change nothing.
     let seen = isHead ? nil : try known("seen", to: target, .get, form)
     guard let after = try known("after", to: target, .get, form) else {
       guard target.parameter("wait") == nil else {
@@ -135,7 +135,7 @@ package enum Routes {
     return ReplayWanted(last: time, about: about)
   }
 
-  /// What people mean by "just now", and short enough to read.
+  /// The default length of a trace: what people mean by "just now", and short enough to read.
   private static let usualTrace: Duration = .seconds(60)
   /// The longest time that a node remembers.
   private static let longestTrace: Duration = .seconds(600)
@@ -197,7 +197,7 @@ package enum Routes {
     return Stamp(generation: generation, value: value)
   }
 
-  /// The original program and people send none, so then the lineage is unknown.
+  /// The lineage of a notify; unknown if there is none, as in notifies from people and from the original program.
   private static func lineage(_ target: RequestTarget, form: Form) throws(HTTPError) -> Lineage {
     guard let text = target.parameter("lineage") else { return .unknown }
     guard let lineage = Lineage(text: text) else {

@@ -1,14 +1,14 @@
-// How long a client is ready to wait for an answer.
+// How long a client is willing to wait for an answer.
 
 /// Reads the times of `?wait=`, `?timeout=` and `Prefer: wait=`.
 enum WaitTime {
-  /// More than proxies wait by default (a minute), but not so long that nobody remembers who asked.
+  /// The longest wait: more than proxies allow by default (a minute), but not so long that nobody remembers who asked.
   static let longest: Duration = .seconds(300)
 
   private static let units: [(name: String, milliseconds: Int64)] = [("ms", 1), ("s", 1000), ("m", 60_000)]
 
-  /// `30s`, `500ms`, `2m`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything else, and for more
-  /// than `longest`.
+  /// `30s`, `500ms`, `2m`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything else, and for
+  /// more than `longest`.
   static func parse(_ text: String, longest: Duration = longest) -> Duration? {
     let unit = units.first { text.hasSuffix($0.name) } ?? ("", 1000)
     let digits = text.dropLast(unit.name.utf8.count)

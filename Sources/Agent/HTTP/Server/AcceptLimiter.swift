@@ -1,18 +1,18 @@
 // Turns newcomers away before they cost much.
 //
-// While there is no room, each newcomer takes another connection's place. That takes a tenth of a millisecond, and whoever
-// connects meanwhile waits in the kernel's queue. A crowd of 10,000 clients that all come back after a second would keep that
-// queue full: an answer to somebody else took 0.15 s, because a thousand of the crowd went first. So machines that have more than
-// their share get only so many places a second. Further connections from there are closed at once, which costs less.
-// But an orchestrator's probes may come from the same address, through the same gateway, and it would kill a node that does not
-// answer them. So we look at the first bytes: a request for /livez or /readyz gets in, unless it comes late.
-// Rejected: a shorter queue. What does not fit into it waits for a whole second, whoever it is.
+// While there is no room, each newcomer evicts another connection. That takes a tenth of a millisecond, and clients
+// that connect meanwhile wait in the kernel's queue. A crowd of 10,000 clients that all come back after a second would
+// keep that queue full: another client's answer took 0.15 s, because a thousand of the crowd went first. So we
+// rate-limit machines that have more than their share, and close their excess connections at once, which costs less.
+// But an orchestrator's probes may come from the same address, through the same gateway, and it would kill a node that
+// does not answer them. So we look at the first bytes: a request for /livez or /readyz gets in, unless it comes late.
+// Rejected: a shorter queue. Any client that does not fit into it waits for a whole second.
 
 import Gossip
 import NIOCore
 import Platform
 
-/// Closes connections of greedy machines that come too fast while there is no room. Belongs to the listener's channel.
+/// Rate-limits connections from greedy machines while there is no room. Belongs to the listener's channel.
 final class AcceptLimiter: ChannelInboundHandler {
   typealias InboundIn = any Channel
   typealias InboundOut = any Channel
@@ -67,13 +67,13 @@ final class AcceptLimiter: ChannelInboundHandler {
 
   private static let starts = [Array("GET /livez".utf8), Array("GET /readyz".utf8)]
   private static let longestStart = 11
-  /// A client that connects to ask sends its request at once. With more, a crowd of 10,000 of which a third says nothing fills the
-  /// places for those that wait, and probes are turned away for lack of one: with 20 ms one of a thousand, with 50 ms one of two
-  /// hundred, with this none of 5,800.
+  /// How long to wait for the first bytes; a real client sends its request at once. With a longer wait, a crowd of
+  /// 10,000, a third of it silent, fills the waiting places, and probes are turned away: one in a thousand with 20 ms,
+  /// one in two hundred with 50 ms, and none of 5,800 with this.
   private static let retryDelay: TimeAmount = .milliseconds(5)
 
-  /// The channel itself learns its client's address only after it is registered. On another loop than the listener's it passes,
-  /// because its machine is counted there.
+  /// Whether the newcomer's machine has more than its share. We ask the channel's core, because the channel learns the
+  /// address only once it is registered. A newcomer on another loop passes, because its machine is counted there.
   private func isGreedy(_ newcomer: any Channel) -> Bool {
     guard newcomer.eventLoop.inEventLoop, let address = try? newcomer._channelCore.remoteAddress0() else {
       return false

@@ -1,8 +1,8 @@
-// Lets a listener rest when no file is free for the next connection.
+// Pauses a listener when no file descriptor is free for the next connection.
 //
-// The connection stays in the kernel's queue, so the loop would be woken for it again and again, and spend a whole core on
-// failures. Rejected: NIO's `AcceptBackoffHandler`. It delays the next read that somebody requests, and after a failed
-// accept nobody requests one.
+// The connection stays in the kernel's queue, so the loop would be woken for it again and again, and spend a whole core
+// on failures. Rejected: NIO's `AcceptBackoffHandler`. It delays the next read that somebody requests, and after a
+// failed accept nobody requests one.
 
 import NIOCore
 import Platform
@@ -11,7 +11,8 @@ import Platform
 final class AcceptPause: ChannelInboundHandler {
   typealias InboundIn = any Channel
 
-  /// With a tenth of a second, there are ten attempts a second, and a client waits no longer than that once a file is free.
+  /// With a tenth of a second, there are ten attempts a second, and a client waits no longer than that once a
+  /// descriptor is free.
   static let time: TimeAmount = .milliseconds(100)
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {

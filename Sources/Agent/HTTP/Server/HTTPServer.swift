@@ -31,7 +31,7 @@ package final class HTTPServer: Sendable {
   ///   - address: where to listen; port 0 takes any free one.
   ///   - browsers: what browsers may ask.
   ///   - access: what clients may do.
-  ///   - isOpen: whether it serves at once. If not, clients can connect, and wait until `open`.
+  ///   - isOpen: whether to serve at once. If not, clients can connect, but they wait until `open`.
   ///   - group: the loops for connections. One is enough: two loops on two cores were slower.
   /// - Throws: the socket's error, usually `EADDRINUSE`.
   package static func bind(
@@ -43,7 +43,7 @@ package final class HTTPServer: Sendable {
     let bootstrap = ServerBootstrap(group: group)
       // A restarted node must not wait until the system forgets its old connections.
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-      // The queue of connections to accept: a burst of as many as may be open.
+      // The accept queue holds a burst of as many connections as may be open.
       .serverChannelOption(.backlog, value: Int32(clamping: limits.connections))
       .serverChannelOption(.autoRead, value: isOpen)
       .serverChannelInitializer { channel in
@@ -54,11 +54,11 @@ package final class HTTPServer: Sendable {
           try channel.pipeline.syncOperations.addHandler(limiter)
         }
       }
-      // Answers leave at once. Each is written as a whole, so there is nothing to collect.
+      // Send answers at once. Each is written as a whole, so there is nothing to coalesce.
       .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
       // A client that sends a request and then closes its sending side still gets the answer.
       .childChannelOption(.allowRemoteHalfClosure, value: true)
-      // The connection requests each read itself, which is shorter than the channel's way through all handlers.
+      // The connection requests each read itself, which saves the channel's trip through all handlers.
       .childChannelOption(.autoRead, value: false)
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
@@ -78,13 +78,13 @@ package final class HTTPServer: Sendable {
     }
   }
 
-  /// Serves those who have been waiting, and all others.
+  /// Starts to serve, beginning with the clients that have been waiting.
   func open() {
     // This fails only if the listener is closed, and then nobody waits.
     listener.setOption(.autoRead, value: true).whenFailure { _ in }
   }
 
-  /// From now on these rules count.
+  /// Applies these rules from now on.
   func change(_ access: AccessRules) {
     for table in tables { table.eventLoop.execute { table.value.change(access) } }
   }
@@ -95,8 +95,9 @@ package final class HTTPServer: Sendable {
   /// Open connections.
   package var openConnections: Int { counts.open }
 
-  /// Stops. It accepts nobody from now on, answers the requests in progress (the last one on each connection with
-  /// `Connection: close`), and after this time closes what is still open. It returns when everything is closed.
+  /// Stops the server. It accepts no more connections, answers the requests in progress (the last one on each
+  /// connection with `Connection: close`), and closes whatever is still open after this time. Returns when everything
+  /// is closed.
   package func drain(within time: Duration) async {
     // An error means that it is closed already, which is fine.
     try? await listener.close().get()

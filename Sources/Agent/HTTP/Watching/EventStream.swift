@@ -1,4 +1,4 @@
-// One client that watches, with an answer that does not end.
+// One watching client, and its answer that never ends.
 //
 // Nothing is queued for it. It gets the newest value when that changes, and when it has read what we sent; it never
 // sees values that were replaced in between. So a client that does not read costs no more than one that does.
@@ -10,14 +10,14 @@ import NIOCore
 final class EventStream {
   private let context: ChannelHandlerContext
   private let output: ConnectionOutput
-  /// Whether the client knows chunks. Otherwise the answer ends with the connection.
+  /// Whether the client understands chunked encoding. Otherwise the answer ends with the connection.
   private let isChunked: Bool
   /// What the client wants besides the value.
   let wanted: Command.News
   /// The greatest stamp that the client has.
   private var seen: Stamp?
   private var shownMembers = 0
-  /// The number of the last line of the log that it got.
+  /// The number of the last log line that the client got.
   private var shownLine: UInt64 = 0
   /// Seconds since something was sent.
   private var silence = 0
@@ -33,7 +33,7 @@ final class EventStream {
   /// Bytes that may wait in the kernel for a client that does not read: a hundred events. The usual buffer would grow
   /// to megabytes of values that were replaced long ago.
   private static let buffer = 16_384
-  /// Seconds between two signs of life. Proxies close a connection on which nothing happened for 30 to 60.
+  /// Seconds between two heartbeats. Proxies close a connection that has been idle for 30 to 60 seconds.
   private static let heartbeatSeconds = 15
 
   /// Sends the head of the answer.
@@ -41,10 +41,10 @@ final class EventStream {
     // An embedded channel has no socket, and does not need this.
     let options = context.channel.syncOptions
     try? options?.setOption(.socketOption(.so_sndbuf), value: EventStream.buffer)
-    // We make the next event when the kernel has all of the last one.
+    // We build the next event only when the kernel has taken all of the last one.
     try? options?.setOption(.writeBufferWaterMark, value: .init(low: 1, high: 1))
     let framing = isChunked ? "Transfer-Encoding: chunked\r\n\r\n" : "Connection: close\r\n\r\n"
-    // The last field keeps nginx from collecting events.
+    // The last field keeps nginx from buffering events.
     let head =
       "HTTP/1.1 200 OK\r\nContent-Type: \(HTTPAnswer.eventStream)\r\n\(HTTPAnswer.noStore)X-Accel-Buffering: no\r\n"
     output.write(ByteBuffer(string: head + commonFields + framing), context)
@@ -56,7 +56,7 @@ final class EventStream {
   func catchUp(with stamp: Stamp, ceiling: UInt64, _ news: MemberNews, _ lines: [LoggedLine]) {
     guard output.isWritable else { return }
     var text = ""
-    // Another node may have shown it more than this one knows. But an impossible stamp is a mistake, or was given up.
+    // Another node may have shown the client a newer stamp. But an impossible stamp is a mistake, or was given up.
     if seen.map({ $0 < stamp || $0.generation > ceiling }) ?? true {
       seen = stamp
       text = EventText.value(stamp)
@@ -73,7 +73,7 @@ final class EventStream {
   }
 
   /// Another second has passed.
-  /// - Returns: whether it sent a sign of life.
+  /// - Returns: whether it sent a heartbeat.
   func sweep(mayBeat: Bool) -> Bool {
     silence += 1
     guard mayBeat, silence >= EventStream.heartbeatSeconds, output.isWritable else { return false }

@@ -4,9 +4,9 @@ import Gossip
 
 /// The lines of an event stream.
 enum EventText {
-  /// What a browser does when the stream ends: it comes back after a second, with the id of the last event.
+  /// Tells a browser to reconnect a second after the stream ends. It then sends the id of the last event.
   static let start = "retry: 1000\n\n"
-  /// A comment. It tells the client and every proxy on the way that the connection lives, and us if it does not.
+  /// A comment. It shows the client and every proxy on the way that the connection is alive, and shows us if it is not.
   static let heartbeat = ":\n\n"
 
   /// The value, with its stamp as id.

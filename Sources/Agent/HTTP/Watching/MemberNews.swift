@@ -26,12 +26,12 @@ struct MemberNews {
 
   /// An event for each member.
   var all: String { members.map(EventText.member).joined() }
-  /// The same for a client that has seen some: it may not know that other members are forgotten.
+  /// The same for a client that missed some changes, and so may not know that members were forgotten.
   var allAndForgotten: String { all + forgotten.map(EventText.forgotten).joined() }
-  /// The last few that are no longer listed.
+  /// The last few members that are no longer listed.
   private var forgotten: [Address] = []
 
-  /// A client that missed more than this many should ask `/members`.
+  /// How many forgotten members we keep. A client that missed more should ask `/members`.
   private static let kept = 100
 
   mutating func look(at members: [MemberView]) {

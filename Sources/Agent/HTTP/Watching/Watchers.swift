@@ -1,9 +1,9 @@
 // The clients on one loop that wait for a change, with a request that is answered late (a long poll) or with a stream
 // of events.
 //
-// The node wakes a loop once for all of them, and not again before the loop has looked. So a thousand writes a second cost no
-// more wake-ups than the loop has time for, and nothing at all while nobody watches. Rejected: a list of watchers next
-// to the node, under its lock.
+// The node wakes a loop once for all of them, and not again before the loop has looked. So a thousand writes a second
+// cost no more wake-ups than the loop has time for, and nothing at all while nobody watches. Rejected: a list of
+// watchers next to the node, under its lock.
 
 import Gossip
 import NIOCore
@@ -28,9 +28,9 @@ final class Watchers {
   /// The last lines of the log, if somebody wants them.
   private var lines: [LoggedLine] = []
   private var isListening = false
-  /// We are writing to the streams, some at a time.
+  /// Whether we are writing to the streams, which we do in batches.
   private var isSending = false
-  /// Something changed meanwhile.
+  /// Whether something changed while we were writing.
   private var isDue = false
 
   /// - Parameter wall: microseconds since 1970.
@@ -45,11 +45,11 @@ final class Watchers {
     let deadline = loop.scheduleTask(in: .microseconds(time.microseconds)) { bound.value.resume(client) }
     polls[client] = Poll(after: stamp, resume: resume, deadline: deadline)
     listen(on: loop, backend)
-    // It may have changed before we listened.
+    // The stamp may have changed before we began to listen.
     if backend.published > stamp { self.resume(client) }
   }
 
-  /// Tells the node when this client has gone, or has finished sending.
+  /// Returns a handle that tells the node when this client has gone, or has finished sending.
   func withdrawal(of client: Client) -> Withdrawal {
     let withdrawal = Withdrawal()
     withdrawals[client] = withdrawal
@@ -59,7 +59,7 @@ final class Watchers {
   /// Whether this client waits for copies of its write.
   func hasWritten(_ client: Client) -> Bool { withdrawals[client] != nil }
 
-  /// This client has its answer, so it has nothing left to take back.
+  /// This client has its answer, so it has nothing left to withdraw.
   func answered(_ client: Client) { withdrawals[client] = nil }
 
   /// Sends this client what is new, from now on.
@@ -70,7 +70,7 @@ final class Watchers {
     catchUp(client, backend)
   }
 
-  /// The client reads on.
+  /// Sends a client what it missed, now that it is reading again.
   func catchUp(_ client: Client, _ backend: any Backend) {
     streams[client]?.catchUp(with: backend.published, ceiling: ceiling, news, lines)
   }
@@ -100,14 +100,14 @@ final class Watchers {
 
   /// Another second has passed.
   func sweep() {
-    // All streams last sent something at the same change, so they are due together. The last of them wait some seconds
-    // longer, so that the loop can serve others.
+    // All streams last sent something at the same change, so their heartbeats are due together. The last of them wait
+    // some seconds longer, so that the loop can serve others.
     var beats = 0
     for stream in streams.values where stream.sweep(mayBeat: beats < Watchers.beatsAtOnce) { beats += 1 }
   }
 
-  /// With this many, the last of all the watchers that a node can have gets its sign of life after 23 s; proxies wait
-  /// 30 or more.
+  /// Heartbeats per sweep. At this rate, the last watcher of a full node gets its heartbeat after 23 s; proxies wait
+  /// 30 s or more.
   private static let beatsAtOnce = 1024
 
   private func resume(_ client: Client) {
@@ -120,8 +120,7 @@ final class Watchers {
     guard !isListening, !polls.isEmpty || !streams.isEmpty else { return }
     isListening = true
     let bound = NIOLoopBound(self, eventLoop: loop)
-    // This is a pause and not `execute`, with which the loop would go on without checking its sockets (see
-    // `TurnQueue`).
+    // Use a pause, not `execute`, which would let the loop go on without checking its sockets (see `TurnQueue`).
     backend.atNextChange {
       _ = loop.scheduleTask(in: TurnQueue.pause) { bound.value.changed(on: loop, backend) }
     }
@@ -137,7 +136,7 @@ final class Watchers {
     catchUp((Array(polls.keys) + Array(streams.keys))[...], on: loop, backend)
   }
 
-  /// Tells the clients what is new, some at a time. The last ones get what is newest by then.
+  /// Tells the clients what is new, in batches. The last ones get what is newest by then.
   private func catchUp(_ clients: ArraySlice<Client>, on loop: any EventLoop, _ backend: any Backend) {
     let (stamp, ceiling) = (backend.published, ceiling)
     for client in clients.prefix(Watchers.atOnce) {
@@ -155,7 +154,7 @@ final class Watchers {
     }
   }
 
-  /// Clients that we tell before everything else on the loop gets a turn: some milliseconds.
+  /// How many clients we update before the rest of the loop gets a turn. That takes a few milliseconds.
   private static let atOnce = 256
 
   /// The highest generation that a node can hold.
