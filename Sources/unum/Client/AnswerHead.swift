@@ -1,4 +1,4 @@
-// Reads the little that a client needs of an HTTP answer from a node.
+// Reads the few parts of a node's HTTP answer that a client needs.
 
 import Agent
 import Gossip

@@ -1,8 +1,8 @@
 // What `unum get`, `set`, `watch` and `members` share. They are the HTTP interface for shells.
 //
 // They do what curl cannot: they try the next node when one does not answer, and keep a session file, so that a client
-// that changes nodes never sees an older value. The user names that file. Rejected: one that is always there. A new cluster at
-// the same address would get back the value of the old one.
+// that switches nodes never sees an older value. The user names that file. Rejected: a default session file, through
+// which a new cluster at the same address would get back the value of the old one.
 
 import Agent
 import ArgumentParser
@@ -31,10 +31,11 @@ struct ClientOptions: ParsableArguments {
     return SessionFile(path: path)
   }
 
-  /// The stamp in the session file; nil without one. If the session file cannot be used, this fails before a node is asked.
+  /// The stamp in the session file; nil without one. If the session file cannot be used, this fails before a node is
+  /// asked.
   func seen() throws -> Stamp? { try sessionFile?.merge(nil) }
 
-  /// The path with these parameters and what the session knows.
+  /// The path, with these parameters and the session's stamp.
   func target(_ path: String, _ parameters: [String] = []) throws -> String {
     let all = parameters + (try seen().map { ["seen=\($0.text)"] } ?? []) + (json ? ["format=json"] : [])
     return all.isEmpty ? path : path + "?" + all.joined(separator: "&")
@@ -43,7 +44,7 @@ struct ClientOptions: ParsableArguments {
   /// Keeps a stamp, unless the session has a greater one.
   func keep(_ stamp: Stamp?) throws { if let stamp { try sessionFile?.merge(stamp) } }
 
-  /// Asks, prints the answer, and ends with the right status.
+  /// Sends the request, prints the answer, and exits with the right status.
   func run(_ client: NodeClient, _ method: String, _ target: String, within time: Duration = .seconds(5)) async throws {
     let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
       try await client.ask(method, target, within: time)
@@ -63,7 +64,7 @@ struct ClientOptions: ParsableArguments {
     try Terminal.answer(text)
   }
 
-  /// If no node answered, says so and ends.
+  /// Runs the request. If no node answers, says so and exits.
   static func orEnd<Result>(_ ask: () async throws(ClientFailure) -> Result) async throws -> Result {
     do {
       return try await ask()

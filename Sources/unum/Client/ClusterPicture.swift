@@ -1,15 +1,15 @@
 // What a node knows of its cluster, as lines for a terminal of any size.
 //
-// It is a value that takes answers and events and gives lines, so tests need no terminal. What people look for first has its
-// place on the smallest one: the value, whoever is not well, and the end of the log. Rejected: the table of /members, cut at the
-// edge, which loses just the columns that change.
+// It is a value that takes answers and events and gives lines, so tests need no terminal. Even the smallest terminal
+// shows what people look for first: the value, unhealthy members, and the end of the log. Rejected: the table of
+// /members, cut at the edge, which loses the very columns that change.
 
 import Agent
 import Gossip
 
 /// What `unum top` shows.
 struct ClusterPicture: Sendable {
-  /// A member, as events and `/members` have it.
+  /// A member, as events and `/members` describe it.
   private struct Row {
     var address: String
     var status: String
@@ -31,15 +31,15 @@ struct ClusterPicture: Sendable {
       ]
     }
 
-    /// It counts among those that may hold the value.
+    /// Whether it counts among the members that may hold the value.
     var isActive: Bool { status == "alive" || status == "suspect" }
     var isNoteworthy: Bool { status != "alive" || copy == "behind" }
   }
 
   private static let titles = ["NAME", "ADDRESS", "STATUS", "VALUE", "GENERATION", "RTT", "COPY"]
-  /// The columns that a narrow terminal does without, the first to go first. The rest say how a member is.
+  /// The columns that a narrow terminal drops, in this order. The rest show a member's health.
   private static let dispensable = ["GENERATION", "ADDRESS", "VALUE"]
-  /// Lines of the log that always have room.
+  /// The number of log lines that always get room.
   private static let leastLog = 5
 
   /// Where the node serves HTTP.
@@ -56,8 +56,8 @@ struct ClusterPicture: Sendable {
 
   init(of node: String, at now: ContinuousClock.Instant) { (self.node, answered) = (node, now) }
 
-  /// How long to wait before `/members` is asked again: hardly at all while a value spreads, so that one sees it; else a second, or
-  /// more for a long answer.
+  /// How long to wait before `/members` is asked again: hardly at all while a value spreads, so that the user can
+  /// watch; otherwise a second, or more for a long answer.
   func pause(at now: ContinuousClock.Instant) -> Duration {
     if let changed, holders < active, now - changed < .seconds(5) { return .zero }
     return .milliseconds(max(1000, members.count * 5))
@@ -90,7 +90,7 @@ struct ClusterPicture: Sendable {
 
   /// Takes the answer to `/members?format=json`.
   mutating func take(members text: String, at now: ContinuousClock.Instant) {
-    // No text of a member has a quote without a backslash, so these ends are where they seem to be.
+    // Quotes inside a member's strings are escaped, so these delimiters cannot occur there.
     guard let end = text.firstRange(of: "],\"stamp\":") else { return }
     let rest = String(text[end.upperBound...])
     answered = now
@@ -134,7 +134,7 @@ struct ClusterPicture: Sendable {
     return "Unum at \(node), \(state); q ends"
   }
 
-  /// Seconds. It is asked once a second.
+  /// Seconds of silence after which the picture is out of date. We ask the node once a second.
   private static let longestSilence = 3
 
   private var valueLine: String {
@@ -142,7 +142,7 @@ struct ClusterPicture: Sendable {
     return "Value \(stamp.value), generation \(stamp.generation)\(origin(of: stamp))"
   }
 
-  /// The log says who brought each value.
+  /// Where the value came from, according to the log.
   private func origin(of stamp: Stamp) -> String {
     let start = "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: "
     guard let line = log.first(where: { $0.message.hasPrefix(start) })?.message.dropFirst(start.count) else {
@@ -161,7 +161,7 @@ struct ClusterPicture: Sendable {
     return "\(holders) of \(active) active members hold it"
   }
 
-  /// The members, in as many lines as there is room for. If they do not all fit, those that are not well come first.
+  /// The members, in as many lines as there is room for. If they do not all fit, the unhealthy ones come first.
   private func table(rows: Int, columns: Int) -> [String] {
     var shown = members
     var rest: [String] = []
@@ -175,7 +175,7 @@ struct ClusterPicture: Sendable {
       guard let column = cells[0].firstIndex(of: title) else { continue }
       for row in cells.indices { cells[row].remove(at: column) }
     }
-    // What is still too long is a name.
+    // If the table is still too wide, a name is to blame.
     let excess = ClusterPicture.width(of: cells) - columns
     if excess > 0 {
       let room = max((cells.map { $0[0].count }.max() ?? 0) - excess, 8)
@@ -192,7 +192,7 @@ struct ClusterPicture: Sendable {
     text.count <= columns ? text : text.prefix(max(columns - 1, 0)) + "…"
   }
 
-  /// Breaks a line between words. The reasons are at its end, and people want to read them.
+  /// Breaks a line between words. We do not truncate, because the reasons are at the end, and people want to read them.
   static func wrapped(_ text: String, columns: Int, indent: Int) -> [String] {
     var lines: [String] = []
     var line = ""

@@ -11,7 +11,7 @@ struct ServerEvent: Equatable, Sendable {
   var stamp: Stamp?
 }
 
-/// Turns bytes into events. The bytes come in pieces, which may end in the middle of a letter.
+/// Turns bytes into events. The bytes come in pieces, which may end in the middle of a character.
 struct EventReader {
   /// Whether the node agreed to send events.
   private(set) var isAnswered = false
@@ -19,7 +19,7 @@ struct EventReader {
   private(set) var isRefused = false
   /// The status of its answer, once that has come.
   private(set) var status: Int?
-  /// What it says when it refuses.
+  /// The node's explanation, if it refused.
   var errorText: String { String(decoding: bytes, as: UTF8.self) }
   private var bytes: [UInt8] = []
 
@@ -40,7 +40,7 @@ struct EventReader {
     return events
   }
 
-  /// Takes the text up to this end, if it is there.
+  /// Takes the text up to this terminator, if it is there.
   private mutating func take(through end: [UInt8]) -> String? {
     guard let range = bytes.firstRange(of: end) else { return nil }
     defer { bytes.removeFirst(range.upperBound) }

@@ -13,13 +13,13 @@ struct Figures: Sendable {
     var acks = 0.0
   }
 
-  /// Those of the last minute, at one every five seconds.
+  /// The samples of the last minute, one every five seconds.
   private var samples: [Sample] = []
   private static let kept = 13
   private var roundTrips: [Double] = []
   private var health = 0.0
   private var writes = 0.0
-  /// How many are lost; a range if some may be.
+  /// How many writes are lost; a range if some are in doubt.
   private var lost = "0"
 
   /// - Parameter rest: what follows the members in the answer.
@@ -41,7 +41,7 @@ struct Figures: Sendable {
       if isSent, line.contains("kind=\"ping\"") { sample.pings += count }
       if !isSent, line.contains("kind=\"ack\"") { sample.acks += count }
     }
-    // A node that was started again counts from zero.
+    // A restarted node counts from zero.
     if let last = samples.last, last.sent > sample.sent { samples = [] }
     samples = (samples + [sample]).suffix(Figures.kept)
   }

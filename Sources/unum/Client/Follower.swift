@@ -26,7 +26,8 @@ struct Follower {
         Terminal.complain("\(what); name others, or set UNUM_ADDR")
         throw ExitCode(isRefused ? 1 : 2)
       }
-      // A proxy may end each stream at once. So wait after a round in which nobody answered, or the last one was short.
+      // A proxy may end each stream at once. So wait after a round in which nobody answered, or whose last stream was
+      // short.
       let isShort = turn % client.nodes.count == 0 && .now - began < .seconds(1)
       if silent >= client.nodes.count || isShort { try await Task.sleep(for: .seconds(1)) }
     }

@@ -49,7 +49,7 @@ extension Health {
     package var line: String
   }
 
-  /// The address at which a node with this setting is reached from its own machine.
+  /// The address at which its own machine reaches a node with this setting.
   package static func target(flag: String?, environment: [String: String]) throws(ConfigurationError) -> Address {
     let options = GivenOptions(flags: flag.map { [.http: $0] } ?? [:], environment: environment)
     let bound = try options.socket(.http, default: Address(ipv4: 0, port: DefaultPort.http))
@@ -116,6 +116,6 @@ extension Health {
     }
   }
 
-  /// The answer has some 200 bytes. Whatever sends more than this is not a node.
+  /// The answer has some 200 bytes. A server that sends more than this is not a node.
   private static let maximumAnswer = 4096
 }

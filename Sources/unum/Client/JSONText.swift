@@ -1,8 +1,8 @@
-// Reads single texts and numbers from the JSON that nodes send. Rejected: a decoder, which is in Foundation.
+// Reads single strings and numbers from the JSON that nodes send. Rejected: a decoder, which is in Foundation.
 
-/// Pieces of JSON whose members have no objects inside.
+/// Reads members of flat JSON objects.
 enum JSONText {
-  /// The text of this member; nil if there is none.
+  /// The string value of this member; nil if there is none.
   static func string(_ name: String, in data: String) -> String? {
     guard let start = data.firstRange(of: "\"\(name)\":\"") else { return nil }
     var result = ""
@@ -25,7 +25,7 @@ enum JSONText {
     return result
   }
 
-  /// The number of this member; nil if there is none.
+  /// The numeric value of this member; nil if there is none.
   static func number(_ name: String, in data: String) -> Double? {
     guard let start = data.firstRange(of: "\"\(name)\":") else { return nil }
     return Double(data[start.upperBound...].prefix { $0.isNumber || ".-".contains($0) })

@@ -32,7 +32,7 @@ struct KeysCommand: AsyncParsableCommand {
   /// The active members and their keys, and how many use each.
   /// - Parameter members: the answer to `/members?format=json`.
   package static func text(members: String) -> String {
-    // No text of a member has a quote without a backslash, so these are where they seem to be.
+    // Quotes inside a member's strings are escaped, so this delimiter cannot occur there.
     let objects = members.split(separator: "{\"name\":").dropFirst().map { "{\"name\":" + $0 }
     var rows = [["NAME", "ADDRESS", "KEY"]]
     var uses: [(key: String, members: Int)] = []

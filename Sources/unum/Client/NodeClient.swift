@@ -1,7 +1,7 @@
 // Asks nodes over HTTP, as any client may: one after the other until one answers.
 //
-// It speaks HTTP/1.0, whose answers end with the connection, so that there is nothing to decode. Rejected: a library for HTTP
-// clients, which would make the program half as large again.
+// It speaks HTTP/1.0, whose answers end with the connection, so that there is nothing to decode. Rejected: an HTTP
+// client library, which would make the program half as large again.
 
 import Agent
 import ArgumentParser
@@ -14,14 +14,14 @@ import Platform
 struct NodeClient: Sendable {
   /// Where they serve HTTP, in the order in which they are asked.
   private(set) var nodes: [HostPort]
-  /// The field that proves what the caller may do; empty without a token.
+  /// The Authorization field; empty without a token.
   private let authorization: String
 
-  /// - Parameter given: as typed; if there are none, `UNUM_ADDR`, or else this machine.
+  /// - Parameter given: the addresses as typed; if there are none, `UNUM_ADDR`, or else this machine.
   init(_ given: [String], variable: String = CurrentProcess.variable("UNUM_ADDR") ?? "") throws(ConfigurationError) {
     var nodes: [HostPort] = []
     for part in (given.isEmpty ? [variable] : given).flatMap({ $0.split(separator: ",") }) {
-      // As the address bar of a browser gives it.
+      // Accept an address as copied from a browser's address bar.
       var text = part.hasPrefix("http://") ? String(part.dropFirst(7)) : String(part)
       if text.hasSuffix("/") { text.removeLast() }
       guard let node = HostPort(text, defaultPort: DefaultPort.http), node.port != 0, !text.hasPrefix("-") else {
@@ -43,7 +43,7 @@ struct NodeClient: Sendable {
   }
 
   /// Asks one node after another until one gives an answer other than "not now".
-  /// - Parameter time: how long each may be silent.
+  /// - Parameter time: how long each node may be silent.
   func ask(
     _ method: String, _ target: String, within time: Duration
   ) async throws(ClientFailure) -> (AnswerHead, body: String) {
@@ -69,9 +69,9 @@ struct NodeClient: Sendable {
     throw ClientFailure(failures: failures)
   }
 
-  /// Follows the events of one node until it ends them.
+  /// Follows the events of one node until it ends the stream.
   /// - Parameter seen: the last stamp that the caller got, from whichever node.
-  /// - Returns: whether it sends events; nil if nothing answers. A node that cannot serve now says so.
+  /// - Returns: whether the node agreed to send events; nil if nothing answers. A node that cannot serve now says so.
   func follow(
     _ target: String, of node: HostPort, after seen: Stamp?, _ take: (ServerEvent) throws -> Void
   ) async throws -> Bool? {
@@ -89,9 +89,9 @@ struct NodeClient: Sendable {
     return reader.isAnswered ? true : reader.isRefused ? false : nil
   }
 
-  /// A node sends a sign of life every 15 seconds.
+  /// The timeout of a stream. A node sends a heartbeat every 15 seconds.
   private static let longestSilence: Duration = .seconds(40)
-  /// The system sends the first packet again after a second.
+  /// The timeout for connecting. It allows for one lost SYN, which the system resends after a second.
   private static let connectTime: TimeAmount = .seconds(2)
 
   /// Not NIO's shared loops: there is one for each processor, and each takes three of the files that may be open.
@@ -101,7 +101,7 @@ struct NodeClient: Sendable {
     "\(method) \(target) HTTP/1.0\r\nHost: \(node.text)\r\n\(authorization)\(fields)\r\n"
   }
 
-  /// The token that allows the most, from a file like that of a node; nil if none is named.
+  /// The token with the widest scope, from a file in the same format as a node's; nil if no file is named.
   private static func token() throws(ConfigurationError) -> String? {
     guard let path = CurrentProcess.variable("UNUM_TOKEN_FILE"), !path.isEmpty else { return nil }
     let file = SecretFile(kind: .tokens, given: "UNUM_TOKEN_FILE=\(path)", path: path)
@@ -110,7 +110,7 @@ struct NodeClient: Sendable {
     return best.map { String(decoding: $0.bytes, as: UTF8.self) }
   }
 
-  /// Sends a request and takes what comes until the connection ends.
+  /// Sends a request and passes on what arrives until the connection ends.
   private static func exchange(
     _ request: String, with node: HostPort, silence: Duration, _ take: (ByteBuffer) throws -> Void
   ) async throws {

@@ -1,7 +1,7 @@
 // The greatest stamp that a user's commands have seen, in a file that they share.
 //
-// Commands may run at the same time, such as `unum watch` beside `unum set`. So each compares and writes under a lock. Rejected:
-// renaming a new file into place (the slower command would bring back an older stamp).
+// Commands may run at the same time, such as `unum watch` beside `unum set`. So each compares and writes under a lock.
+// Rejected: renaming a new file into place (the slower command would bring back an older stamp).
 
 import Agent
 import Gossip
@@ -23,7 +23,7 @@ struct SessionFile {
       let held = try parse(bytes)
       guard let stamp, held.map({ $0 < stamp }) ?? true else { return held }
       let line = Array("\(stamp.text)\n".utf8)
-      // Empty lines cover the rest of a longer stamp, in case this process ends before it has cut that off.
+      // Empty lines cover the rest of a longer stamp, in case this process ends before it truncates the file.
       try file.write(line + bytes.dropFirst(line.count).map { _ in UInt8(ascii: "\n") }, at: 0)
       try file.truncate(to: line.count)
       return stamp
@@ -32,7 +32,7 @@ struct SessionFile {
     }
   }
 
-  /// A file with more in it than a stamp belongs to somebody else.
+  /// Reads the stamp. A file that holds anything more is not ours.
   private func parse(_ bytes: [UInt8]) throws(ConfigurationError) -> Stamp? {
     let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
     guard lines.count <= 1, bytes.count < SessionFile.longest else { throw notAStamp }

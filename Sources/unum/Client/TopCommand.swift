@@ -1,8 +1,8 @@
 // `unum top`: the cluster in a terminal, kept up to date.
 //
-// It shows what the page shows (`ClusterPicture`), and learns it in the same way: `/watch` says when the value or a member
-// changes, and sends the log. Round trips, copies and this node's figures change all the time, so nobody sends events about
-// them, and we ask for them once a second. Without a terminal it prints the members once.
+// It shows what the page shows (`ClusterPicture`), and learns it in the same way: `/watch` says when the value or a
+// member changes, and sends the log. Round trips, copies and this node's figures change all the time, so nobody sends
+// events about them, and we ask for them once a second. Without a terminal it prints the members once.
 
 import Agent
 import ArgumentParser
@@ -22,7 +22,7 @@ struct TopCommand: AsyncParsableCommand {
 
   func run() async throws {
     let client = try NodeClient(addresses)
-    // An address that nobody answers at ends the program before it takes the terminal.
+    // If nobody answers, exit before we take over the terminal.
     let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
       try await client.ask("GET", "/members", within: TopCommand.answerTimeout)
     }
@@ -35,7 +35,7 @@ struct TopCommand: AsyncParsableCommand {
       try Terminal.answer(text)
       return
     }
-    // First the signals: one that ended the process now would leave the terminal without a cursor.
+    // Trap the signals first: one that ended the process later would leave the terminal without a cursor.
     let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
     screen.take()
     await show(client, on: screen, until: signals)
@@ -51,7 +51,8 @@ struct TopCommand: AsyncParsableCommand {
       tasks.addTask {
         for await _ in signals {
           isOver.withLockedValue { $0 = true }
-          // Whoever draws ends first, or a last picture would land on the terminal's own screen. But it may hang in a write.
+          // Let the drawing task end first, or a last picture would land on the normal screen. But it may hang in a
+          // write.
           try? await Task.sleep(for: .seconds(1))
           return
         }
@@ -60,7 +61,7 @@ struct TopCommand: AsyncParsableCommand {
       // Only the last two return.
       await tasks.next()
       screen.giveBack()
-      // An attempt to connect cannot be cancelled, and whoever typed q is not interested in it.
+      // An attempt to connect cannot be cancelled, and a user who typed q does not want to wait for it.
       CurrentProcess.end(0)
     }
   }
@@ -85,21 +86,21 @@ struct TopCommand: AsyncParsableCommand {
     }
   }
 
-  /// Asks the node that the picture is of for what comes without an event.
+  /// Polls the displayed node for the data that no event carries.
   private static func look(_ client: NodeClient, _ picture: Shared) async {
     var measured: ContinuousClock.Instant?
     while !Task.isCancelled {
       let (name, asked) = (picture.withLockedValue(\.node), ContinuousClock.now)
       let client = client.nodes.first { $0.text == name }.map(client.alone) ?? client
       if let text = await answer(client, "/members?format=json") {
-        // Meanwhile the picture may have become that of another node.
+        // The picture may have switched to another node meanwhile.
         picture.withLockedValue { if $0.node == name { $0.take(members: text, at: .now) } }
       }
       if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = await answer(client, "/metrics") {
         picture.withLockedValue { if $0.node == name { $0.take(metrics: text, at: .now) } }
         measured = asked
       }
-      // A new value may come meanwhile, and make this shorter.
+      // A new value may come meanwhile, and shorten the pause.
       repeat { try? await Task.sleep(for: tick) } while .now - asked < picture.withLockedValue { $0.pause(at: .now) }
     }
   }
@@ -122,7 +123,7 @@ struct TopCommand: AsyncParsableCommand {
     }
   }
 
-  /// Keys and news wait this long at most. People see more pictures a second as a flicker.
+  /// Keys and news wait this long at most. Redrawing more often would look like flicker.
   private static let tick: Duration = .milliseconds(100)
   /// The page measures rates over the same time.
   private static let timeBetweenFigures: Duration = .seconds(5)

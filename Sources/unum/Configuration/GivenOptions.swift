@@ -24,7 +24,7 @@ extension GivenOptions {
   private static let maximumHosts = 64
   /// A day. Nobody wants log lines less often than that, or waits longer for a stop.
   private static let maximumSeconds = 86_400
-  /// More than a machine gives to an integer.
+  /// More memory than anybody would spend on one integer.
   private static let maximumMegabytes = 4096
   /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
   private static let maximumHostName = 253
@@ -47,10 +47,10 @@ extension GivenOptions {
     return address
   }
 
-  /// The address to tell peers. With nil the agent finds one itself. Port 0 stands for the bound port.
+  /// The address to advertise to peers. With nil the agent finds one itself. Port 0 stands for the bound port.
   ///
   /// The agent checks the address families too, for callers without options. If the check fails here, the program ends
-  /// with status 64 and before anything is bound.
+  /// with status 64 before anything is bound.
   func advertised(boundTo bind: Address) throws(ConfigurationError) -> Address? {
     guard let given = given(.advertise) else { return nil }
     let remedy = "give the ip or ip:port at which other machines reach this node"
@@ -69,10 +69,10 @@ extension GivenOptions {
   }
 
   /// A comma-separated list of hosts, trimmed, in order, each once. The word `none` is an empty list, so that a flag
-  /// can override the environment with it; a host of that name is `none:7946`.
+  /// can override the environment with it; write a host of that name as `none:7946`.
   ///
-  /// An empty flag does not mean "none". It comes from `--join "$SEEDS"` where nobody has set `SEEDS`, and would start a
-  /// cluster of one beside the real one. Nor do commas alone.
+  /// An empty flag does not mean "none". It comes from `--join "$SEEDS"` where nobody has set `SEEDS`, and would start
+  /// a cluster of one beside the real one. The same goes for a list of nothing but commas.
   func hosts(_ setting: Setting, defaultPort: UInt16) throws(ConfigurationError) -> [String] {
     guard let given = given(setting), given.text != "none" else { return [] }
     var hosts: [String] = []
@@ -157,7 +157,7 @@ extension GivenOptions {
     return seconds
   }
 
-  /// How many of something there may be, at least one; nil if that was not given.
+  /// A limit of at least one; nil if it was not given.
   func count(_ setting: Setting) throws(ConfigurationError) -> Int? {
     guard let given = given(setting) else { return nil }
     guard let count = Int(given.text), count > 0 else {
@@ -166,7 +166,7 @@ extension GivenOptions {
     return count
   }
 
-  /// Bytes, given in millions of them (or rather 2^20); nil if that was not given.
+  /// A number of bytes, given in megabytes of 2^20; nil if it was not given.
   func megabytes(_ setting: Setting) throws(ConfigurationError) -> Int? {
     guard let given = given(setting) else { return nil }
     guard let count = Int(given.text), (0...GivenOptions.maximumMegabytes).contains(count) else {
@@ -210,7 +210,7 @@ extension GivenOptions {
     let isNumber = !port.isEmpty && port.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
     guard isNumber, UInt16(port) == nil else { return nil }
     guard hostPort(String(text[...colon]) + "1", defaultPort: 1) != nil else { return nil }
-    // Nobody needs to see all digits of a long one.
+    // Nobody needs to see all digits of a long number.
     return port.prefix(20)
   }
 

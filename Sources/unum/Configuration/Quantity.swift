@@ -1,12 +1,13 @@
 // Quantities as people type and read them: `400ms`, `5%`, `1ms..20ms`.
 //
-// A time needs its unit: somebody who types `--period 400` means something, and a guess that is wrong by a thousand
-// gives figures that look right. Digits are read and written as integers, so 0.7 s is exactly 700,000 µs and prints as
-// 0.7 s.
+// A time needs its unit: somebody who types `--period 400` means something, and guessing wrong by a factor of a
+// thousand gives figures that look right. Digits are read and written as integers, so 0.7 s is exactly 700,000 µs and
+// prints as 0.7 s.
 
 import Gossip
 
-/// Reads and writes quantities. Readers return nil for a wrong text, except `count`, which throws and says what is wrong.
+/// Reads and writes quantities. Readers return nil for invalid text, except `count`, which throws and says what is
+/// wrong.
 package enum Quantity {
   /// The units of times and their microseconds. Longer names come first, or the `s` of `ms` would match alone.
   private static let units: [(name: String, microseconds: Int64)] = [

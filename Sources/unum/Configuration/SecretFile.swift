@@ -14,10 +14,10 @@ struct SecretFile: Sendable {
   let given: String
   let path: String
 
-  /// Far more than a hundred of either.
+  /// The size limit in bytes: room for far more than a hundred tokens or keys.
   private static let longest = 65_536
 
-  /// What is in the file now.
+  /// Reads and parses the file's current content.
   func read<Content>(
     _ parse: ([UInt8]) throws(SecretProblem) -> Content
   ) throws(ConfigurationError) -> Content {
@@ -65,7 +65,7 @@ package struct SecretSettings: Sendable {
   var keys: SecretFile?
   var seal = SealMode.require
 
-  /// What clients may do, and the keys, by what is in the files now.
+  /// Reads the access rules and the keys from the files.
   func read() throws(ConfigurationError) -> (access: AccessRules, keys: KeyRing<ClusterKey>?) {
     let mode = seal
     let tokens = try tokens?.read { text throws(SecretProblem) in try TokenFile.tokens(in: text) }

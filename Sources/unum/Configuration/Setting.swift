@@ -141,7 +141,7 @@ package enum Setting: String, CaseIterable, Sendable {
   }
 }
 
-/// An option's two lines in such a table: how it is typed, with a remark from column 38 on; and what it does.
+/// An option's two lines in such a table: its usage, with a remark from column 38 on, and then what it does.
 func optionEntry(_ usage: String, aside: String, summary: String) -> String {
   "  \(usage)\(String(repeating: " ", count: max(2, 36 - usage.count)))\(aside)\n      \(summary)"
 }

@@ -7,7 +7,7 @@ package struct ProgressBar {
   private var isVisible = false
   private var cells = -1
 
-  /// Shorter work is over before anybody wonders.
+  /// The bar appears after this time; shorter work is over before anybody wonders.
   private static let delay: Duration = .seconds(1)
   /// Cells of the bar. With the percentage it takes half of a narrow terminal.
   private static let width = 30

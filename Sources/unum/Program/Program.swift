@@ -1,8 +1,8 @@
 // Where the process starts and how it ends.
 //
-// ArgumentParser's own entry point reports a wrong option in three or four lines. Here every error is one line that says
-// what is wrong, with which value, and what to do. So people who start a node from a unit file or a manifest see all of
-// it in a log that shows one line per event.
+// ArgumentParser's own entry point reports a wrong option in three or four lines. Here every error is one line that
+// says what is wrong, with which value, and what to do. So people who start a node from a unit file or a manifest see
+// all of it in a log that shows one line per event.
 
 import Agent
 import ArgumentParser
@@ -48,7 +48,7 @@ enum Program {
       Terminal.complain(String(describing: error))
       return failure
     case let code as ExitCode:
-      // Code that throws a bare status has already said why.
+      // Code that throws a bare status has already printed the reason.
       return code.rawValue
     default:
       return status(afterParsing: error)

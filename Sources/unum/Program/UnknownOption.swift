@@ -1,16 +1,16 @@
 // What somebody may have meant by an option that does not exist.
 //
-// ArgumentParser proposes whatever is spelled least differently, and that sends newcomers astray: for `--port` it says
-// `--join`. So words that other programs use for these things have an answer here, and a spelling that is far off gets
-// none.
+// ArgumentParser suggests the closest spelling, and that leads newcomers astray: for `--port` it says `--join`. So
+// words that other programs use for these things have an answer here, and a spelling that is far off gets no
+// suggestion.
 
 import Gossip
 
 enum UnknownOption {
   /// - Parameters:
-  ///   - line: ArgumentParser's message about an option that it does not know, with or without a proposal.
+  ///   - message: ArgumentParser's message about an option that it does not know, with or without a suggestion.
   ///   - command: the first word after the program's name, which may be a subcommand.
-  /// - Returns: the message with a better proposal, or none; nil if it is about something else.
+  /// - Returns: the message with a better suggestion, or none; nil if it is about something else.
   package static func explanation(for message: String, command: String?) -> String? {
     // Unknown option '--port'. Did you mean '--join'?
     let parts = message.split(separator: "'", omittingEmptySubsequences: false)

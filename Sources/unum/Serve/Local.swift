@@ -1,8 +1,8 @@
 // `unum local`: a whole cluster in one process, to try things out and to develop against. No Docker, no configuration.
 //
-// The nodes are real: each has its own sockets, finds the others by gossip and answers over HTTP. All but a crash can be
-// tried: one crash would end them all. Rejected: child processes, which would need supervising and would outlive a
-// parent that is killed.
+// The nodes are real: each has its own sockets, finds the others by gossip and answers over HTTP. You can try
+// everything except a crash, which would end them all. Rejected: child processes, which would need supervising and
+// would outlive a parent that is killed.
 
 import Agent
 import ArgumentParser
@@ -38,7 +38,7 @@ struct Local: AsyncParsableCommand {
     try await supervise(cluster, until: signals, logger: cluster.logger)
   }
 
-  /// Checks of numbers that ArgumentParser cannot make.
+  /// Checks the ranges of the numbers, which ArgumentParser cannot do.
   private func check() throws(ConfigurationError) {
     guard Local.limits.contains(nodes) else {
       throw ConfigurationError(given: "--nodes \(nodes)", problem: "out of range", remedy: "give 1 to 100")
@@ -75,7 +75,7 @@ private struct LocalCluster: Service {
         started.append(agent)
         tasks.addTask { try await agent.run() }
       }
-      // A thread of its own writes this: if nobody reads it, this thread must still hear of signals.
+      // Write this on a separate thread: even if nobody reads it, we must still handle signals.
       LogWriter(descriptor: .standardOutput).write(welcome(started) + "\n")
       try await tasks.waitForAll()
     }

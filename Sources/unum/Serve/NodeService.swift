@@ -22,7 +22,7 @@ struct NodeService: Service {
   let configuration: AgentConfiguration
   let loops: Loops
   let logger: Logger
-  /// What clients may do, and the keys, each time that they change.
+  /// The access rules and the keys, each time they change.
   var secretChanges = AsyncStream<(AccessRules, KeyRing<ClusterKey>?)> { $0.finish() }
 
   func run() async throws {

@@ -1,5 +1,5 @@
-// The options as ArgumentParser sees them: texts that were given or not, and nothing more. `resolve` decides what they
-// mean, and what applies if they are missing, together with the environment.
+// The options as ArgumentParser sees them: optional strings, and nothing more. `resolve` decides what they mean, and
+// what applies if they are missing, together with the environment.
 
 import Agent
 import ArgumentParser
@@ -42,8 +42,8 @@ struct ServeOptions: ParsableArguments {
   }
 }
 
-/// The options of the log, for every subcommand that runs nodes. Their help does not name the default level, because each
-/// subcommand has its own.
+/// The options of the log, for every subcommand that runs nodes. Their help does not name the default level, because
+/// each subcommand has its own.
 struct LogOptions: ParsableArguments {
   @Option(help: Setting.logLevel.helpWithoutDefault, completion: .words(of: Logger.Level.self)) var logLevel: String?
   @Option(help: Setting.logFormat.help, completion: .words(of: LogFormat.self)) var logFormat: String?

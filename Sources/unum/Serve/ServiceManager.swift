@@ -1,4 +1,4 @@
-// Tells systemd that the node has started, that it still works, how it is, and that it is stopping.
+// Tells systemd that the node has started, that it still works, what its status is, and that it is stopping.
 //
 // These are lines of text in datagrams to a socket that systemd names in the environment (see `man sd_notify`).
 //
@@ -17,7 +17,7 @@ import Platform
 package struct ServiceManager: Equatable, Sendable {
   /// A path, or `@` and an abstract name.
   package let socket: String
-  /// The time between two signs of life; nil if the service manager wants none.
+  /// The time between two watchdog pings; nil if the service manager wants none.
   package let pulse: Duration?
 
   /// - Parameters:
@@ -29,12 +29,12 @@ package struct ServiceManager: Equatable, Sendable {
     guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@") else { return nil }
     self.socket = socket
     let isOurs = watched.map { $0.isEmpty || $0 == "\(process)" } ?? true
-    // Half of the time, as systemd advises: one late sign does no harm.
+    // Half the interval, as systemd advises, so that one late ping does no harm.
     let microseconds = (interval.flatMap { Int64($0) } ?? 0) / 2
     pulse = isOurs && microseconds > 0 ? .microseconds(microseconds) : nil
   }
 
-  /// That of this process; nil if there is none.
+  /// The service manager of this process; nil if there is none.
   static var current: ServiceManager? {
     ServiceManager(
       socket: CurrentProcess.variable("NOTIFY_SOCKET"), interval: CurrentProcess.variable("WATCHDOG_USEC"),
@@ -54,7 +54,7 @@ package struct ServiceManager: Equatable, Sendable {
 
 extension ServiceManager {
   /// Reports on a node until it stops or the task is cancelled.
-  /// - Parameter http: the loop of the node's clients.
+  /// - Parameter http: the loop that serves the node's clients.
   func report(on agent: Agent, http: any EventLoop, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
@@ -77,7 +77,7 @@ extension ServiceManager {
       + "generation \(status.stamp.generation); \(active) of \(members.count) members active"
   }
 
-  /// Gives signs of life, each of which has gone through the node.
+  /// Sends watchdog pings, each only after the node has shown that it still responds.
   private func beat(every pulse: Duration, _ agent: Agent, _ http: any EventLoop, _ logger: Logger) async {
     while !Task.isCancelled, (try? await agent.beat(http: http)) != nil {
       await tell("WATCHDOG=1" + ServiceManager.state(of: agent), logger)

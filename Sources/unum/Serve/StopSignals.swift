@@ -1,9 +1,9 @@
 // From a signal to an orderly stop, for every subcommand that runs nodes.
 //
-// The first SIGTERM or SIGINT asks all services to stop: they drain their connections, announce that they are leaving and
-// return. The second ends the process at once, and so does a stop that takes too long. Docker sends SIGKILL after 10 s,
-// and a clear line of our own beats that. Rejected: the service group's own signal handling, which ignores a second
-// signal.
+// The first SIGTERM or SIGINT asks all services to stop: they drain their connections, announce that they are leaving
+// and return. The second ends the process at once, and so does a stop that takes too long. Docker sends SIGKILL after
+// 10 s, and a clear line of our own beats that. Rejected: the service group's own signal handling, which ignores a
+// second signal.
 
 import Logging
 import Platform
@@ -17,8 +17,8 @@ private let timeLimit: Duration = .milliseconds(4500)
 /// The signals that ask for a stop, trapped as soon as this exists.
 struct StopSignals: Sendable {
   fileprivate let all: UnixSignalsSequence
-  /// Whether SIGHUP is one of them. It is if a terminal may close; otherwise it asks a service to read its files again,
-  /// and must not end it.
+  /// Whether SIGHUP is one of them. It is if the process ends with its terminal; otherwise SIGHUP asks the service to
+  /// reload its files, and must not end it.
   fileprivate let includeHangUp: Bool
 
   init() async {
@@ -54,7 +54,8 @@ func supervise(
 /// The group logs its own workings, which matter to nobody unless they fail; and failures are thrown as well.
 private let quiet = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
 
-/// Waits for the first signal and stops the group. Ends the process at the second signal, or when the time limit is over.
+/// Waits for the first signal and stops the group. Ends the process at the second signal, or when the time limit is
+/// over.
 private func obey(
   _ signals: StopSignals, stopping group: ServiceGroup, within limit: Duration, logger: Logger,
   _ reload: (@Sendable () -> Void)?
@@ -75,8 +76,8 @@ private func obey(
       Terminal.complain("not stopped \(limit) after \(first.name); ending now")
       CurrentProcess.endAtOnce(1)
     }
-    // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal to the
-    // process and then to its group. Neither means that somebody is impatient.
+    // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal
+    // to the process and then to its group. Neither means that somebody is impatient.
     repeat { next = await iterator.next() } while next == .sighup || next == first && .now - asked < sameSignal
     if let second = next {
       Terminal.complain("\(second.name) again: ending at once")
@@ -86,7 +87,7 @@ private func obey(
   }
 }
 
-/// The same signal within this time is no second one. Nobody presses Ctrl-C twice that fast.
+/// A repeat of the same signal within this time does not count. Nobody presses Ctrl-C twice that fast.
 private let sameSignal: Duration = .milliseconds(100)
 
 extension UnixSignal {

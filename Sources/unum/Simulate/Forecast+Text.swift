@@ -89,7 +89,7 @@ extension Forecast {
       let isOpen = index > 0 && index == histogram.rows.count - 1
       let from = Quantity.decimal(row.from, places: places)
       let range = isOpen ? "\(from) ms and more" : "\(from) ms"
-      // An eighth of a cell is the smallest bar. Whatever occurred at all gets one.
+      // An eighth of a cell is the smallest bar. Every non-empty row gets at least that.
       let eighths = row.count == 0 ? 0 : max(1, row.count * Forecast.barWidth * 8 / most)
       let parts = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"]
       let bar = String(repeating: "█", count: eighths / 8) + parts[eighths % 8]

@@ -13,7 +13,7 @@ struct ForecastDrawing {
   private let rows: [ForecastTimeline.Row]
   private var body = ""
 
-  /// The picture's width, and the plots' between their labels and the right edge, in pixels.
+  /// The picture's width, and the left and right edges of the plots, in pixels.
   private static let width = 840.0
   private static let left = 64.0
   private static let right = 816.0
@@ -135,7 +135,8 @@ struct ForecastDrawing {
     text(ForecastDrawing.right, timelineBottom + 50, note, "end")
   }
 
-  /// One member: from above, the share of the others that consider it dead; below that, suspect.
+  /// Draws one member's strip: at the top, the share of the others that consider it dead; below that, those that
+  /// suspect it.
   private mutating func drawRow(_ row: ForecastTimeline.Row, at y: Double, _ axis: Axis) {
     text(ForecastDrawing.left - 8, y + 11, "n\(row.node)", "end")
     rectangle(axis.from, axis.until, y, ForecastDrawing.rowHeight, "alive")
@@ -147,7 +148,7 @@ struct ForecastDrawing {
       let dead = min(1, Double(point.dead) / Double(others)) * ForecastDrawing.rowHeight
       let suspect = min(1, Double(point.suspect) / Double(others)) * ForecastDrawing.rowHeight
       rectangle(from, until, y, dead, "dead")
-      // Whatever happened is visible, however short it was and however few nodes said it.
+      // Every suspicion is visible, however short it was and however few nodes shared it.
       let height = point.suspect == 0 ? 0 : min(max(suspect, 2), ForecastDrawing.rowHeight - dead)
       rectangle(from, max(until, from + 1), y + dead, height, "suspect")
     }
@@ -197,7 +198,7 @@ struct ForecastDrawing {
     body += "<text x=\"\(number(x))\" y=\"\(number(y))\"\(style.isEmpty ? "" : " class=\"\(style)\"")>\(text)</text>\n"
   }
 
-  /// A hundredth of a pixel is finer than the eye.
+  /// A hundredth of a pixel is finer than the eye can see.
   private func number(_ value: Double) -> String { Quantity.decimal(value, places: 2, isTrimmed: true) }
 }
 
@@ -208,14 +209,14 @@ private struct Axis {
   let until: Double
   /// The value at the end; the beginning is 0.
   private let end: Double
-  /// The distance between two marks.
+  /// The distance between two ticks.
   private let step: Double
 
-  /// - Parameter isRounded: whether the end moves up to the next mark.
+  /// - Parameter isRounded: whether the end moves up to the next tick.
   init(to greatest: Double, from: Double, until: Double, isRounded: Bool = true) {
     self.from = from
     self.until = until
-    // Eight marks leave room for their labels.
+    // Eight ticks leave room for their labels.
     step = Histogram.round(above: greatest / 8)
     end = isRounded ? (greatest / step).rounded(.up) * step : greatest
   }

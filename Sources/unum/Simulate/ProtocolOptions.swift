@@ -1,4 +1,4 @@
-// Every constant of the protocol that `unum simulate` can change, in one list: its flag, where it lives, what it may be.
+// Every constant of the protocol that `unum simulate` can change, in one list: its flag, where it lives, and its range.
 //
 // The options that ArgumentParser sees, the table in the help and the checks are made from this list, and flags are
 // named as the settings are in the source, so that if you find a good value here, you know which constant to change.
@@ -163,7 +163,7 @@ package enum ProtocolOption: String, CaseIterable, Sendable {
   }
 }
 
-/// The same options as ArgumentParser sees them: texts that were given or not.
+/// The same options as ArgumentParser sees them: optional strings.
 struct ProtocolOptions: ParsableArguments {
   @Option(help: .hidden) var period: String?
   @Option(help: .hidden) var directPings: String?

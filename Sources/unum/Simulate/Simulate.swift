@@ -1,8 +1,8 @@
 // `unum simulate`: predicts what a cluster with these settings would do on such a network, before there is one.
 //
-// It runs the nodes' own code in virtual time, over a simulated network whose chances come from a seed. The same seed and
-// options give the same output, byte for byte, so a figure can be quoted with the command that printed it. Rejected: the
-// papers' formulas, because this protocol is not quite theirs.
+// It runs the nodes' own code in virtual time, over a simulated network whose randomness comes from a seed. The same
+// seed and options give the same output, byte for byte, so a figure can be quoted with the command that printed it.
+// Rejected: the papers' formulas, because this protocol is not quite theirs.
 
 import Agent
 import ArgumentParser

@@ -20,13 +20,13 @@ package struct SimulateFlags: Sendable {
 
   /// A thousand nodes have a million views of each other; ten thousand would take 20 GB.
   private static let mostNodes = 1000
-  /// An hour of a hundred nodes takes some minutes.
+  /// Simulating a hundred nodes for an hour takes a few minutes.
   private static let mostSeconds = 3600
   /// With more writes than this the 99th percentile no longer moves.
   private static let mostWrites = 10_000
   /// At a higher rate, writes follow each other faster than a datagram crosses any wire, and nearly all are lost.
   private static let highestRate = 10_000
-  /// A network that loses more than nine of ten datagrams is not a network.
+  /// A network that loses more than nine in ten datagrams is not a network.
   private static let mostLoss = 0.9
   /// Nodes wait 0.7 s for a round trip at most, and no network on the ground is slower than this.
   private static let longestDelay: Duration = .seconds(2)
@@ -130,8 +130,8 @@ extension ProtocolOption {
   }
 }
 
-/// Finds settings that contradict each other, which no single value shows. The error names the option that was given; if
-/// both were, the later one in the table.
+/// Finds settings that contradict each other, which no single value shows. The error names the option that was given;
+/// if both were, the later one in the table.
 private func check(_ settings: Settings, _ given: [ProtocolOption: String]) throws(ConfigurationError) {
   func require(
     _ holds: Bool, _ options: [ProtocolOption], _ problem: String

@@ -23,7 +23,7 @@ package struct TrialFlags: Sendable {
 
   package init() {}
 
-  /// Two cores run some millions in a day.
+  /// Two cores run a few million trials in a day.
   private static let mostTrials = 10_000_000
   /// The time of a trial grows with the square of its nodes.
   private static let mostNodes = 50
@@ -72,7 +72,7 @@ package struct TrialPlan: Equatable, Sendable {
   package var nodes: Int?
   package var faults: Duration = TrialPlan.usualFaults
 
-  /// This is long enough for most kinds of fault to meet each other.
+  /// This is long enough for most kinds of fault to overlap.
   package static let usualFaults: Duration = .seconds(60)
 
   func trial(_ number: Int) -> Trial { Sweep.trial(first + UInt64(number), hosts: nodes, faults: faults) }
@@ -87,7 +87,7 @@ package struct TrialPlan: Equatable, Sendable {
 
   /// Runs all trials, on as many threads as there are cores.
   ///
-  /// - Parameter progress: is called with the share that is done, after every few trials.
+  /// - Parameter progress: called after every few trials with the share that is done.
   func run(progress: (Double) -> Void) async -> Sweep {
     var sweep = Sweep()
     let size = max(1, min(TrialPlan.batch, count / (4 * CurrentProcess.cores)))

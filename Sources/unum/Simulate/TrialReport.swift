@@ -8,7 +8,7 @@ import Simulation
 struct TrialReport {
   var plan: TrialPlan
   var sweep: Sweep
-  /// Real time.
+  /// How long the trials took in real time.
   var elapsed: Duration
 
   /// For people, in eighty columns.
@@ -40,11 +40,11 @@ struct TrialReport {
     return lines.joined(separator: "\n")
   }
 
-  /// How the trials settled more slowly than they may; nil if they did not. We know no limits for clusters of a chosen
-  /// size.
+  /// A description of how the trials exceeded their settling limits; nil if they did not. We know no limits for
+  /// clusters of a chosen size.
   var slowness: String? { plan.nodes == nil ? sweep.slowness(after: plan.faults) : nil }
 
-  /// More than these are usually the same fault again.
+  /// How many broken trials to list. Further ones usually show the same bug again.
   private static let mostBroken = 10
 
   private var nodeHours: Double { sweep.nodeTime.inSeconds / 3600 }

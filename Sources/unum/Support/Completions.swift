@@ -1,8 +1,8 @@
-// What shells offer when somebody presses Tab. ArgumentParser writes the scripts; here is what it does not know.
+// What shells offer when somebody presses Tab. ArgumentParser writes the scripts; this file adds what it does not know.
 //
-// `unum --join a` means `unum serve --join a`, but its scripts offer the options of `serve` only after that word. So each
-// script gets a line that adds the word if the first one is an option. Rejected: scripts of our own, which would have to
-// follow every new option.
+// `unum --join a` means `unum serve --join a`, but those scripts offer the options of `serve` only after that word. So
+// each script gets a line that adds the word if the first one is an option. Rejected: scripts of our own, which would
+// have to follow every new option.
 
 import ArgumentParser
 
@@ -28,7 +28,7 @@ enum Completions {
     ]
   }
 
-  /// The text with its addition, if it is one of the scripts; else as it is.
+  /// The text with its addition, if it is one of the scripts; otherwise unchanged.
   static func completed(_ text: String) -> String {
     for (line, next) in additions {
       guard let end = text.firstRange(of: line + "\n")?.upperBound else { continue }
@@ -40,7 +40,7 @@ enum Completions {
 
 extension CompletionKind {
   /// For arguments that no shell can guess, such as the address of a node. Without any kind, zsh would show a message
-  /// where somebody begins an option, instead of completing it.
+  /// instead of completing an option that the user has begun.
   static var nothing: CompletionKind { .shellCommand("true") }
 
   /// The words that an option takes.

@@ -28,7 +28,8 @@ enum System {
 
 /// The process may not open enough files to ask a node.
 struct TooFewFiles: Error, CustomStringConvertible {
-  /// The loop, the timer and the connection take eight beside the three standard ones, and the loop traps without them.
+  /// The fewest files that a client needs: the loop, the timer and the connection take eight besides the three standard
+  /// ones, and the loop traps without them.
   fileprivate static let leastToAsk = 12
 
   let allowed: Int
