@@ -95,7 +95,7 @@ import Testing
         "echo write abcdefghijklmnopqrstuvwxyz > tokens; chmod 644 tokens",
         "every user of this machine may read or change it"
       ),
-      ("rm tokens; mkfifo -m 600 tokens", "is no regular file"),
+      ("rm tokens; mkfifo -m 600 tokens", "is not a regular file"),
       ("rm tokens; (umask 077; echo write short > tokens)", "the token in line 1 has 5 characters"),
     ] {
       let outcome = try await shell.run("\(command); unum --token-file tokens")

@@ -52,7 +52,7 @@ import Testing
     let lines = try await top(second.http, until: wanted, then: "q")
     #expect(lines.last == "restored 0")
     #expect(lines.count <= 24 && lines.allSatisfy { $0.count <= 80 }, "\(lines)")
-    #expect(lines.first == "Unum at \(second.http), live; q ends")
+    #expect(lines.first == "Unum at \(second.http), live; q quits")
     #expect(lines.contains("Value -5, generation 1, brought by first"))
     #expect(lines.contains { $0.hasPrefix("first ") && $0.hasSuffix(" ms  current") }, "\(lines)")
     #expect(lines.contains { $0.hasPrefix("second ") && $0.hasSuffix("this node") }, "\(lines)")

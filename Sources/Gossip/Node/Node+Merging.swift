@@ -21,12 +21,12 @@ extension Node {
       record, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
     switch merge {
     case .known, .outdatedButAlive: suspicions.heardOfEvidence(in: record, context)
-    case .hint: look(for: record, toldBy: sender)
+    case .hint: verifyHint(record, toldBy: sender)
     case .outdated: return held.map(withAccuser)
     case .implausible:
       counters.drop(.incarnation)
       if held == nil {
-        look(for: record, toldBy: sender)
+        verifyHint(record, toldBy: sender)
       } else if isReachable, admission.admitsHearsay(from: sender, at: context.time) {
         verifications.verify(record.address, because: .known, context)
       }
@@ -34,11 +34,11 @@ extension Node {
     case .newcomer: admit(record, because: .joined)
     case .alive:
       let reason = held?.state == .alive ? Reason.told(by: sender) : .refuted
-      change(to: introduced(record, isOwnWord, by: sender), because: reason)
+      change(to: keepingKnownName(record, isOwnWord, by: sender), because: reason)
       spread(Rumours.Claim(record, accuser: nil))
     case .introduced: change(to: record, because: .joined)
     case .suspect(let isConfirmed):
-      beginSuspicion(of: introduced(record, isOwnWord, by: sender), isConfirmed: isConfirmed, from: sender)
+      beginSuspicion(of: keepingKnownName(record, isOwnWord, by: sender), isConfirmed: isConfirmed, from: sender)
     case .confirmed(let accuser):
       if context.isActive(accuser) { confirm(record.address, by: accuser) }
       suspicions.heardOfEvidence(in: record, context)
@@ -46,11 +46,11 @@ extension Node {
       suspicions.confirmFully(record.address)
       suspicions.heardOfEvidence(in: record, context)
     case .stillDead:
-      var record = introduced(record, isOwnWord, by: sender)
+      var record = keepingKnownName(record, isOwnWord, by: sender)
       record.accuser = nil
       change(to: record, because: .told(by: sender))
     case .left:
-      change(to: introduced(record, isOwnWord, by: sender), because: isOwnWord ? .announced : .told(by: sender))
+      change(to: keepingKnownName(record, isOwnWord, by: sender), because: isOwnWord ? .announced : .told(by: sender))
       spread(Rumours.Claim(record, accuser: nil))
       // The member must be able to object to a forged goodbye; pings from sixteen nodes are enough.
       if !isOwnWord, generator.chance(Node.goodbyeVerifiers / Double(context.members.activeCount)) {
@@ -64,7 +64,7 @@ extension Node {
 
   /// We take a member's name and HTTP port only from the member itself, or a liar could make others post to any port.
   /// If others report different ones, the member may have restarted, so we ask it.
-  private mutating func introduced(_ record: Record, _ isOwnWord: Bool, by sender: Address) -> Record {
+  private mutating func keepingKnownName(_ record: Record, _ isOwnWord: Bool, by sender: Address) -> Record {
     guard !isOwnWord, let index = context.members.index(of: record.address) else { return record }
     var introduced = record
     introduced.name = context.members[index].name
@@ -79,7 +79,7 @@ extension Node {
 
   /// Verifies a hint: a member says that a node runs at an address that we do not list as active. That node becomes a
   /// member only if it answers.
-  mutating func look(for record: Record, toldBy teller: Address) {
+  mutating func verifyHint(_ record: Record, toldBy teller: Address) {
     guard context.canReach(record.address) else { return counters.drop(.address) }
     guard admission.admitsHearsay(from: teller, at: context.time) else { return counters.drop(.flood) }
     var record = record

@@ -131,7 +131,7 @@ struct ClusterPicture: Sendable {
   private func title(at now: ContinuousClock.Instant) -> String {
     let silence = (now - answered).components.seconds
     let state = silence < ClusterPicture.longestSilence ? "live" : "OUT OF DATE: no answer for \(silence) s"
-    return "Unum at \(node), \(state); q ends"
+    return "Unum at \(node), \(state); q quits"
   }
 
   /// Seconds of silence after which the picture is out of date. We ask the node once a second.

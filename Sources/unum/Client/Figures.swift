@@ -53,7 +53,7 @@ struct Figures: Sendable {
         "\(Figures.inMilliseconds(roundTrips[roundTrips.count / 2])), longest \(Figures.inMilliseconds(longest))"
       } ?? "-"
     return [
-      Figures.line("Round trips", trips, "Local health", "\(Figures.whole(health)) (0 is well)"),
+      Figures.line("Round trips", trips, "Local health", "\(Figures.whole(health)) (0 is healthy)"),
       Figures.line(
         "Pings unanswered", unanswered, "Writes here", "\(Figures.whole(writes)), \(lost) lost"
       ),

@@ -22,7 +22,7 @@ struct Follower {
       isRefused = isRefused || isAnswered == false
       // At the start, somebody may have mistyped the address. Later, the nodes will come back.
       if silent == client.nodes.count, seen == first, turn == silent {
-        let what = isRefused ? "no node agrees to send changes now" : "no node answered"
+        let what = isRefused ? "no node can stream changes now" : "no node answered"
         Terminal.complain("\(what); name others, or set UNUM_ADDR")
         throw ExitCode(isRefused ? 1 : 2)
       }

@@ -23,7 +23,7 @@ struct KeysCommand: AsyncParsableCommand {
       try await client.ask("GET", "/members?format=json", within: .seconds(5))
     }
     guard head.status == 200, body.contains("{\"name\":") else {
-      Terminal.complain(JSONText.string("detail", in: body) ?? "this is no node's answer: status \(head.status)")
+      Terminal.complain(JSONText.string("detail", in: body) ?? "this answer is not from a node: status \(head.status)")
       throw ExitCode(1)
     }
     try Terminal.answer(KeysCommand.text(members: body))

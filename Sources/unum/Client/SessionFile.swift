@@ -28,7 +28,7 @@ struct SessionFile {
       try file.truncate(to: line.count)
       return stamp
     } catch let error as SystemError {
-      throw OutputFailure(option: "session file", path: path, error: error)
+      throw OutputFailure(output: "session file \(path)", error: error)
     }
   }
 

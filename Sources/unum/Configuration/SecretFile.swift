@@ -41,7 +41,7 @@ struct SecretFile: Sendable {
         given: given, problem: "cannot be read (\(error.words))", remedy: "name a file of \(kind)")
     }
     guard file.isRegular else {
-      throw ConfigurationError(given: given, problem: "is no regular file", remedy: "name a file of \(kind)")
+      throw ConfigurationError(given: given, problem: "is not a regular file", remedy: "name a file of \(kind)")
     }
     guard !file.isOpenToAll else {
       throw ConfigurationError(

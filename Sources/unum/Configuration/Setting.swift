@@ -121,7 +121,7 @@ package enum Setting: String, CaseIterable, Sendable {
     case .tokenFile: "Tokens that clients need, a scope and a token on each line."
     case .openNotify: "Accept /notify from anyone, even if there are tokens or keys."
     case .keyFile: "Keys that seal datagrams, one per line; the first one seals."
-    case .seal: "require, prefer or accept sealed datagrams; for the first key."
+    case .seal: "require, prefer or accept seals, while a cluster gets its first key."
     case .connectionsPerClient: "Connections that one machine may keep when the node is full."
     case .logLevel: "trace, debug, info, notice, warning, error or critical."
     case .logFormat: "text for people or json for machines, on standard error."

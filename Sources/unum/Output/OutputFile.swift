@@ -14,7 +14,7 @@ struct OutputFile: ~Copyable {
     do throws(SystemError) {
       descriptor = try Descriptor.opened(path)
     } catch {
-      throw OutputFailure(option: option, path: path, error: error)
+      throw OutputFailure(output: "\(option) \(path)", error: error)
     }
   }
 
@@ -26,16 +26,16 @@ struct OutputFile: ~Copyable {
     do throws(SystemError) {
       try descriptor.put(text)
     } catch {
-      throw OutputFailure(option: option, path: path, error: error)
+      throw OutputFailure(output: "\(option) \(path)", error: error)
     }
   }
 }
 
-/// A file that cannot be written: the reason, and the option that names another.
+/// An output that cannot be written, and the reason.
 struct OutputFailure: Error, CustomStringConvertible {
-  var option: String
-  var path: String
+  /// The file with the option that named it, or "standard output".
+  var output: String
   var error: SystemError
 
-  var description: String { "\(option) \(path): cannot be written: \(error.words)" }
+  var description: String { "\(output): cannot be written: \(error.words)" }
 }

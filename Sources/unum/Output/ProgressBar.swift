@@ -5,7 +5,7 @@ package struct ProgressBar {
   private let isShown: Bool
   private let start: ContinuousClock.Instant
   private var isVisible = false
-  private var cells = -1
+  private var shownPercent = -1
 
   /// The bar appears after this time; shorter work is over before anybody wonders.
   private static let delay: Duration = .seconds(1)
@@ -21,8 +21,8 @@ package struct ProgressBar {
   package mutating func update(to share: Double, at now: ContinuousClock.Instant) -> String {
     guard isShown, now - start >= ProgressBar.delay else { return "" }
     let percent = Int(min(max(share, 0), 1) * 100)
-    guard percent != cells else { return "" }
-    cells = percent
+    guard percent != shownPercent else { return "" }
+    shownPercent = percent
     isVisible = true
     let full = percent * ProgressBar.width / 100
     let bar = String(repeating: "█", count: full) + String(repeating: "░", count: ProgressBar.width - full)

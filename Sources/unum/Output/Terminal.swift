@@ -20,7 +20,7 @@ enum Terminal {
     } catch .brokenPipe {
       return false
     } catch {
-      throw OutputFailure(option: "standard", path: "output", error: error)
+      throw OutputFailure(output: "standard output", error: error)
     }
   }
 

@@ -125,7 +125,7 @@ package enum ProtocolOption: String, CaseIterable, Sendable {
     case .fanout: "Number of members that each push goes to."
     case .pushes: "When a change is pushed, or none."
     case .directMailLimit: "Most other members to which a node sends each write itself."
-    case .ringNeighbours: "How many of those members are neighbours by address."
+    case .ringNeighbours: "How many of a push's receivers are neighbours by address."
     case .pushSpacing: "Minimum time between the first pushes of two changes."
     case .pushInterval: "Minimum time between two pushes of one change."
     case .pushRate: "Pushes a second that a node may sustain."

@@ -23,7 +23,7 @@ struct TwinValue {
 
   static let day = 24 * 60 * 60 * 1_000_000
   static let year = 365 * day
-  /// What members may show and nodes may write, above the clock. The words say a year; but what a notify may bring to a
+  /// What members may show and nodes may write, above the clock. The words say a year; but what a notify may carry to a
   /// node whose clock is a year ahead must be accepted where it is a year behind, and be written on top of.
   static let members = 2 * year + 2 * day
 

@@ -134,10 +134,10 @@ package struct AccessRules: Equatable, Sendable {
   }
 
   /// The error for a read-only client that has seen a stamp that this node does not hold yet.
-  static func cannotBring(_ seen: Stamp, _ route: Route, form: Form) -> HTTPError {
+  static func cannotSupply(_ seen: Stamp, _ route: Route, form: Form) -> HTTPError {
     HTTPError(
       .unavailable,
-      "This node does not hold generation \(seen.generation) yet, and only a client with a token for writing may bring it: "
+      "This node does not hold generation \(seen.generation) yet, and only a client with a token for writing may supply it: "
         + "try again, or ask another node.", route: route, form: form, retryAfter: 1)
   }
 

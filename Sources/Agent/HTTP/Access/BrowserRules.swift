@@ -23,7 +23,7 @@ struct BrowserFields: Equatable {
   private(set) var site: String?
   private(set) var origin: String?
   /// Whether this is a prefetch, which the user has not asked for yet.
-  private(set) var isInAdvance = false
+  private(set) var isPrefetch = false
   /// Whether the User-Agent is that of a browser.
   private var isNamed = false
   private var hasLanguage = false
@@ -35,7 +35,7 @@ struct BrowserFields: Equatable {
     case "sec-fetch-site": site = value
     case "origin": origin = value
     // The last three are what browsers sent before there was a standard.
-    case "sec-purpose", "purpose", "x-purpose", "x-moz": isInAdvance = isInAdvance || value.hasPrefix("pre")
+    case "sec-purpose", "purpose", "x-purpose", "x-moz": isPrefetch = isPrefetch || value.hasPrefix("pre")
     // Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
     case "user-agent": isNamed = value.hasPrefix("Mozilla/") && !value.contains("PowerShell")
     case "accept-language": hasLanguage = true
@@ -45,7 +45,7 @@ struct BrowserFields: Equatable {
   }
 
   /// Whether the request has a field that only browsers send.
-  fileprivate var isCertain: Bool { site != nil || origin != nil || isInAdvance }
+  fileprivate var isCertain: Bool { site != nil || origin != nil || isPrefetch }
 
   /// Whether a browser sent this.
   var isBrowser: Bool { isCertain || isNamed }
@@ -91,9 +91,9 @@ package struct BrowserRules: Equatable, Sendable {
   }
 
   private func reason(_ fields: BrowserFields, _ host: Authority) -> String? {
-    if fields.isInAdvance { return "a browser asked in advance, before anybody clicked" }
+    if fields.isPrefetch { return "a browser asked in advance, before anybody clicked" }
     if fields.site == nil, fields.origin == nil {
-      return "a browser asked, and it says for which page only with POST, over HTTPS or to localhost"
+      return "a browser sent this, and browsers name the requesting page only with POST, over HTTPS or to localhost"
     }
     if let site = fields.site, site != "same-origin", site != "none" {
       return "a browser sent this for a page of another site"

@@ -17,9 +17,9 @@ enum Responder {
     guard let seen = request.seen, seen > backend.published else {
       return carryOut(request, from: backend, knownTags, counts, until: withdrawal, completion: completion)
     }
-    guard request.mayBring else {
+    guard request.maySupplyStamp else {
       return completion(
-        HTTPAnswer(AccessRules.cannotBring(seen, request.command.route, form: request.form)))
+        HTTPAnswer(AccessRules.cannotSupply(seen, request.command.route, form: request.form)))
     }
     // The stamp's lineage is unknown until a datagram from its writer arrives.
     backend.notify(seen, .unknown, by: "client") { answer in
@@ -103,7 +103,7 @@ enum Responder {
     HTTPAnswer(
       HTTPError(
         .unavailable,
-        "This node does not hold generation \(seen.generation) yet, and nobody outside the cluster may bring one above "
+        "This node does not hold generation \(seen.generation) yet, and nobody outside the cluster may supply one above "
           + "\(ceiling): try again, or leave out seen=.", route: route, form: form, retryAfter: 1))
   }
 
@@ -118,7 +118,7 @@ enum Responder {
       return HTTPAnswer(
         HTTPError(
           .badRequest,
-          "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may bring now: the clock in "
+          "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
             + "microseconds since 1970, plus a day.", route: route, form: form))
     case .overloaded: return overloaded(route, form)
     case .heldBack(let obstacle): return heldBack(obstacle, route, form)

@@ -16,7 +16,7 @@ enum LateWrites {
       guard bound.value.inputEnded else { return bound.value.ask(request, knownTags: knownTags) }
       // A client that has only finished sending still reads this.
       let httpError = HTTPError(
-        .unavailable, "This node stood still while your write waited, and has not made it; send it again.",
+        .unavailable, "This node stalled while your write waited, and did not apply it; send it again.",
         route: request.command.route, form: request.form, retryAfter: 1)
       bound.value.finish(HTTPAnswer(httpError), route: request.command.route)
     }

@@ -116,7 +116,7 @@ extension HTTPLimits {
   var tooManyWatchers: HTTPError {
     HTTPError(
       .unavailable,
-      "\(watchers) clients wait for changes at this node, which is its limit; ask another node, or without waiting.",
+      "\(watchers) clients wait for changes at this node, which is its limit; ask another node, or do not wait.",
       route: .watch, retryAfter: 1)
   }
 

@@ -122,7 +122,7 @@ struct ParsedRequest: Equatable {
     {
       throw httpError
     }
-    if request.seen != nil { request.mayBring = !rights.isDisjoint(with: [.notify, .write]) }
+    if request.seen != nil { request.maySupplyStamp = !rights.isDisjoint(with: [.notify, .write]) }
     if request.command.route == .set, fields.hasIfMatch || fields.ifNoneMatch != nil {
       throw HTTPError(
         .badRequest,

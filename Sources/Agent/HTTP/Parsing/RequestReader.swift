@@ -102,7 +102,7 @@ final class RequestReader {
     decoded = DecodedRequest()
     decode(bytes)
     if let failure { return .failed(failure) }
-    guard let head = decoded.head, !decoded.isTooMuch else { return .failed(limits.malformed) }
+    guard let head = decoded.head, !decoded.hasSecondHead else { return .failed(limits.malformed) }
     // The decoder also accepts protocols that only look like HTTP.
     guard HeadScanner.isHTTP(bytes.readableBytesUInt8Span) else { return .failed(limits.otherProtocol) }
     let request = ParsedRequest(head, browsers, access.rules)
@@ -149,13 +149,13 @@ private struct DecodedRequest {
   private(set) var hasEnded = false
   /// A second request began within what looked like one head. So the decoder and `HeadScanner` read the bytes
   /// differently, and nobody knows which of them a proxy in between would agree with.
-  private(set) var isTooMuch = false
+  private(set) var hasSecondHead = false
   private(set) var body = RequestBody()
 
   mutating func take(_ part: HTTPServerRequestPart) {
     switch part {
     case .head(let head):
-      isTooMuch = self.head != nil
+      hasSecondHead = self.head != nil
       self.head = head
     // The decoder keeps reading after a chunked body, but what follows belongs to another request.
     case .body(let bytes): if !hasEnded { body.take(bytes) }

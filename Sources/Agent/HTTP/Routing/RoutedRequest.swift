@@ -10,7 +10,7 @@ package struct RoutedRequest: Equatable, Sendable {
   /// never goes back in time, and its write comes after what it has seen.
   package var seen: Stamp?
   /// Whether the client may make the node merge that stamp.
-  var mayBring = true
+  var maySupplyStamp = true
   /// How long to wait for copies of a write on other members.
   package var copies: CopiesWanted?
 }
