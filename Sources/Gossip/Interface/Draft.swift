@@ -16,14 +16,18 @@ struct Draft {
   ///   - newsLimit: the largest datagram that paths are believed to carry, in bytes (see `PathSize`).
   @inline(__always)
   init?(_ datagram: Outgoing, from envelope: consuming Message, newsLimit: @autoclosure () -> Int) {
-    // Only news is repeated to others, and so may be lost.
-    let isNews = datagram.body == .gossip || datagram.body == .directMail
-    let usual = isNews ? newsLimit() : Wire.safePlainSize
     let size = Wire.size(of: envelope)
-    // A stranger has paid for no records in a notice, or in a ping that it caused with a short datagram.
-    let bare = datagram.expectedRecord == 0 || datagram.body.kind == .notice ? size : nil
+    let usual =
+      switch datagram.body {
+      // Only news is repeated to others, and so may be lost.
+      case .gossip, .directMail: newsLimit()
+      // A stranger has paid for no records in a notice, or in a ping that it caused with a short datagram.
+      case .notice: size
+      case .ping: datagram.expectedRecord == 0 ? size : Wire.safePlainSize
+      case .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page: Wire.safePlainSize
+      }
     // An answer may be as long as its request, and a later version's requests may be longer than our datagrams can be.
-    let limit = min(datagram.limit ?? bare ?? usual, Wire.maximumPlainSize)
+    let limit = min(datagram.limit ?? usual, Wire.maximumPlainSize)
     guard size <= limit else { return nil }
     (message, room) = (envelope, limit - size)
     // A request pays for its answer.
@@ -47,7 +51,8 @@ struct Draft {
 
   /// Adds rumours that were chosen to fit into `room`. Nothing can be added after them.
   mutating func addNews(_ records: [Record]) {
-    message.rumours += records
+    // Most datagrams have no news, and appending nothing is not free.
+    if !records.isEmpty { message.rumours += records }
     room = 0
   }
 
