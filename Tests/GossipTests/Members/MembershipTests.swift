@@ -207,4 +207,15 @@ import Testing
     members.remove(at: 2)
     #expect(members.changes != before)
   }
+
+  @Test func `stamps above the ceiling are forgotten, and the greatest other one of an active member is returned`() {
+    var members = Context.withPeers(4).members
+    for (index, generation) in [(1, UInt64(7)), (2, 101), (3, 9), (4, 5)] {
+      members.observe(at: index) { $0.showed(Stamp(generation: generation, value: 1)) }
+    }
+    members.update(at: 3, to: Peer(3).record(.dead), since: start)
+    #expect(members.forgetStamps(above: 100) == Stamp(generation: 7, value: 1))
+    #expect((0...4).map { members[$0].stamp?.generation } == [nil, 7, nil, 9, 5])
+    #expect(members.forgetStamps(above: 4) == nil)
+  }
 }
