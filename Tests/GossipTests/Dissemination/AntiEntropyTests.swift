@@ -353,6 +353,24 @@ import Testing
     }
     #expect(pages == 4)
   }
+
+  @Test func `a last page is complete, even if the asker's accusation takes some of its room`() throws {
+    var asker = Peer(1)
+    asker.name = String(repeating: "a", count: Wire.maximumName)
+    var accusing = Stage()
+    accusing.join([asker] + (2...9).map { Peer($0) })
+    accusing.accuse(asker, by: Peer(2))
+    var complete = 0
+    for size in 300...500 {
+      var stage = accusing
+      let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 16))
+      let page = try #require(stage.receive(pull, from: asker, nonce: 5, padded: size).sent(.page).first).message
+      guard page.body == .page(more: false) else { continue }
+      complete += 1
+      #expect(page.rumours.count == 10, "in \(size) bytes")
+    }
+    #expect((1...200).contains(complete))
+  }
 }
 
 extension Wire {

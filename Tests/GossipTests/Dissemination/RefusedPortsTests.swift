@@ -142,4 +142,19 @@ import Testing
     #expect(notified.count == 10)
     #expect(notified.allSatisfy { $0.member == Peer(2).address })
   }
+
+  @Test func `a delivered notify clears a refusal, whether the member is suspect or not`() {
+    var stage = Self.stage(2)
+    _ = stage.handle(.connectionRefused(Peer(1).address))
+    Self.untilQuiet(&stage)
+    var unaccused = stage
+    stage.accuse(Peer(1), by: Peer(2))
+    _ = stage.handle(.notifyDelivered(Peer(1).address))
+    _ = unaccused.handle(.notifyDelivered(Peer(1).address))
+    // The next refusal is news to both.
+    for var ticker in [stage.node.ticker, unaccused.node.ticker] {
+      let isNews = ticker.refused(by: Peer(1).address, unaccused.node.context)
+      #expect(isNews)
+    }
+  }
 }

@@ -48,4 +48,24 @@ import Testing
     members.update(at: 2, to: successor, since: start)
     #expect(Self.views(members)[1].status == shown)
   }
+
+  @Test func `a member with the losing value of our generation is behind`() {
+    var members = Context.withPeers(1).members
+    members.observe(at: 1) {
+      $0.showed(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1))
+      $0.spoke(at: start + .seconds(11), durability: .inMemory)
+    }
+    #expect(Self.views(members)[1].convergence == .behind)
+  }
+
+  @Test(arguments: 2...5) func `one later process among earlier ones of the same name replaces a member`(later: Int) {
+    var members = Context.withPeers(5).members
+    members.update(at: 1, to: Peer(1).record(.dead), since: start)
+    for index in 2...5 {
+      var namesake = Peer(index).record(incarnation: index == later ? Peer(1).incarnation + 1 : 1)
+      namesake.name = Peer(1).name
+      members.update(at: index, to: namesake, since: start)
+    }
+    #expect(Self.views(members)[1].status == .replaced)
+  }
 }

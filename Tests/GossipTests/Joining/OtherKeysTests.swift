@@ -81,4 +81,14 @@ import Testing
     #expect(contacts(Self.seed.address) == 1)
     #expect(contacts(Peer(7).address) == 0)
   }
+
+  @Test func `a seed that left and returns with another key is contacted, and an active one is not`() {
+    var stage = Self.stage()
+    stage.join([Self.seed])
+    stage.pass(.seconds(2))
+    let unreadable = Event.dropped(.sealed, from: Self.seed.address)
+    #expect(stage.handle(unreadable).sent(.join).isEmpty)
+    stage.receive(from: Self.seed, rumours: [Self.seed.record(.left)])
+    #expect(stage.handle(unreadable).sent(.join, to: Self.seed.address).count == 1)
+  }
 }
