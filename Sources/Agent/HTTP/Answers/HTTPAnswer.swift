@@ -57,18 +57,21 @@ package struct HTTPAnswer: Equatable, Sendable {
       body = httpError.sentence + "\n"
     case .json:
       type = HTTPAnswer.problemType
-      body = HTTPAnswer.problem(status, httpError.sentence)
+      body = HTTPAnswer.problem(status, httpError.sentence, reason: httpError.reason)
     }
   }
 
   static let problemType = "application/problem+json"
 
   /// Problem details, with extra members. `about:blank` means that the status says it all (RFC 9457, section 4.2.1).
-  static func problem(_ status: HTTPStatus, _ sentence: String, _ more: [(String, String)] = []) -> String {
-    let members = [
+  static func problem(
+    _ status: HTTPStatus, _ sentence: String, reason: String? = nil, _ more: [(String, String)] = []
+  ) -> String {
+    var members = [
       ("type", JSON.string("about:blank")), ("title", JSON.string(status.reason)), ("status", "\(status.rawValue)"),
       ("detail", JSON.string(sentence)),
     ]
+    if let reason { members.append(("reason", JSON.string(reason))) }
     return JSON.object(members + more) + "\n"
   }
 

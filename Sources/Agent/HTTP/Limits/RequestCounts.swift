@@ -163,6 +163,7 @@ extension HTTPStatus {
     case .timeout: 14
     case .tooManyRequests: 15
     case .unauthorized: 16
+    case .conflict: 17
     }
   }
 }

@@ -4,6 +4,8 @@
 package struct HTTPError: Error, Equatable, Sendable {
   package var status: HTTPStatus
   package var sentence: String
+  /// A word in snake_case, by which programs tell errors of one status apart. Unlike the sentence, it never changes.
+  package var reason: String?
   package var route: Route
   package var form: Form
   /// The methods that would have been right, for 405.
@@ -14,11 +16,12 @@ package struct HTTPError: Error, Equatable, Sendable {
   package var challenge: String?
 
   package init(
-    _ status: HTTPStatus, _ sentence: String, route: Route = .other, form: Form = .text, allow: String? = nil,
-    retryAfter: Int? = nil
+    _ status: HTTPStatus, _ sentence: String, reason: String? = nil, route: Route = .other, form: Form = .text,
+    allow: String? = nil, retryAfter: Int? = nil
   ) {
     self.status = status
     self.sentence = sentence
+    self.reason = reason
     self.route = route
     self.form = form
     self.allow = allow

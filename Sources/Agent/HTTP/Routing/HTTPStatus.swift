@@ -10,6 +10,7 @@ package enum HTTPStatus: Int, CaseIterable, Sendable {
   case notFound = 404
   case methodNotAllowed = 405
   case requestTimeout = 408
+  case conflict = 409
   case contentTooLarge = 413
   case targetTooLong = 414
   case expectationFailed = 417
@@ -31,6 +32,7 @@ package enum HTTPStatus: Int, CaseIterable, Sendable {
     case .notFound: "Not Found"
     case .methodNotAllowed: "Method Not Allowed"
     case .requestTimeout: "Request Timeout"
+    case .conflict: "Conflict"
     case .contentTooLarge: "Content Too Large"
     case .targetTooLong: "URI Too Long"
     case .expectationFailed: "Expectation Failed"
