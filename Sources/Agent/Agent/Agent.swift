@@ -76,6 +76,8 @@ package final class Agent: Backend, Service {
 
   package var readiness: ReadinessState { shown.withLockedValue { $0.readiness } }
 
+  package var size: Int? { configuration.settings.size }
+
   package func recentLines() -> [LoggedLine] { shown.withLockedValue { $0.lines } }
 
   package func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void) {

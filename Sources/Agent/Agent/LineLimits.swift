@@ -28,7 +28,7 @@ package enum LogEntry: Equatable, Sendable {
 package enum LineKind: Int, CaseIterable, Sendable {
   case valueWritten, valueChanged, concurrentWrites, writeContested, writesLost, writeKept, writesUnknown
   case alive, suspect, dead, left, replaced, forgotten, elsewhere
-  case clocksDiffer, refuted, stalled, addressRefused, addressReached
+  case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
 
   /// The kind of a report; nil if it needs no rate limit, because only the node itself causes it, and rarely.
   package init?(_ report: Report) {
@@ -47,7 +47,8 @@ package enum LineKind: Int, CaseIterable, Sendable {
     case .stalled: self = .stalled
     case .advertisedAddressRefused: self = .addressRefused
     case .advertisedAddressReached: self = .addressReached
-    case .stampGivenUp, .ready, .summary, .seedUnresolved, .noSeedAnswered, .heldBack, .goesOn, .storeFailed:
+    case .sizeTooSmall: self = .sizeTooSmall
+    case .stampGivenUp, .withoutMajority, .answersOnlyHTTP, .ready, .summary, .seedUnresolved, .noSeedAnswered, .heldBack, .goesOn, .storeFailed:
       return nil
     }
   }

@@ -90,6 +90,9 @@ package struct LogLines: Sendable {
     case .noSeedAnswered(let attempts): silenceLine(attempts, [:])
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady)
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone)
+    case .withoutMajority(let met, let needed): LogLines.majorityLine(met, needed)
+    case .sizeTooSmall(let size): LogLines.sizeLine(size)
+    case .answersOnlyHTTP(let name, let address): LogLines.blockedLine(name, address)
     case .storeFailed(let reason): LogLines.diskLine(reason)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
@@ -161,6 +164,27 @@ package struct LogLines: Sendable {
       case .taken: "finds another process at our advertised address"
       }
     return LogLine(.error, "Member \(member) \(reason); set --advertise (ADVERTISE_ADDR) to one that leads here")
+  }
+
+  private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
+    LogLine(
+      .warning,
+      "Not ready: this node holds no written value, and has met \(met) of the \(needed) nodes that are a majority; start "
+        + "more nodes, or check --join, UDP and --size (--alone starts without a majority)")
+  }
+
+  private static func sizeLine(_ size: Int) -> LogLine {
+    LogLine(
+      .warning,
+      "The size is too small: more than \(size) members are active. Raise --size (CLUSTER_SIZE) on all nodes, or both "
+        + "sides of a partition may confirm a majority")
+  }
+
+  private static func blockedLine(_ name: String, _ address: Address) -> LogLine {
+    LogLine(
+      .warning,
+      "TCP answers, UDP does not: member \(ForeignText.name(name)) \(address) is listed as dead, but takes notifies. "
+        + "Writes take seconds to get there; let UDP pass between the nodes, in both directions")
   }
 
   private static func lostLine(_ count: Int, _ write: Stamp, _ winner: Stamp) -> LogLine {

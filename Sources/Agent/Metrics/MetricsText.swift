@@ -184,7 +184,7 @@ extension ReadinessState {
   package var isReady: Bool {
     switch self {
     case .ready: true
-    case .starting, .unreachable, .heldBack, .notStoring, .leaving: false
+    case .starting, .unreachable, .heldBack, .withoutMajority, .notStoring, .leaving: false
     }
   }
 

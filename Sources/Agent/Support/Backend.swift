@@ -11,6 +11,9 @@ package protocol Backend: AnyObject, Sendable {
   /// Whether `/readyz` says yes, and if not, why.
   var readiness: ReadinessState { get }
 
+  /// How many nodes the cluster should have; nil if the operator has not said.
+  var size: Int? { get }
+
   /// Writes a value. It calls `completion` exactly once, on any thread: usually at once, but later if the node has just
   /// started or has a disk.
   func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void)

@@ -18,6 +18,8 @@ struct Probe: Equatable, Sendable {
     fileprivate(set) var pingsSent = 0
     fileprivate(set) var requestsSent = 0
     fileprivate(set) var helpers: [Helper] = []
+    /// Whether any member has reached us since it began.
+    fileprivate var hasHeard = false
 
     /// When this point of the probe's schedule is reached.
     func time(of offset: Duration) -> Instant {
@@ -43,6 +45,9 @@ struct Probe: Equatable, Sendable {
   private(set) var attempt: Attempt?
   /// 0 is healthy; at most `Settings.maximumLocalHealth` (Lifeguard's LHM: times stretch by LHM + 1).
   private(set) var localHealth = 0
+  /// Whether a probe failed without a word from any member, not even a helper's nack, and none has reached us since.
+  /// Then our address may lead nowhere. We still judge members, because they may all be gone, but tell nobody.
+  private(set) var isDeaf = false
   /// When the next probe begins.
   private var next: Instant
   private var order = ProbeOrder()
@@ -127,6 +132,12 @@ struct Probe: Equatable, Sendable {
     next = min(next, attempt.started + .microseconds(settings.period.microseconds * health))
     self.attempt = nil
     localHealth = max(localHealth - 1, 0)
+  }
+
+  /// A member's datagram arrived.
+  mutating func heardMember() {
+    attempt?.hasHeard = true
+    isDeaf = false
   }
 
   /// A helper sent an answer of any kind, so our packets reach it and its packets reach us.
@@ -220,6 +231,7 @@ struct Probe: Equatable, Sendable {
       let silent = attempt.helpers.filter { $0.wasHeard && !$0.hasSpoken }.count
       worsenHealth(by: attempt.helpers.isEmpty ? 1 : silent, context.settings)
     }
+    if attempt?.hasHeard == false { isDeaf = true }
     return fail(context)
   }
 

@@ -153,7 +153,7 @@ struct Sentinels: Equatable, Sendable {
     let address = inquiry.address
     outbox.ask(.ping(target: address), address, for: .suspicion)
     if inquiry.mustDial, inquiry.dialsLeft > 0, let index = context.members.index(of: address) {
-      outbox.emit(.dial(address, http: address.with(port: context.members[index].httpPort)))
+      outbox.emit(.dial(address, http: context.members[index].http))
       inquiry.mustDial = false
       inquiry.dialsLeft -= 1
     }

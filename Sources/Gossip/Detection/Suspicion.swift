@@ -155,8 +155,3 @@ struct Suspicion: Equatable, Sendable {
     return table[min(max(number, 1), table.count - 1)]
   }
 }
-
-extension Member {
-  /// Whether to try its port.
-  var mayBeDialled: Bool { isReached && httpPort != 0 }
-}

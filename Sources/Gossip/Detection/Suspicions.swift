@@ -140,7 +140,7 @@ struct Suspicions: Equatable, Sendable {
         if list[index].evidence == .told, let member = context.members.index(of: address), dials.take(at: context.time)
         {
           list[index].seek()
-          outbox.emit(.dial(address, http: address.with(port: context.members[member].httpPort)))
+          outbox.emit(.dial(address, http: context.members[member].http))
         }
         let usual = context.settings.suspectPingInterval
         let interval = context.isUnreached(address) ? Suspicions.unreachedInterval : usual

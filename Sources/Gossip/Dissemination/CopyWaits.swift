@@ -6,18 +6,30 @@
 // starts a round as soon as the rate limit allows, without waiting for answers to the last one. So a client that writes
 // one value after another hardly waits.
 //
-// This is not agreement: a greater stamp may still win, and the receipt says so. And it trusts members: one that lies
-// about itself counts as a copy. Rejected: acknowledged pushes, which would double the packets of every write for the
-// few writes that somebody waits for.
+// A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
+// from the size that the operator states. This is not agreement: a greater stamp may still win later. And it trusts
+// members: one that lies about itself counts as a copy.
+//
+// Rejected: a majority of the members that we know (a restarted node knows too few, and one that remembers old
+// addresses too many), and acknowledged pushes, which would double the packets of every write for the few writes that
+// somebody waits for.
 
 /// The clients that wait.
 struct CopyWaits: Equatable, Sendable {
   struct Wait: Equatable, Sendable {
     var request: RequestID
     var stamp: Stamp
+    /// The latest stamp that is known to be this write or on top of it. A long wait outlasts what `Ancestry` keeps.
+    var heir: Stamp
     var goal: CopyGoal
     var since: Instant
     var until: Instant
+
+    /// Whether a concurrent write has taken this one's place; nil if we cannot tell.
+    fileprivate func isSuperseded(_ ancestry: Ancestry) -> Bool? {
+      if let isKept = ancestry.contains(stamp) { return !isKept }
+      return ancestry.contains(heir) == true ? false : nil
+    }
   }
 
   private var list: [Wait] = []
@@ -48,7 +60,7 @@ struct CopyWaits: Equatable, Sendable {
     _ request: RequestID, for stamp: Stamp, _ goal: CopyGoal, within time: Duration, at now: Instant, limit: Int
   ) -> Bool {
     guard list.count < limit else { return false }
-    list.append(Wait(request: request, stamp: stamp, goal: goal, since: now, until: now + time))
+    list.append(Wait(request: request, stamp: stamp, heir: stamp, goal: goal, since: now, until: now + time))
     firstEnd = min(firstEnd, now + time)
     lookAt = now
     if stamp != asked { roundAt = min(roundAt, allowedAt) }
@@ -71,43 +83,46 @@ struct CopyWaits: Equatable, Sendable {
     lookAt = now
     switch message.sender.durability {
     case .inMemory: break
-    case .stored: disks.keep(message.stamp, of: message.sender)
+    case .stored: disks.keep(message.stamp, by: message)
     case .storing:
       // The disk may have another value of that generation.
       if let generation = message.sender.storedGeneration {
-        disks.keep(Stamp(generation: generation, value: .min), of: message.sender)
+        disks.keep(Stamp(generation: generation, value: .min), by: message)
       }
       let early = max(now + CopyWaits.usualSync, allowedAt)
       if !isEarly, roundAt > early { (roundAt, isEarly) = (early, true) }
     }
   }
 
-  /// Answers the clients that have waited long enough; for the others, pings the members that are behind.
-  ///
-  /// - Parameters:
-  ///   - onOwnDisk: what our own disk has; nil without one.
-  ///   - unlisted: how many nodes there may be that are not in the member list.
-  ///   - isSuperseded: whether this write of ours was lost; nil when nobody knows.
+  /// Answers the clients whose writes are copied or overwritten, or who have waited long enough; for the others, pings
+  /// the members that are behind.
+  /// - Parameter onOwnDisk: what our own disk has; nil without one.
   mutating func advance(
-    _ context: Context, onOwnDisk: Stamp?, unlisted: Int, isSuperseded: (Stamp) -> Bool?,
-    using generator: inout Generator,
+    _ register: Register, onOwnDisk: Stamp?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    let now = context.time
     lookAt = .distantFuture
-    let copies = Copies(context, disks, onOwnDisk: onOwnDisk, unlisted: unlisted)
-    list.removeAll { wait in
-      let (held, needed) = (copies.holding(wait.stamp), copies.needed(for: wait.goal))
-      guard held >= needed || wait.until <= now else { return false }
-      let receipt = Receipt(
-        stamp: wait.stamp, copies: held, onDisk: copies.onDisk(wait.stamp), needed: needed, members: copies.members,
-        behind: copies.behind(wait, context), waited: now - wait.since, isSuperseded: isSuperseded(wait.stamp))
-      outbox.emit(.answer(wait.request, .copied(receipt)))
-      return true
+    let copies = Copies(context, register.ancestry, disks, onOwnDisk: onOwnDisk)
+    let latest = register.latest.stamp
+    list = list.compactMap { wait in
+      var wait = wait
+      let isSuperseded = wait.isSuperseded(register.ancestry)
+      let isOver: Bool
+      switch isSuperseded {
+      case false?:
+        wait.heir = latest
+        isOver = copies.holding(wait.stamp) >= copies.needed(for: wait.goal)
+      case true?: isOver = true
+      // A notify may have brought our stamp before the datagram with its lineage.
+      case nil: isOver = latest.generation > wait.stamp.generation + Lineage.reach
+      }
+      guard isOver || wait.until <= context.time else { return wait }
+      outbox.emit(.answer(wait.request, .copied(copies.receipt(for: wait, isSuperseded: isSuperseded, context))))
+      return nil
     }
     firstEnd = list.map(\.until).min() ?? .distantFuture
     guard let wanted = list.map(\.stamp).max() else { return disks = Disks() }
-    if roundAt <= now { ask(copies, wanted, context, using: &generator, into: &outbox) }
+    if roundAt <= context.time { ask(copies, wanted, context, using: &generator, into: &outbox) }
   }
 
   /// Pings members that are behind.
@@ -156,102 +171,118 @@ struct CopyWaits: Equatable, Sendable {
 
 /// The stamps that members are known to have on their disks.
 private struct Disks: Equatable, Sendable {
-  private struct Copy: Equatable, Sendable {
-    var address: Address
+  struct Copy: Equatable, Sendable {
+    fileprivate var address: Address
     /// Another process may have another disk.
-    var incarnation: UInt64
-    var stamp: Stamp
+    fileprivate var incarnation: UInt64
+    /// The stamp that the member held when it said so. The one on its disk is this one, or led to it.
+    var shown: Stamp
+    var stored: Stamp
   }
 
   /// In address order: each datagram from one of a thousand members needs a search among all of them.
   private var list: [Copy] = []
 
-  mutating func keep(_ stamp: Stamp, of sender: Message.Sender) {
-    let copy = Copy(address: sender.address, incarnation: sender.incarnation, stamp: stamp)
+  mutating func keep(_ stored: Stamp, by message: Message) {
+    let sender = message.sender
+    let copy = Copy(address: sender.address, incarnation: sender.incarnation, shown: message.stamp, stored: stored)
     let index = position(of: sender.address)
     if index == list.count || list[index].address != sender.address {
       list.insert(copy, at: index)
-    } else if list[index].incarnation != sender.incarnation || list[index].stamp < stamp {
+    } else if list[index].incarnation != sender.incarnation
+      || (list[index].shown, list[index].stored) < (copy.shown, stored)
+    {
       // Datagrams may overtake each other, so the greatest counts.
       list[index] = copy
     }
   }
 
-  /// The stamp on this member's disk; nil if nothing is known of its present process.
-  func stamp(of member: Member) -> Stamp? {
+  /// What is on this member's disk; nil if nothing is known of its present process.
+  func copy(of member: Member) -> Copy? {
     let index = position(of: member.address)
-    guard index < list.count, list[index].address == member.address, list[index].incarnation == member.incarnation
-    else {
-      return nil
-    }
-    return list[index].stamp
+    guard index < list.count, list[index].address == member.address else { return nil }
+    return list[index].incarnation == member.incarnation ? list[index] : nil
   }
 
   private func position(of address: Address) -> Int { Search.first(below: list.count) { list[$0].address >= address } }
 }
 
-/// Which members hold what, at one moment.
+/// Which members hold which of our ancestors, at one moment.
 private struct Copies {
-  /// How many members have not left, as far as we know.
-  let members: Int
   private let active: Int
+  private let majority: Int
+  private let ancestry: Ancestry
   private let disks: Disks
+  /// When a member last joined or changed. Only what members have said since then counts, so all that count were
+  /// running at the same time. Otherwise a node that restarts at a new address would count twice, until we notice that
+  /// the old one is dead.
+  private var changed = Instant(microseconds: .min)
   /// The stamps that members hold safely, greatest first, ours among them.
   private var held: [Stamp] = []
   private var stored: [Stamp] = []
 
-  init(_ context: Context, _ disks: Disks, onOwnDisk: Stamp?, unlisted: Int) {
-    self.disks = disks
+  init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?) {
+    (self.ancestry, self.disks) = (ancestry, disks)
     active = context.members.activeCount
+    majority = context.majority ?? .max
     // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
-    let ours = onOwnDisk ?? Stamp(generation: .max, value: .max)
-    held = [ours]
-    if onOwnDisk != nil { stored = [ours] }
-    var members = unlisted
+    if let onOwnDisk {
+      if ancestry.contains(onOwnDisk) == true { (held, stored) = ([onOwnDisk], [onOwnDisk]) }
+    } else {
+      held = [Stamp(generation: .max, value: .max)]
+    }
+    for index in 0..<context.members.count where context.members[index].isActive {
+      changed = max(changed, context.members[index].since)
+    }
     for index in 0..<context.members.count {
       let member = context.members[index]
-      // If somebody falsely says that a member left, the member objects within seconds.
-      if member.state != .left || context.time - member.since < Copies.farewell { members += 1 }
-      guard member.isActive, member.address != context.ourselves, let stamp = Copies.safe(member, disks)
-      else { continue }
+      guard member.isActive, member.address != context.ourselves, let stamp = safe(member) else { continue }
       held.append(stamp)
       if member.durability != .inMemory { stored.append(stamp) }
     }
-    self.members = members
     held.sort(by: >)
     stored.sort(by: >)
   }
 
-  /// A member that left still counts in a majority for this long. Otherwise one liar could make a node a majority by
-  /// itself. With more, a cluster that is restarted node by node would count its former processes too.
-  private static let farewell: Duration = .seconds(60)
-
-  /// What a member would still have after a power cut, if it has a disk; and what it holds, if not.
-  private static func safe(_ member: Member, _ disks: Disks) -> Stamp? {
-    member.durability == .inMemory ? member.stamp : disks.stamp(of: member)
+  /// What a member would still have after a power cut, if it has a disk; and what it holds, if not. Nil if that is a
+  /// rival of our stamp, or unknown.
+  private func safe(_ member: Member) -> Stamp? {
+    guard let heard = member.heard, heard >= changed else { return nil }
+    guard member.durability != .inMemory else {
+      return member.stamp.flatMap { ancestry.contains($0) == true ? $0 : nil }
+    }
+    return disks.copy(of: member).flatMap { ancestry.contains($0.shown) == true ? $0.stored : nil }
   }
 
   func needed(for goal: CopyGoal) -> Int {
     switch goal {
-    case .majority: members / 2 + 1
+    case .majority: majority
     case .all: active
     case .count(let count): count
     }
   }
 
+  /// How many hold this ancestor of our stamp, or a later one.
   func holding(_ stamp: Stamp) -> Int { held.firstIndex { $0 < stamp } ?? held.count }
-  func onDisk(_ stamp: Stamp) -> Int { stored.firstIndex { $0 < stamp } ?? stored.count }
-  func hasCopy(_ member: Member, _ stamp: Stamp) -> Bool { Copies.safe(member, disks).map { $0 >= stamp } ?? false }
+  func hasCopy(_ member: Member, _ stamp: Stamp) -> Bool { safe(member).map { $0 >= stamp } ?? false }
 
-  /// The names of some members that count for this client and are not known to hold its write. More names would only
-  /// make the answer long.
-  func behind(_ wait: CopyWaits.Wait, _ context: Context) -> [String] {
+  /// What we tell a client. We know of copies only if its write is among our ancestors.
+  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, _ context: Context) -> Receipt {
+    let isKept = isSuperseded == false
+    return Receipt(
+      stamp: wait.stamp, copies: isKept ? holding(wait.stamp) : 0,
+      onDisk: isKept ? stored.firstIndex { $0 < wait.stamp } ?? stored.count : 0, needed: needed(for: wait.goal),
+      members: max(context.settings.size ?? 0, active), behind: isKept ? behind(wait.stamp, context) : [],
+      waited: context.time - wait.since, isSuperseded: isSuperseded)
+  }
+
+  /// The names of some active members that are not known to hold this write. More names would only make the answer
+  /// long.
+  private func behind(_ stamp: Stamp, _ context: Context) -> [String] {
     var names: [String] = []
     for index in 0..<context.members.count where names.count < 8 {
       let member = context.members[index]
-      let counts = wait.goal == .majority ? member.state != .left : member.isActive
-      let holds = member.isActive && hasCopy(member, wait.stamp)
-      if counts, !holds, member.address != context.ourselves { names.append(member.name) }
+      if member.isActive, member.address != context.ourselves, !hasCopy(member, stamp) { names.append(member.name) }
     }
     return names
   }

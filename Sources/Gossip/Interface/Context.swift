@@ -6,7 +6,7 @@
 
 /// What a part may read during an event.
 struct Context: Equatable, Sendable {
-  let identity: Identity
+  var identity: Identity
   let settings: Settings
   /// The time of the current event. Its monotonic part leaves out the stalls of this process.
   var now: Now
@@ -21,6 +21,9 @@ struct Context: Equatable, Sendable {
   /// How many active members there are besides us. A node that leaves is not active in its own list, and then this is
   /// one too few.
   var others: Int { members.activeCount - 1 }
+
+  /// How many nodes are a majority; nil if the operator has not stated the cluster's size.
+  var majority: Int? { settings.size.map { max($0, members.activeCount) / 2 + 1 } }
 
   var ceiling: Ceiling { Ceiling(wall: now.wall, released: settings.released) }
 
@@ -40,11 +43,6 @@ struct Context: Equatable, Sendable {
 
   /// Whether an active member has this address.
   func isActive(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isActive } ?? false }
-
-  /// Whether this is an active member that has told us itself what it holds.
-  func hasHeard(_ address: Address) -> Bool {
-    members.index(of: address).map { members[$0].isActive && members[$0].heard != nil } ?? false
-  }
 
   /// Whether this is the address of an active member that others can reach and we cannot.
   func isUnreached(_ address: Address) -> Bool {

@@ -9,9 +9,9 @@ package enum Answer: Equatable, Sendable {
   case aboveCeiling(UInt64)
   /// Too many writes or clients are already waiting: try again in a second.
   case overloaded
-  /// This node does not know the value, and cannot learn it from a node that may know it: refused, nothing changed.
-  case heldBack(Obstacle)
-  /// Enough members hold the write, or it took too long.
+  /// This node does not know the value, or its writes would not get out: refused, nothing changed.
+  case notReady(ReadinessState)
+  /// Enough members hold the write, or it was overwritten, or it took too long.
   case copied(Receipt)
   /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
   case notStored(String)
@@ -86,7 +86,7 @@ package enum Report: Equatable, Sendable {
   case memberChanged(name: String, Address, from: MemberStatus?, to: MemberStatus, because: Reason)
   /// A dead or left member was forgotten.
   case memberForgotten(name: String, Address)
-  /// The node knows what the cluster holds, or need no longer wait for it: from now on it accepts writes at once.
+  /// The node is ready for the first time.
   case ready(Readiness)
   /// The members and the state, every five seconds and after a change. Above 32 members, only those that changed since
   /// the last report are listed; `active` counts all active ones.
@@ -106,40 +106,55 @@ package enum Report: Equatable, Sendable {
   case heldBack(Obstacle)
   /// The same, but this node went on alone: it has a value of its own, or was started with `--alone`.
   case goesOn(without: Obstacle)
+  /// The node has waited in vain for the value, and goes on waiting until it has met this many nodes, itself included.
+  case withoutMajority(met: Int, needed: Int)
+  /// More members are active than the cluster should have.
+  case sizeTooSmall(size: Int)
+  /// This member is dead by its datagrams, but answers notifies. Reported more and more rarely.
+  case answersOnlyHTTP(name: String, Address)
   /// The disk failed, for this reason.
   case storeFailed(String)
   /// With this incarnation we refuted a record of us that we did not make; it claimed this status.
   case refuted(MemberStatus, incarnation: UInt64)
 }
 
-/// Why a node became ready.
+/// What a ready node's value is worth at present.
 package enum Readiness: Equatable, Sendable {
-  /// It received the first stamp from a ready peer.
+  /// It shares the value with active members.
   case synchronised
-  /// It has no seeds, or all of them are the node itself.
+  /// It knows of no other node: it has no seeds, or all of them are the node itself.
   case first
-  /// Seeds are configured, but no ready one answered in time.
+  /// It knows of other nodes, but none is active.
   case alone
 }
 
 /// Whether a node may serve clients: the answer to `/readyz`.
 package enum ReadinessState: Equatable, Sendable {
-  /// It is waiting for the first stamp. Can move to: ready, unreachable, heldBack, leaving.
+  /// It is waiting for the cluster's stamp. Can move to: any other.
   case starting
-  /// It may serve clients. Can move to: unreachable, leaving; and heldBack, if it became ready alone and nobody has
-  /// written since.
+  /// It may serve clients. Can move to: unreachable, notStoring, leaving.
   case ready(Readiness)
-  /// A member says that our advertised address does not lead to us. We list others, but nobody lists us: writes made
-  /// here spread, and writes made elsewhere arrive late. Can move to: starting, ready, leaving.
+  /// A member says that our advertised address does not lead to us. Members do not list us, and would not take our
+  /// writes from a datagram, so we refuse them. Can move to: any other.
   case unreachable(RefusedAddress, by: Address)
-  /// The value may be where we cannot read it, and nobody that we understand has vouched for a stamp. Can move to:
-  /// starting, ready, unreachable, leaving.
+  /// The value may be where we cannot read it, and nobody that we understand has vouched for a stamp. Can move to: any
+  /// other.
   case heldBack(Obstacle)
+  /// It holds generation 0, and has met too few nodes to believe that nobody has written. Can move to: any other.
+  case withoutMajority(met: Int, needed: Int)
   /// Its disk failed, for this reason: it takes no writes until somebody restarts it, but keeps gossiping. Can move to:
   /// leaving.
   case notStoring(String)
   /// It was asked to stop: it announces that it is leaving, and connections are drained. Can move to: nothing.
   case leaving
+
+  /// Whether a write is refused at once. It waits while the node starts, and a node that leaves finishes its requests.
+  var refusesWrites: Bool {
+    switch self {
+    case .unreachable, .heldBack, .withoutMajority: true
+    case .starting, .ready, .notStoring, .leaving: false
+    }
+  }
 }
 
 /// Why a member's status changed.

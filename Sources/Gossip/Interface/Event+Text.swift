@@ -22,6 +22,7 @@ extension Event {
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .stored: "its disk has the stamp"
     case .storeFailed(let reason): "its disk failed: \(reason)"
+    case .moved(let identity): "its address is now \(identity.address)"
     case .leaveRequested: "it is asked to leave"
     }
   }
@@ -42,8 +43,7 @@ extension Effect {
     case .answer(let request, .accepted(let stamp)): "answers request \(request.number): it is \(stamp.inWords)"
     case .answer(let request, .aboveCeiling(let most)): "refuses request \(request.number): above generation \(most)"
     case .answer(let request, .overloaded): "refuses request \(request.number): too many are waiting"
-    case .answer(let request, .heldBack(let obstacle)):
-      "refuses request \(request.number): held back by \(obstacle.node) (\(obstacle.why))"
+    case .answer(let request, .notReady(let state)): "refuses request \(request.number): it is \(state)"
     case .answer(let request, .notStored(let reason)): "refuses request \(request.number): its disk failed (\(reason))"
     case .answer(let request, .copied(let receipt)):
       "answers request \(request.number): \(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"

@@ -34,6 +34,9 @@ package enum Event: Equatable, Sendable {
   case stored
   /// The stamp is not on the disk, or nobody knows whether it is, for this reason. This is final.
   case storeFailed(String)
+  /// The address that this node advertised no longer leads to it, and this one does. It starts over as a new member
+  /// there, and keeps its stamp.
+  case moved(to: Identity)
   /// This node is asked to leave: announce it, then report `Effect.left`.
   case leaveRequested
 }

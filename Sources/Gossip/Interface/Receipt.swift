@@ -2,8 +2,7 @@
 
 /// How many members must hold a write. The node that accepted it counts.
 package enum CopyGoal: Equatable, Sendable {
-  /// More than half of all members that have not left. Dead ones count, so that a node alone in a partition is not a
-  /// majority.
+  /// More than half of `Settings.size`, or of the active members if they are more. Without a size it is never reached.
   case majority
   /// All active members, as of the answer.
   case all
@@ -13,21 +12,36 @@ package enum CopyGoal: Equatable, Sendable {
 /// What a client learns about the copies of its write.
 package struct Receipt: Equatable, Sendable {
   package var stamp: Stamp
-  /// How many members are known to hold it or a greater one; on their disk, if they have one.
+  /// How many members are known to hold it, or one written on top of it; on their disk, if they have one.
   package var copies: Int
   /// How many of these are on a disk.
   package var onDisk: Int
   /// How many copies were wanted.
   package var needed: Int
-  /// The names of some members that count towards the goal and are not known to hold the write.
+  /// The names of some active members that are not known to hold the write.
   package var behind: [String]
   package var waited: Duration
-  /// How many members have not left, as far as this node knows.
+  /// The cluster's size, or the number of active members if that is greater or no size is stated.
   package var members: Int
-  /// Another write took its place and was not made on top of it. Nil if nobody can tell any more.
+  /// Another write took its place and was not made on top of it. Nil if this node cannot tell.
   package var isSuperseded: Bool?
 
-  package var isReached: Bool { copies >= needed }
+  /// What became of a write.
+  package enum Outcome: Equatable, Sendable {
+    /// Enough members hold it.
+    case copied
+    /// Too few members held it in time.
+    case tooFewCopies
+    /// A concurrent write took its place.
+    case overwritten
+    /// A greater stamp took its place, which may or may not be on top of it.
+    case unknown
+  }
+
+  package var outcome: Outcome {
+    guard let isSuperseded else { return .unknown }
+    return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies
+  }
 
   package init(
     stamp: Stamp, copies: Int, onDisk: Int, needed: Int, members: Int, behind: [String], waited: Duration,

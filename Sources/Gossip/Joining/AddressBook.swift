@@ -1,10 +1,11 @@
 // Keeps a node from being isolated for ever: the address book keeps addresses even when no active member has them, and
 // the node never stops contacting them.
 //
-// The book holds every seed, and the members that once answered us and are gone now. A node contacts one random entry
-// in each interval, so that a partition of any length heals in about a second for a small cluster and at a constant
-// cost for a large one. Rejected: giving up after a time (the most common complaint about such systems) and gossiping
-// the book (then nobody could ever forget an address).
+// The book holds every seed, and members that are gone now. A node contacts one random entry in each interval, so that
+// a partition of any length heals in about a second for a small cluster and at a constant cost for a large one. Seeds
+// that are missing do not wait for their turn: a seed that restarts may know nobody else, and has to hear the value
+// before it stops waiting. Rejected: giving up after a time (the most common complaint about such systems) and
+// gossiping the book (then nobody could ever forget an address).
 
 /// Addresses to contact when everything else is lost.
 struct AddressBook: Equatable, Sendable {
@@ -17,8 +18,6 @@ struct AddressBook: Equatable, Sendable {
   /// The known addresses of each seed, in the order of the seeds.
   private var seeds: [SeedAddresses]
   private var lost = LostMembers()
-  /// Seed addresses that turned out to be our own.
-  private var metOurselvesAt: [Address] = []
   /// When we contact the next entry.
   private var entryAt: Instant
   /// When we try the next addresses of seeds that have many.
@@ -61,8 +60,8 @@ struct AddressBook: Equatable, Sendable {
   /// Whether a seed's name leads to this address, or did lately.
   func isSeed(_ address: Address) -> Bool { seeds.contains { $0.contains(address) } }
 
-  /// Whether the last look-up of a seed's name led to this address.
-  func isListed(_ address: Address) -> Bool { seeds.contains { $0.isListed(address) } }
+  /// Whether each seed's first look-up has ended.
+  var hasLookedUpAll: Bool { seeds.allSatisfy(\.hasBeenLookedUp) }
 
   /// Whether to contact a seed that we cannot read. Somebody may pretend to be one, and our `join` is longer than the
   /// datagram that came. So we do it only once a second, for all seeds together.
@@ -72,18 +71,11 @@ struct AddressBook: Equatable, Sendable {
     return true
   }
 
-  /// Whether all addresses of all seeds are our own; true if there are no seeds.
-  var isAllOurselves: Bool { seeds.allSatisfy { $0.allListed { metOurselvesAt.contains($0) } } }
+  /// Whether we know of a node that is not an active member.
+  func knowsOthers(_ context: Context) -> Bool { !gone.isEmpty || missesSeeds(context) }
 
-  /// Whether we have heard from a member at each address that the seeds' names have now.
-  func hasMetSeeds(_ context: Context) -> Bool { allLead(context, to: context.hasHeard) }
-
-  /// Whether each address that the seeds' names have now is our own, or satisfies the condition.
-  private func allLead(_ context: Context, to condition: (Address) -> Bool) -> Bool {
-    seeds.allSatisfy { seed in
-      seed.allListed { $0 == context.ourselves || metOurselvesAt.contains($0) || condition($0) }
-    }
-  }
+  /// Whether a seed is not resolved, or has an address that leads to no active member.
+  private func missesSeeds(_ context: Context) -> Bool { seeds.contains { $0.missing(context) != [] } }
 
   /// Whether a partition may hide nodes that write. A lost member may come back from one with writes of its own, though
   /// it is no longer listed. A node that started over within a partition knows nobody on the other side, but it misses
@@ -92,7 +84,7 @@ struct AddressBook: Equatable, Sendable {
   func mayMissWriters(_ context: Context) -> Bool {
     if context.time - newcomerAt <= AddressBook.longestHeal { return true }
     if missesMembers(at: context.time) { return true }
-    return !allLead(context, to: context.isActive)
+    return missesSeeds(context)
       && context.time - context.members[context.ownIndex].since <= AddressBook.longestPartition
   }
 
@@ -108,22 +100,6 @@ struct AddressBook: Equatable, Sendable {
   /// other side never saw them. But if the next partition begins within this time after somebody joined, all writes
   /// since the last settled one may count as unknown.
   private static let longestHeal: Duration = .seconds(600)
-
-  /// How many nodes there may be that are not in the member list: recently lost members, and seeds with an address that
-  /// no listed member has.
-  func unlisted(_ context: Context) -> Int {
-    let lost = gone.filter { entry in
-      context.members.index(of: entry.address) == nil
-        && context.time - entry.since < context.settings.tombstoneLifetime
-    }
-    let silent = seeds.count { seed in
-      !seed.allListed { address in
-        address == context.ourselves || metOurselvesAt.contains(address) || context.members.index(of: address) != nil
-          || lost.contains { $0.address == address }
-      }
-    }
-    return lost.count + silent
-  }
 
   // MARK: Events
 
@@ -147,22 +123,16 @@ struct AddressBook: Equatable, Sendable {
 
   mutating func remove(_ address: Address) { lost.remove(address) }
 
-  /// Our own `join` came back to us: that address is ours.
-  mutating func metOurselves(at address: Address) {
-    metOurselvesAt.removeAll { $0 == address }
-    metOurselvesAt.append(address)
-  }
-
-  /// Another process answered at this address.
-  mutating func metAnother(at address: Address) {
-    isJoining = false
-    metOurselvesAt.removeAll { $0 == address }
+  /// This node answered our `join` to this address. It may be ourselves.
+  mutating func met(_ node: Address, at address: Address, _ context: Context) {
+    for seed in seeds.indices { seeds[seed].met(node, at: address) }
+    if node != context.ourselves || !missesSeeds(context) { isJoining = false }
   }
 
   /// A node that we did not list has joined. Others may follow, from the same side of a partition.
   mutating func metNewcomer(at now: Instant) { newcomerAt = now }
 
-  /// Stops joining: we are not alone, or there is nobody to join.
+  /// Stops joining: we are not alone.
   mutating func stopJoining() { isJoining = false }
 
   /// Our list is out of date: we contact everybody, as at the start.
@@ -191,14 +161,19 @@ struct AddressBook: Equatable, Sendable {
     contactSeed(seed, context, using: &generator, into: &outbox)
   }
 
-  /// Contacts one entry of the book, or all seeds while joining.
-  mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+  /// Contacts the missing seeds and one entry of the book, or all seeds while joining.
+  /// - Parameter isWaiting: whether we still wait for the cluster's stamp. Any seed may be the one that knows it.
+  mutating func advance(
+    isWaiting: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
     contactQuickly(context, using: &generator, into: &outbox)
     guard entryAt <= context.time else { return }
     guard !isStopped else { return entryAt = .distantFuture }
-    if isJoining { return contactAll(context, using: &generator, into: &outbox) }
-    let share = Duration.microseconds(context.others * 1_000_000 / (4 * max(count, 1)))
-    entryAt = context.time + max(context.settings.contactInterval, share)
+    if isJoining || isWaiting && !seeds.isEmpty { return contactAll(context, using: &generator, into: &outbox) }
+    entryAt = context.time + context.settings.contactInterval
+    let others = Double(max(context.others, 1))
+    if generator.chance(AddressBook.seedContacts / others) { contactMissing(context, using: &generator, into: &outbox) }
+    guard generator.chance(AddressBook.entryContacts * Double(count) / others) else { return }
     switch draw(at: context.time, context.settings, using: &generator) {
     case .seed(let seed):
       // A seed whose addresses all belong to active members has nothing to tell us, but its name may later resolve to
@@ -209,6 +184,12 @@ struct AddressBook: Equatable, Sendable {
     case nil: break
     }
   }
+
+  /// How many members contact a missing seed in each interval, and how many any other entry: all of them in a small
+  /// cluster, and this many on average in a large one. There, one restarted seed in 3,000 hears nothing in its first
+  /// second. More would only load a seed that returns, or whoever has its address.
+  private static let seedContacts = 8.0
+  private static let entryContacts = 4.0
 
   // MARK: Contacts
 
@@ -249,6 +230,15 @@ struct AddressBook: Equatable, Sendable {
     if seeds[seed].isQuick { quickAt = min(quickAt, context.time + SeedAddresses.quickInterval) }
   }
 
+  /// Contacts a few addresses of each seed that lead to no active member.
+  private func contactMissing(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+    for seed in seeds {
+      var missing = seed.missing(context) ?? []
+      generator.shuffle(&missing)
+      for address in missing.prefix(SeedAddresses.perContact) { outbox.join(address) }
+    }
+  }
+
   /// Continues with seeds that have more addresses than we contact at a time.
   private mutating func contactQuickly(
     _ context: Context, using generator: inout Generator, into outbox: inout Outbox
@@ -270,7 +260,7 @@ struct AddressBook: Equatable, Sendable {
     if !gone.isEmpty { outbox.join(gone[generator.below(gone.count)].address) }
     let backoff = min(attempts, AddressBook.joinBackoff.count) - 1
     entryAt = context.time + AddressBook.joinBackoff[backoff]
-    guard reportAt <= context.time else { return }
+    guard isJoining, reportAt <= context.time else { return }
     outbox.report(.noSeedAnswered(attempts: attempts))
     // Each report doubles the time to the next, from three seconds for the first up to ten minutes.
     reportAt = context.time + min(context.time - started, .seconds(600))
@@ -280,8 +270,9 @@ struct AddressBook: Equatable, Sendable {
   /// lost.
   private static let firstReport: Duration = .seconds(3)
 
-  /// The waits while joining: short at first, for lost packets and nodes that start together; then a second.
+  /// The waits while joining: short at first, for lost packets, nodes that start together and load balancers that
+  /// choose another node each time; a second once the node has stopped waiting for the value.
   private static let joinBackoff: [Duration] = [
-    .milliseconds(100), .milliseconds(200), .milliseconds(400), .milliseconds(800), .seconds(1),
-  ]
+    100, 200, 400, 500, 500, 500, 500, 1000,
+  ].map { .milliseconds($0) }
 }

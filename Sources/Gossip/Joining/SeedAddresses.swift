@@ -14,6 +14,8 @@ struct SeedAddresses: Equatable, Sendable {
     var since: Instant
     /// When it was last listed.
     var listed: Instant
+    /// The node that last answered there. It has another address if the seed has several, or is a load balancer.
+    var answerer: Address?
   }
 
   /// The known addresses, in address order.
@@ -39,13 +41,27 @@ struct SeedAddresses: Equatable, Sendable {
     return index < known.count && known[index].address == address
   }
 
-  /// Whether the name has this address now.
-  func isListed(_ address: Address) -> Bool { known.contains { $0.address == address && $0.listed == answered } }
+  /// Whether a look-up has ended, with or without addresses.
+  var hasBeenLookedUp: Bool { answered != nil || failures > 0 }
+
+  /// The addresses that the name has now and that lead to no active member, as far as we know; nil before it was
+  /// resolved.
+  func missing(_ context: Context) -> [Address]? {
+    guard let answered else { return nil }
+    return known.filter { entry in
+      entry.listed == answered && !context.isActive(entry.address) && !(entry.answerer.map(context.isActive) ?? false)
+    }.map(\.address)
+  }
 
   /// Whether all addresses that the name has now satisfy the condition; false before it was resolved.
   func allListed(_ condition: (Address) -> Bool) -> Bool {
     guard let answered else { return false }
     return known.allSatisfy { $0.listed != answered || condition($0.address) }
+  }
+
+  /// This node answered at this address, which may or may not be one of this seed's.
+  mutating func met(_ node: Address, at address: Address) {
+    if contains(address) { known[insertionIndex(of: address)].answerer = node }
   }
 
   mutating func lookedUp() { isAwaited = true }
@@ -123,7 +139,7 @@ struct SeedAddresses: Equatable, Sendable {
   /// How long we try an address that its name no longer lists. Less would drop members that a name server left out
   /// during half an hour of trouble; this costs an occasional contact to an unused address.
   static let stay: Duration = .seconds(3600)
-  /// The most addresses per seed, 40 bytes each: all pods of the largest clusters that we simulate.
+  /// The most addresses per seed, 64 bytes each: all pods of the largest clusters that we simulate.
   static let capacity = 1024
   /// The most addresses that we take from one look-up. A name server that lists a different thousand each time needs
   /// several look-ups to fill the capacity, and even then older addresses stay (see `forget`).

@@ -18,7 +18,7 @@ struct Member: Equatable, Sendable {
   private(set) var durability = Durability.inMemory
   private(set) var incarnation: UInt64
   private(set) var name: String
-  /// When it entered this state.
+  /// When it entered this state; if it is dead and answers notifies, when it last did.
   private(set) var since: Instant
   /// Measured on our own requests.
   private(set) var roundTrip = RoundTrip()
@@ -57,6 +57,12 @@ struct Member: Equatable, Sendable {
   /// it nothing else.
   var isReached: Bool { cookie != 0 }
 
+  /// Whether we may connect to its HTTP port.
+  var mayBeDialled: Bool { isReached && httpPort != 0 }
+
+  /// Where it serves HTTP.
+  var http: Address { address.with(port: httpPort) }
+
   /// Its own datagram came, and says how it keeps its stamp, and whether it loses datagrams.
   mutating func spoke(at now: Instant, durability: Durability, isLossy: Bool = false) {
     (lastHeard, self.durability) = (now, durability)
@@ -72,6 +78,9 @@ struct Member: Equatable, Sendable {
   /// It holds this stamp. A datagram that was overtaken on its way may show an older one than we already know.
   mutating func showed(_ stamp: Stamp) { lastStamp = max(self.stamp ?? stamp, stamp) }
 
+  /// It answered a notify. If it is dead, it stays listed, so that the notifies go on.
+  mutating func keepTombstone(at now: Instant) { if state == .dead { since = now } }
+
   /// Nobody knows what it holds.
   mutating func forgetStamp() { lastStamp = Member.noStamp }
 
@@ -81,7 +90,7 @@ struct Member: Equatable, Sendable {
   /// It answered our nonce at its address, and marks its datagrams to us with this cookie from now on.
   mutating func learn(cookie: UInt64) { self.cookie = cookie }
 
-  /// Whether it has ever answered a request of ours: then it deserves an entry in the address book when it is gone.
+  /// Whether it has ever answered a request of ours.
   var hasAnswered: Bool { answers > 0 }
 
   /// It answered a request of ours.

@@ -28,6 +28,13 @@ package struct Record: Equatable, Sendable {
     self.accuser = accuser
   }
 
+  /// A node's own record when it starts at this address.
+  init(_ identity: Identity, incarnation: UInt64) {
+    self.init(
+      address: identity.address, incarnation: incarnation, state: .alive, name: identity.name,
+      httpPort: identity.httpPort)
+  }
+
   /// The claimed state of a member, in the order in which one claim outranks another of the same incarnation. Only the
   /// member itself can raise its incarnation and so return from any of them.
   package enum State: UInt8, Comparable, CaseIterable, Sendable {

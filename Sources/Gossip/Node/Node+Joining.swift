@@ -6,13 +6,11 @@
 extension Node {
   // MARK: Readiness
 
-  /// Whether this node vouches for its stamp, and takes writes on top of it.
-  var vouches: Bool { readiness.vouches(at: context.time, hasMetSeeds: book.hasMetSeeds(context)) }
-
-  /// Called after we merge the stamp of a peer that vouches for it.
+  /// Ends the wait for the cluster's stamp, because we merged the stamp of a peer that vouches for it.
   mutating func receivedFirstStamp() {
-    announce(readiness.receivedFirstStamp())
-    releaseWrites()
+    guard !readiness.vouches else { return }
+    readiness.finish()
+    announceReadiness()
   }
 
   /// Starts to leave.
@@ -48,6 +46,23 @@ extension Node {
     summaries.changed()
   }
 
+  /// Starts over as a new member at another address. The others declare the old one dead.
+  mutating func move(to identity: Identity) {
+    guard !leaving.isUnderWay, identity.address != context.ourselves, identity.address.isReachable else { return }
+    rejoin()
+    book.remove(identity.address)
+    let incarnation = min(
+      max(Node.firstIncarnation(at: context.now), context.ownIncarnation + 1), Wire.maximumIncarnation)
+    context.members.remove(at: context.ownIndex)
+    (context.identity.address, context.identity.httpPort) = (identity.address, identity.httpPort)
+    _ = context.members.insert(Member(record: Record(context.identity, incarnation: incarnation), since: context.time))
+    reachability = Reachability(at: context.time)
+    refutation = Refutation(at: context.time)
+    verifications = Verifications()
+    rumours = Rumours()
+    sentinels.listChanged(context)
+  }
+
   /// An active member pinged us, and so reached us at the address that we advertise.
   mutating func reached(by member: Address) {
     reachability.reached(by: member, at: context.time, into: &outbox)
@@ -67,7 +82,7 @@ extension Node {
     guard let node = pending.join(answeredBy: bytes, from: source), book.isSeed(node), !context.isActive(node),
       let obstacle = Obstacle(header, from: node, to: cluster)
     else { return }
-    holdBack(readiness.received(header, obstacle, register.origin, at: context.time), because: node)
+    met(obstacle)
     book.answeredByForeignSeed(at: context.time)
   }
 
@@ -77,14 +92,7 @@ extension Node {
   mutating func receivedUnreadable(_ reason: DropReason, from source: Address) {
     counters.drop(reason)
     guard reason == .sealed || reason == .unsealed, !context.isActive(source) else { return }
-    if book.isSeed(source) {
-      // It takes two such datagrams, as with headers of another version: a single one may be forged.
-      let header = Header(flags: reason == .sealed ? Wire.sealedFlag : 0, cluster: cluster)
-      let obstacle = Obstacle(reason == .sealed ? .otherKey : .noKey, source)
-      let consequence = readiness.received(
-        header, obstacle, register.origin, isAlone: context.others == 0, at: context.time)
-      holdBack(consequence == .ask ? .nothing : consequence, because: source)
-    }
+    if book.isSeed(source) { met(Obstacle(reason == .sealed ? .otherKey : .noKey, source)) }
     if book.contains(source), book.contactsUnreadable(at: context.time) {
       outbox.join(source)
       flush()
@@ -93,9 +101,14 @@ extension Node {
 
   /// Notes whether a member is held back, as its own datagram says.
   mutating func heard(isHeldBack: Bool, from member: Address) {
-    guard isHeldBack || readiness.obstacle != nil else { return }
-    holdBack(
-      readiness.heard(from: member, isHeldBack: isHeldBack, register.origin, at: context.time), because: member)
+    guard !readiness.vouches else { return }
+    if isHeldBack { return met(Obstacle(.heldBack, member)) }
+    readiness.understood(member, at: context.time, context.settings)
+  }
+
+  private mutating func met(_ obstacle: Obstacle) {
+    readiness.met(obstacle, holding: register.stamp, context, into: &outbox)
+    flush()
   }
 
   /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
@@ -109,68 +122,32 @@ extension Node {
     announceReadiness()
   }
 
-  /// Called after seeds are looked up: one that we could not understand may no longer be a seed, or all may be this
-  /// node.
-  mutating func noteLookUp() {
-    defer { readyIfAllSeedsAreOurselves() }
-    guard readiness.obstacle != nil else { return }
-    let (book, context) = (book, context)
-    let consequence = readiness.lookedUp(at: context.time) { obstacle in
-      switch obstacle.why {
-      case .heldBack: !context.isActive(obstacle.node)
-      // Its address may have been forged, and a seed that really is there will keep sending.
-      case .otherKey, .noKey: true
-      case .version, .cluster: !book.isListed(obstacle.node)
-      }
-    }
-    holdBack(consequence, because: context.ourselves)
-  }
-
-  private mutating func holdBack(_ consequence: ReadinessGate.Consequence, because node: Address) {
-    switch consequence {
-    case .nothing: break
-    case .askAll: book.restart(at: context.time)
-    case .ask:
-      outbox.join(node)
-      flush()
-    case .wait(let isReported):
-      guard let obstacle = readiness.obstacle else { break }
-      if isReported { emit(.report(.heldBack(obstacle))) }
-      for (_, request) in writes.takeEarly() { emit(.answer(request, .heldBack(obstacle))) }
-    case .goOn(let obstacle): emit(.report(.goesOn(without: obstacle)))
-    }
-    announceReadiness()
-  }
-
-  /// If all seeds turned out to be this node, it is the first and ready.
-  mutating func readyIfAllSeedsAreOurselves() {
-    guard book.isAllOurselves else { return }
-    book.stopJoining()
-    announce(readiness.metOnlyOurselves())
-  }
-
-  /// Announces how the node became ready, if it just did.
-  mutating func announce(_ state: Readiness?) {
-    guard let state else { return }
-    emit(.report(.ready(state)))
-    announceReadiness()
+  /// What the value of a ready node is worth now; nil while the node waits for it.
+  var presentReadiness: Readiness? {
+    guard readiness.hindrance(holding: register.stamp, context) == nil else { return nil }
+    return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
   }
 
   /// The current answer to `/readyz`.
   package var readinessState: ReadinessState {
     if leaving.isUnderWay { return .leaving }
     if let failure = writes.failure { return .notStoring(failure) }
-    if let obstacle = readiness.obstacle { return .heldBack(obstacle) }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
-    return readiness.state.map { .ready($0) } ?? .starting
+    return presentReadiness.map { .ready($0) } ?? readiness.hindrance(holding: register.stamp, context) ?? .starting
   }
 
-  /// Announces the readiness if it changed.
+  /// Announces the readiness if it changed, and tells the writes that wait for it.
   mutating func announceReadiness() {
     let state = readinessState
-    guard state != announcedReadiness else { return }
-    announcedReadiness = state
-    emit(.readiness(state))
+    if state != announcedReadiness {
+      if case .ready(let reason) = state, !hasBeenReady {
+        hasBeenReady = true
+        emit(.report(.ready(reason)))
+      }
+      announcedReadiness = state
+      emit(.readiness(state))
+    }
+    releaseWrites()
   }
 }
 
@@ -185,8 +162,8 @@ extension Node {
       receivedNotice(refused, by: source, request.nonce)
     } else if message.sender.incarnation == context.ownIncarnation {
       guard message.body == .join, let request else { return }
-      book.metOurselves(at: request.target)
-      readyIfAllSeedsAreOurselves()
+      book.met(context.ourselves, at: request.target, context)
+      announceReadiness()
     } else if message.body == .join, size >= Wire.introductionSize, source != context.ourselves,
       admission.admits(source, isKnown: false, at: context.time)
     {

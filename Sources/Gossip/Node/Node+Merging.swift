@@ -128,9 +128,7 @@ extension Node {
     switch record.state {
     case .alive, .suspect: if held.state >= .dead { becameActive(record.address) }
     case .dead:
-      if context.members[index].hasAnswered {
-        book.add(record.address, at: context.time, context.settings, using: &generator)
-      }
+      book.add(record.address, at: context.time, context.settings, using: &generator)
       listChanged()
     case .left:
       book.remove(record.address)
@@ -150,6 +148,10 @@ extension Node {
   private mutating func becameActive(_ address: Address) {
     probe.added(address, using: &generator)
     book.stopJoining()
+    ticker.memberReturned()
+    if let size = context.settings.size, context.members.activeCount == size + 1 {
+      emit(.report(.sizeTooSmall(size: size)))
+    }
     listChanged()
   }
 
@@ -251,8 +253,11 @@ extension Node {
 
   /// A member answered our notify, so its process is running.
   mutating func noteDeliveredNotify(to address: Address) {
-    ticker.delivered(to: address)
+    ticker.delivered(to: address, context, into: &outbox)
+    flush()
     suspicions.answeredNotify(address)
+    guard let index = context.members.index(of: address) else { return }
+    context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }
   }
 
   /// The connection to a member that we watch has ended.

@@ -38,9 +38,10 @@ extension Node {
       var draft = Draft(
         datagram, from: envelope(for: datagram, nonce: nonce), newsLimit: antiEntropy.pathSize.limit(at: context.time))
     else { return 0 }
-    let accusation = accusation(of: datagram.recipient ?? datagram.destination)
+    // While nothing reaches us, what we think of others says nothing about them.
+    let accusation = probe.isDeaf ? nil : accusation(of: datagram.recipient ?? datagram.destination)
     draft.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
-    if !datagram.isStranger { draft.addNews(news(room: draft.room, except: accusation?.address)) }
+    if !datagram.isStranger, !probe.isDeaf { draft.addNews(news(room: draft.room, except: accusation?.address)) }
     let bytes = Wire.encode(draft.message, cluster: cluster)
     if datagram.purpose == .join { pending.sent(bytes, nonce: nonce) }
     counters.count(datagram.body.kind, .sent, bytes: bytes.count)
@@ -54,8 +55,9 @@ extension Node {
     var message = Message(
       sender: Message.Sender(
         address: context.ourselves, incarnation: context.ownIncarnation,
-        vouches: !leaving.isUnderWay && vouches,
-        wantsIntroduction: datagram.introducesUs || datagram.expectedRecord != nil, isHeldBack: readiness.isHeldBack),
+        vouches: !leaving.isUnderWay && readiness.vouches,
+        wantsIntroduction: datagram.introducesUs || datagram.expectedRecord != nil,
+        isHeldBack: readiness.isHeldBack(at: context.time)),
       stamp: register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
     message.lineage = register.lineage
     message.sender.cookie = cookies.cookie(for: datagram.destination)
@@ -63,7 +65,10 @@ extension Node {
     message.sender.durability = writes.durability(of: register.stamp)
     // A stranger gets no more bytes than it sent, and does not wait for copies.
     if message.sender.durability == .storing, datagram.limit == nil, !datagram.isStranger {
-      message.sender.storedGeneration = writes.stored.generation
+      // A rival on our disk is no copy of anything that led to our stamp.
+      let isAncestor =
+        register.ancestry.contains(writes.stored) == true && register.ancestry.contains(register.stamp) == true
+      message.sender.storedGeneration = isAncestor ? writes.stored.generation : 0
     }
     return message
   }
@@ -141,7 +146,7 @@ extension Node {
       !$0.isSelf && $0.incarnation > ceiling && ($0.status == .alive || $0.status == .suspect)
     }
     return StatusSnapshot(
-      stamp: register.stamp, readiness: readiness.state, addressProblem: reachability.complaint?.why,
+      stamp: register.stamp, readiness: presentReadiness, addressProblem: reachability.complaint?.why,
       isLeaving: leaving.isUnderWay, members: views, convergence: count, sets: register.sets,
       contestedWrites: register.ownWrites.losses.contested,
       lostWrites: register.ownWrites.losses.lost, restoredWrites: register.ownWrites.losses.restored,

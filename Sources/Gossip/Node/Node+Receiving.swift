@@ -26,12 +26,15 @@ extension Node {
     }
     let request = pending.find(answeredBy: message, from: source) ?? challengeAnswered(by: message)
     if request == nil, message.body.isAnswer { counters.drop(.unsolicited) }
-    // If we list the sender as dead, another process may have its address by now. Only the source is sure to reach it.
-    let isLost = message.body == .join && source != message.sender.address && !context.isActive(message.sender.address)
+    // If we list the sender as dead, its address may lead elsewhere by now. It returns only when it answers there.
+    let isLost = source != message.sender.address && !context.isActive(message.sender.address)
     let isMember = !isLost && recognizes(message.sender.cookie, of: message.sender.address)
     guard isMember || request != nil else { return receivedFromStranger(message, source, size: bytes.count) }
     heardAnswer = request != nil
-    if isMember, source != message.sender.address { noteSource(source, of: message.sender.address) }
+    // A `join` and its answers need not use anybody's advertised address.
+    let isJoin = message.body == .join || request?.purpose == .join || request?.purpose == .reach
+    if !isJoin { probe.heardMember() }
+    if isMember, !isJoin, source != message.sender.address { noteSource(source, of: message.sender.address) }
     // We answer a member at its advertised address, and anybody else at the source, with no more than it sent.
     let isOwnWord = isMember || request?.target == message.sender.address
     var reply = Reply(
@@ -247,7 +250,7 @@ extension Node {
 
   /// A node answered our `join`. It may have been an obstacle under that address.
   private mutating func joinAnswered(_ address: Address, by sender: Message.Sender, from source: Address) {
-    book.metAnother(at: address)
+    book.met(sender.address, at: address, context)
     if address != sender.address { heard(isHeldBack: sender.isHeldBack, from: address) }
     if context.isActive(sender.address) {
       antiEntropy.met(sender.address, context, into: &outbox)

@@ -10,12 +10,10 @@ extension Node {
 
   /// Handles a client's write. We accept it at once, or once we know the cluster's stamp or have waited long enough.
   mutating func handleWrite(_ value: Int64, _ request: RequestID) {
-    // If the timer is late, this write must not overtake those that wait.
-    releaseWrites()
-    if let obstacle = readiness.obstacle { return emit(.answer(request, .heldBack(obstacle))) }
+    if announcedReadiness.refusesWrites { return emit(.answer(request, .notReady(announcedReadiness))) }
     if let failure = writes.failure { return emit(.answer(request, .notStored(failure))) }
     guard writes.count < context.settings.maximumWaitingWrites else { return emit(.answer(request, .overloaded)) }
-    if vouches { write(value, request) } else { writes.add(value, request) }
+    if readiness.vouches { write(value, request) } else { writes.add(value, request, at: context.time) }
   }
 
   /// Accepts a write, and pushes it.
@@ -73,24 +71,22 @@ extension Node {
     }
   }
 
-  /// Answers clients that have their copies, or have waited long enough for them.
-  mutating func judgeCopies() {
-    let (register, unlisted) = (register, book.unlisted(context))
-    copies.advance(
-      context, onOwnDisk: writes.hasDisk ? writes.stored : nil, unlisted: unlisted,
-      isSuperseded: { register.isSuperseded($0) },
-      using: &generator, into: &outbox)
-  }
-
-  /// Accepts the writes that waited for the first stamp.
+  /// Accepts the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end
+  /// soon.
   mutating func releaseWrites() {
-    guard writes.awaitFirstStamp, vouches else { return }
-    for (value, request) in writes.takeEarly() { write(value, request) }
+    guard writes.awaitFirstStamp else { return }
+    if announcedReadiness.refusesWrites { return refuseEarlyWrites() }
+    if readiness.vouches { for (value, request) in writes.takeEarly() { write(value, request) } }
   }
 
-  /// Handles a stamp that came through `/notify`, from anyone.
+  mutating func refuseEarlyWrites() {
+    for (_, request) in writes.takeEarly() { emit(.answer(request, .notReady(announcedReadiness))) }
+  }
+
+  /// Handles a stamp that came through `/notify`, from anyone. If ours is above the ceiling for strangers, members
+  /// still post it, and that changes nothing.
   mutating func handleNotify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, _ request: RequestID) {
-    guard stamp.generation <= context.ceiling.forStrangers else {
+    guard stamp.generation <= context.ceiling.forStrangers || stamp <= register.stamp else {
       counters.drop(.notify)
       return emit(.answer(request, .aboveCeiling(context.ceiling.forStrangers)))
     }

@@ -64,6 +64,7 @@ package struct Node: Equatable, Sendable {
   var summaries: Summaries
   /// The last readiness that an effect announced.
   var announcedReadiness = ReadinessState.starting
+  var hasBeenReady = false
   var forgetAt: Instant
 
   /// - Parameters:
@@ -81,11 +82,7 @@ package struct Node: Equatable, Sendable {
     let start = now.monotonic
     var identity = identity
     identity.name = Wire.truncated(identity.name)
-    // A clock beyond the year 2255 is not plausible, and starting there would leave less of the range for refuting.
-    let incarnation = min(max(now.wall, 1), 1 << 53)
-    let record = Record(
-      address: identity.address, incarnation: incarnation, state: .alive,
-      name: identity.name, httpPort: identity.httpPort)
+    let record = Record(identity, incarnation: Node.firstIncarnation(at: now))
     context = Context(
       identity: identity, settings: settings, now: now,
       members: Membership(ourselves: Member(record: record, since: start)))
@@ -115,6 +112,9 @@ package struct Node: Equatable, Sendable {
     book.restore(lastSeen, except: identity.address, at: now, settings, using: &generator)
   }
 
+  /// A clock beyond the year 2255 is not plausible, and starting there would leave less of the range for refuting.
+  static func firstIncarnation(at now: Now) -> UInt64 { min(max(now.wall, 1), 1 << 53) }
+
   package var identity: Identity { context.identity }
   package var settings: Settings { context.settings }
 
@@ -122,8 +122,8 @@ package struct Node: Equatable, Sendable {
   /// - Parameter moreFollow: whether the caller has another event waiting, and will pass it in at once. Timers wait for
   ///   the last event, so that the node neither judges a member nor pushes a stamp before it has read its input.
   package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
-    advance(to: real)
     let changes = context.members.changes
+    advance(to: real)
     heardAnswer = false
     giveUpStampIfAboveCeiling()
     switch event {
@@ -136,7 +136,8 @@ package struct Node: Equatable, Sendable {
     case .resolved(let seed, let addresses, let failure):
       book.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
       flush()
-      noteLookUp()
+      if book.hasLookedUpAll { readiness.lookedUp(at: context.time, context.settings) }
+      announceReadiness()
     case .connectionRefused(let address): noteRefusedConnection(by: address)
     case .notifyDelivered(let address): noteDeliveredNotify(to: address)
     case .connectionEnded(let address): noteLostConnection(to: address)
@@ -146,10 +147,13 @@ package struct Node: Equatable, Sendable {
     case .copiesUnwanted(let request): copies.end(request, at: context.time)
     case .stored: finishStoring()
     case .storeFailed(let reason): stopStoring(reason)
+    case .moved(let identity): move(to: identity)
     case .leaveRequested: leave()
     }
+    if !readiness.vouches { announceReadiness() }
     if !moreFollow { nextDeadline = runTimers() + stalled }
     changedMembers = context.members.changes != changes
+    if changedMembers { announceReadiness() }
     defer { effects.removeAll() }
     return effects
   }
@@ -196,9 +200,8 @@ extension Node {
   @inline(__always)
   private func deadline(of timer: Timer) -> Instant {
     switch timer {
-    case .readiness: readiness.deadline
-    case .earlyWrites:
-      writes.awaitFirstStamp ? readiness.vouchesAt(hasMetSeeds: book.hasMetSeeds(context)) : .distantFuture
+    case .readiness: readiness.vouches ? .distantFuture : readiness.deadline(holding: register.stamp, context)
+    case .earlyWrites: writes.earlyDeadline
     case .disk: writes.diskDeadline
     case .leaving: leaving.deadline(context)
     case .refutation: refutation.deadline
@@ -221,8 +224,10 @@ extension Node {
 
   private mutating func run(_ timer: Timer) {
     switch timer {
-    case .readiness: announce(readiness.advance(at: context.time))
-    case .earlyWrites: releaseWrites()
+    case .readiness:
+      readiness.advance(holding: register.stamp, context, into: &outbox)
+      announceReadiness()
+    case .earlyWrites: refuseEarlyWrites()
     case .disk: stopStoring("no answer for \(PendingWrites.diskTimeout.microseconds / 1_000_000) s")
     case .leaving: leaving.advance(context, using: &generator, into: &outbox)
     case .refutation: refute()
@@ -231,7 +236,7 @@ extension Node {
     case .sentinels: watchMembers()
     case .suspicions: judgeSuspects()
     case .probe: if let failure = probe.advance(context, using: &generator, into: &outbox) { beginSuspicion(failure) }
-    case .book: book.advance(context, using: &generator, into: &outbox)
+    case .book: book.advance(isWaiting: !readiness.vouches, context, using: &generator, into: &outbox)
     case .reachability:
       reachability.judge(at: context.time, into: &outbox)
       flush()
@@ -246,7 +251,9 @@ extension Node {
       forget()
       settleWrites()
     case .rollCall: judgeContestedWrites()
-    case .copies: judgeCopies()
+    case .copies:
+      copies.advance(
+        register, onOwnDisk: writes.hasDisk ? writes.stored : nil, context, using: &generator, into: &outbox)
     case .push:
       send(push.advance(register.stamp, loss: probe.loss, context, using: &generator))
     case .summaries: summaries.advance(register.stamp, context, into: &outbox)

@@ -9,7 +9,7 @@
 // in 99 %, at 5, 20 and 50 nodes, without loss and at 20 %. An idle node sends 683 bytes a second in 5 packets (headers
 // included, HTTP left out), 1.4 KB at 20 % loss.
 
-/// A node's identity. The name and the port never change while the process lives.
+/// A node's identity. It changes only if the node moves to another address (`Event.moved`).
 package struct Identity: Equatable, Sendable {
   /// The UDP address that peers reach; it identifies the node.
   package var address: Address
@@ -29,6 +29,9 @@ package struct Identity: Equatable, Sendable {
 package struct Settings: Equatable, Sendable {
   /// The cluster's name. Nodes with different cluster names ignore each other.
   package var cluster = "unum"
+
+  /// How many nodes the cluster should have (`--size`). No node can work that out, and a majority needs it.
+  package var size: Int?
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []
@@ -179,7 +182,7 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Joining, rejoining, forgetting
 
-  /// The least time between two contacts with entries of the address book.
+  /// The time between two rounds of contacts from the address book.
   package var contactInterval: Duration = .seconds(1)
   /// How many entries the address book has.
   package var addressBookSize = 64
@@ -210,18 +213,15 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Readiness and leaving
 
-  /// A node with seeds that hears from no ready peer for this long goes on alone.
+  /// How long a node waits for the cluster's stamp once it has looked up its seeds: time for eight tries. More would
+  /// delay the start of a new cluster.
   package var joinTimeout: Duration = .seconds(3)
-  /// How long after its start a node waits for the cluster's stamp if it has not heard from all its seeds. Until then
-  /// it neither vouches for its own stamp nor accepts writes. This is a probe period and a half less than
-  /// `joinTimeout`: if a seed of a new cluster is missing, one node vouches and the others hear of it in time.
-  /// Otherwise all would become ready alone, and log a warning.
-  package var seedTimeout: Duration = .milliseconds(2400)
-  /// How long it waits if it has heard from all its seeds, or has none. So a restarted node learns the generation
-  /// before it writes. More would delay the first writes of a node that really is alone.
+  /// The longest that it waits if look-ups hang: the C library gives up on three name servers after this time.
+  package var lookUpTimeout: Duration = .seconds(30)
+  /// How long the writes of a node without seeds wait. Members that miss it contact it every second, so a restarted
+  /// node learns the generation before it writes. More would delay the first writes of a node that really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
-  /// Whether to go on alone even if a seed speaks another version or belongs to another cluster (`--alone`): for an
-  /// operator who knows that the value need not be kept.
+  /// Whether to go on after that wait in any case (`--alone`): for an operator who knows that no value need be kept.
   package var startsAlone = false
   /// Whether this node has a disk. Then its own writes are shown and answered only once they are on the disk.
   package var hasDisk = false

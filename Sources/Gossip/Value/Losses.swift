@@ -57,13 +57,6 @@ package struct Losses: Equatable, Sendable {
   /// The latest lost writes, oldest first.
   var recent: [LostWrite] { declared.map(\.loss) }
 
-  /// Whether this write is contested, or among the latest lost ones.
-  func contains(_ stamp: Stamp) -> Bool {
-    stamp.generation <= highest
-      && (open.reversed().contains { $0.loss.write.stamp == stamp }
-        || declared.contains { $0.loss.write.stamp == stamp })
-  }
-
   /// The entries that this write's lineage may lead back to; nearly always none.
   func withinReach(of write: Write) -> [Entry] {
     guard highest > 0, highest + Lineage.reach >= write.generation else { return [] }

@@ -1,7 +1,7 @@
 // What happened to the writes that this node accepted: they are kept, contested, lost, or unknown.
 //
-// A write that loses to a concurrent one vanishes without a trace from the value itself; that cannot be helped in a
-// last-writer-wins register, but it can be told. When another stamp takes the place of ours, the lineages of both say
+// A write that loses to a concurrent one vanishes without a trace from the value itself; that cannot be helped where
+// the greatest stamp wins, but it can be told. When another stamp takes the place of ours, the lineages of both say
 // where their histories part (`Fork`): our writes from there on are contested. If the lineages do not reach that far,
 // nobody can know, and that is counted too.
 //
@@ -50,9 +50,6 @@ package struct OwnWrites: Equatable, Sendable {
     recent.append(write)
     forgetNames(before: write.generation)
   }
-
-  /// Whether this write of ours led to the present stamp, as far back as we remember individual writes.
-  func remembers(_ stamp: Stamp) -> Bool { recent.contains { $0.stamp == stamp } }
 
   /// Withdraws writes that nobody has seen. They may appear after a restart, as writes of another process.
   mutating func withdraw(_ writes: [Stamp]) {

@@ -38,6 +38,8 @@ struct PendingWrites: Equatable, Sendable {
   private var onItsWay: Stamp?
   /// When a disk that has not answered counts as failed.
   private(set) var diskDeadline = Instant.distantFuture
+  /// When we refuse the writes that wait for the cluster's stamp.
+  private(set) var earlyDeadline = Instant.distantFuture
 
   init(hasDisk: Bool, stored: Stamp) {
     self.hasDisk = hasDisk
@@ -50,7 +52,8 @@ struct PendingWrites: Equatable, Sendable {
   var awaitFirstStamp: Bool { if case .firstStamp = list.first?.state { true } else { false } }
 
   /// Adds a write that came before the cluster's stamp.
-  mutating func add(_ value: Int64, _ request: RequestID) {
+  mutating func add(_ value: Int64, _ request: RequestID, at now: Instant) {
+    earlyDeadline = min(earlyDeadline, now + PendingWrites.earlyTimeout)
     list.append(Waiting(request: request, state: .firstStamp(value: value)))
   }
 
@@ -65,6 +68,7 @@ struct PendingWrites: Equatable, Sendable {
       if case .firstStamp(let value) = write.state { (value, write.request) } else { nil }
     }
     list.removeFirst(early.count)
+    earlyDeadline = .distantFuture
     return early
   }
 
@@ -97,7 +101,7 @@ struct PendingWrites: Equatable, Sendable {
   /// - Returns: the requests to refuse, and the stamps that nobody will see.
   mutating func failedStoring(_ reason: String) -> (requests: [RequestID], stamps: [Stamp]) {
     failure = reason
-    (onItsWay, diskDeadline) = (nil, .distantFuture)
+    (onItsWay, diskDeadline, earlyDeadline) = (nil, .distantFuture, .distantFuture)
     defer { list = [] }
     return (list.map(\.request), stamped(list[...]).map(\.write.stamp))
   }
@@ -118,6 +122,9 @@ struct PendingWrites: Equatable, Sendable {
     waiting.compactMap { if case .disk(let write) = $0.state { (write, $0.request) } else { nil } }
   }
 
+  /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes
+  /// would take effect after their clients have given up.
+  static let earlyTimeout: Duration = .seconds(4)
   /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. If a disk
   /// takes longer, nobody can tell whether it will ever answer; with less, a hiccup would cost a restart.
   static let diskTimeout: Duration = .seconds(30)

@@ -14,8 +14,8 @@ package struct Register: Equatable, Sendable {
   /// How many client writes were accepted. It never falls.
   package private(set) var sets: UInt64 = 0
   package private(set) var ownWrites = OwnWrites()
-  /// Whether this node held a value when it last ran.
-  private let isRestored: Bool
+  /// What led to `latest`.
+  private(set) var ancestry: Ancestry
   /// How often this node gave up a stamp that no clock allows.
   package private(set) var retractions: UInt64 = 0
   /// The last generation for which two values were reported.
@@ -25,25 +25,6 @@ package struct Register: Equatable, Sendable {
   /// What the hidden writes were made on top of. Others may show us something greater meanwhile that is still below
   /// them: it will lose to them, unless the disk fails.
   private var base: Write?
-
-  /// Why this node holds a value.
-  enum Origin: CaseIterable {
-    /// It holds what every node starts with: nobody has written, as far as it knows.
-    case initial
-    /// A client has written here since the start.
-    case written
-    /// The node held a value when it last ran.
-    case restored
-    /// Somebody brought one: a notify, a member, or a client that had read it elsewhere.
-    case received
-  }
-
-  /// Why this node holds a value. If several reasons apply, the strongest one.
-  var origin: Origin {
-    if sets > 0 || hidden != nil { return .written }
-    if stamp.generation == 0 { return .initial }
-    return isRestored ? .restored : .received
-  }
 
   /// What merging a stamp did.
   enum Outcome: Equatable {
@@ -57,7 +38,7 @@ package struct Register: Equatable, Sendable {
   /// - Parameter restored: what this node held when it last ran, or what every node holds before anyone has written.
   init(_ restored: Write = .initial, at now: Instant) {
     held = restored
-    isRestored = restored.generation > 0
+    ancestry = Ancestry(of: restored)
     changed = now
   }
 
@@ -74,6 +55,7 @@ package struct Register: Equatable, Sendable {
     guard latest.generation < ceiling else { return nil }
     let new = latest.next(value)
     ownWrites.wrote(new)
+    ancestry.follow(new)
     if isHidden {
       if hidden == nil { base = latest }
       hidden = new
@@ -102,6 +84,7 @@ package struct Register: Equatable, Sendable {
   /// - Returns: what that means for our earlier writes, if another stamp has replaced them meanwhile.
   mutating func withdraw(_ writes: [Stamp], at now: Now) -> OwnWrites.Verdict? {
     ownWrites.withdraw(writes)
+    if hidden != nil { ancestry.follow(held) }
     defer { (hidden, base) = (nil, nil) }
     guard let base, stamp > base.stamp else { return nil }
     return ownWrites.replace(base, by: held, at: now)
@@ -122,23 +105,20 @@ package struct Register: Equatable, Sendable {
     var verdict: OwnWrites.Verdict?
     if other > latest.stamp {
       verdict = ownWrites.replace(latest, by: Write(other, ancestors), at: Now(monotonic: now, wall: wall))
+      ancestry.follow(Write(other, ancestors))
       (hidden, base) = (nil, nil)
     }
     guard other > stamp else {
       // A notify of the original program may have brought the stamp before its writer's own datagram did.
-      if lineage == .unknown, other == stamp { held.lineage = ancestors }
+      if lineage == .unknown, other == stamp, ancestors != .unknown {
+        held.lineage = ancestors
+        if hidden == nil { ancestry.follow(held) }
+      }
       return .known
     }
     let previous = stamp
     hold(Write(other, ancestors), at: now)
     return .adopted(after: previous, verdict)
-  }
-
-  /// Whether another stamp took the place of this write of ours without being made on top of it; nil when nobody knows
-  /// any more.
-  func isSuperseded(_ write: Stamp) -> Bool? {
-    if ownWrites.losses.contains(write) { return true }
-    return write == stamp || ownWrites.remembers(write) ? false : nil
   }
 
   /// Decides the fate of contested writes, where the evidence allows it or the time is up.
@@ -150,6 +130,7 @@ package struct Register: Equatable, Sendable {
   /// Holds this stamp in place of a greater one.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Verdict {
     hold(Write(other), at: now)
+    ancestry.follow(held)
     (hidden, base) = (nil, nil)
     retractions += 1
     return ownWrites.giveUp(for: other)

@@ -69,13 +69,15 @@ extension Cluster {
     }
   }
 
+  private func identity(of host: Int) -> Identity {
+    Identity(address: hosts[host].advertised ?? hosts[host].address, name: "n\(host)", httpPort: DefaultPort.http)
+  }
+
   private mutating func makeNode(on host: Int, restored: Write) -> Node {
-    let address = hosts[host].advertised ?? hosts[host].address
-    let identity = Identity(address: address, name: "n\(host)", httpPort: DefaultPort.http)
     let settings = mutation?.settings(host, hosts[host].settings) ?? hosts[host].settings
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(
-      identity: identity, settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
+      identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
       restored: restored)
   }
 
@@ -114,6 +116,10 @@ extension Cluster {
       end(host)
     case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
     case .move(let host): move(host)
+    case .renumber(let host):
+      move(host)
+      hosts[host].isRenumbered = true
+    case .detect(let host): bring(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
     case .pause(let host): pause(host)
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
@@ -139,6 +145,7 @@ extension Cluster {
     case .worsen(let id, let conditions): network.worsen(id, conditions)
     case .name(let naming): nameServer.naming = naming
     case .loseNames(let id): nameServer.fallSilent(id)
+    case .slowNames(let id, let delay): nameServer.slowDown(id, to: delay)
     case .misname(let id, let lie): nameServer.lie(id, lie)
     case .end(let id): end(id)
     case .flood(let id, let host, let flood):
@@ -161,6 +168,9 @@ extension Cluster {
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
       .notifyNearCeiling(let host, _, _):
       hosts[host].activity == .running
+    case .renumber(let host):
+      hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered
+    case .detect(let host): hosts[host].activity != .down && hosts[host].isRenumbered
     case .resume(let host): hosts[host].activity == .paused
     case .leave(let host): hosts[host].activity == .running && !hosts[host].isLeaving
     case .slow(let host, let lateness): hosts[host].lateness != lateness
@@ -169,7 +179,7 @@ extension Cluster {
     case .proxy(let host, let isThere): hosts[host].isBehindProxy != isThere
     case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
-      .setIdleTimeout:
+      .setIdleTimeout, .slowNames:
       true
     }
   }
@@ -177,8 +187,7 @@ extension Cluster {
   private func changesPaths(_ action: Action) -> Bool {
     switch action {
     case .start, .crash, .vanish, .move, .pause, .resume, .leave, .slow, .map, .advertise, .impair, .worsen, .name,
-      .loseNames,
-      .misname, .end, .flood:
+      .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect:
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .refuseHTTP,
@@ -202,6 +211,7 @@ extension Cluster {
     hosts[host].isLeaving = false
     hosts[host].refusesHTTP = false
     hosts[host].isGone = false
+    hosts[host].isRenumbered = false
     hosts[host].socket = []
     hosts[host].stampSince = time
     hosts[host].deadline = .distantFuture

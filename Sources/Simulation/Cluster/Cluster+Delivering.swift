@@ -23,6 +23,7 @@ extension Cluster {
       membershipLog.note(
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
+    case .answer(_, .copied(let receipt)): lastReceipt = receipt
     case .publish, .retract, .answer, .readiness, .report: break
     }
   }
@@ -182,11 +183,8 @@ extension Cluster {
     let listed = nameServer.resolve(peers.map { hosts[$0].address })
     let failure = listed == nil ? "no answer from the name server" : nil
     let event = Event.resolved(seed: seed, listed ?? [], failure: failure)
-    queue.add(.event(event, host: host, process: hosts[host].process), at: time + Cluster.nameServerDelay)
+    queue.add(.event(event, host: host, process: hosts[host].process), at: time + nameServer.delay)
   }
-
-  /// A name server in the same network.
-  private static let nameServerDelay: Duration = .milliseconds(1)
 
   // MARK: Disks
 

@@ -22,6 +22,8 @@ package struct Cluster {
   package var mutation: Mutation?
   /// When each stamp reached each host; nil unless it is being measured.
   var publications: [Publication]?
+  /// What the last client that waited for copies was told.
+  package internal(set) var lastReceipt: Receipt?
   var invariants = Invariants()
   /// What the hosts' processes saw; nil if it will not be replayed.
   var replays: Replays?
@@ -119,6 +121,7 @@ package struct Cluster {
   /// - Parameter moreFollow: whether the next event for this node follows at once, and the node is told so.
   mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) {
     guard violation == nil else { return }
+    if case .moved = event { hosts[host].isRenumbered = false }
     let now = readClock(of: host)
     let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
     let before: SealCheck? = if case .dropped = event { nodes.read(host, SealCheck.init) } else { nil }

@@ -43,13 +43,27 @@ package enum QuiescenceCheck {
   private static func checkWrite(on host: Int, _ cluster: inout Cluster) {
     let value = Int64(1_000_000 + host)
     cluster.perform(.set(host, value))
-    cluster.run(for: .seconds(1))
+    cluster.run(for: .milliseconds(400))
+    checkMajority(on: host, &cluster)
     if cluster.violation == nil, cluster.nodes[host].stamp.value != value {
       cluster.breaks(.writable, host, "a write was refused or lost on a quiet network")
     }
     if cluster.violation == nil, let (host, finding) = cluster.disagreement() {
       cluster.breaks(.quiescent, host, finding.detail)
     }
+  }
+
+  /// Asks for a majority of copies of the host's stamp, and waits for the answer.
+  private static func checkMajority(on host: Int, _ cluster: inout Cluster) {
+    cluster.lastReceipt = nil
+    cluster.perform(.awaitCopies(host, .majority))
+    cluster.run(for: .milliseconds(600))
+    guard let size = cluster.hosts[host].settings.size, 2 * cluster.running.count > size,
+      let receipt = cluster.lastReceipt, receipt.outcome != .copied
+    else { return }
+    cluster.breaks(
+      .majorityIsReached, host,
+      "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
   }
 
   /// Every node eventually sees all others as current. A node that got the push by chance shows it at once. The others

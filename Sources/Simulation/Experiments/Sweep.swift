@@ -49,6 +49,7 @@ package struct Sweep: Sendable {
     if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
     trial.sharesName = shape.chance(0.15)
     trial.hasWrongClocks = shape.chance(0.15)
+    if shape.chance(0.5) { trial.settings.size = trial.hosts }
     return trial
   }
 

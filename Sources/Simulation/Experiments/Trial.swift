@@ -130,9 +130,9 @@ extension Trial {
 
   /// Whether a host must run after the faults: the only seed of another host, or, if several hosts have no seeds, the
   /// one that names them all. Without it there might be two clusters that nobody's seeds join, and whose nodes all
-  /// started after they last met.
+  /// started after they last met. And in a cluster with a size, nodes that all restarted wait for a majority.
   private func isWantedInTheEnd(_ host: Int) -> Bool {
-    host == 0 || (host < 3 && host + 3 < hosts) || (host == 2 && seedless > 1)
+    host == 0 || (host < 3 && host + 3 < hosts) || (host == 2 && seedless > 1) || 2 * host <= settings.size ?? 0
   }
 }
 

@@ -11,6 +11,10 @@ package enum Action: Equatable, Sendable {
   case crash(Int)
   /// The host gets an address that nobody had; for a host that is down.
   case move(Int)
+  /// The same for a host whose process runs, and goes on advertising the old address.
+  case renumber(Int)
+  /// The process notices that its host has another address.
+  case detect(Int)
   /// SIGSTOP: datagrams wait in the socket's buffer.
   case pause(Int)
   /// SIGCONT.
@@ -64,11 +68,13 @@ package enum Action: Equatable, Sendable {
   case name(Naming)
   /// Names do not resolve.
   case loseNames(FaultID)
+  /// Look-ups take this long.
+  case slowNames(FaultID, Duration)
   /// Names resolve to the wrong addresses.
   case misname(FaultID, NameLie)
   /// The adversary floods a host.
   case flood(FaultID, Int, Flood)
-  /// Ends an impairment, conditions, the loss of names, lies about them, a flood or a mapping.
+  /// Ends an impairment, conditions, a fault of the name server, a flood or a mapping.
   case end(FaultID)
   /// The adversary sends the host bytes: random ones, or a well-formed lie.
   case noise(Int)

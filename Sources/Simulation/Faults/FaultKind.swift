@@ -6,19 +6,19 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case oneWayCut, partition, manyWayPartition, partialPartition
   case lossyLink, flappingLink, outage, firewall, smallPaths, portMapping
   // Processes and machines.
-  case crash, crashOfMany, vanish, restartOfAll, restartInThePast, move, leave, duplicateAddress, upgrade
+  case crash, crashOfMany, vanish, restartOfAll, restartInThePast, move, renumbering, leave, duplicateAddress, upgrade
   case pause, longPause, busyHost, clockJump, clockDrift, refusedHTTP, resets, halfOpen, idleTimeout, proxy
   case brokenDisk, fullDisk, rotation
   // The world outside.
-  case lostNames, oddNames, falseNames, noise, lies, forgeries, flood
+  case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.
   case writes, notifies, highNotifies, copies
 
-  /// Whether this kind ends processes, which then start again.
+  /// Whether this kind ends processes, which then start again, or makes them start over.
   var endsProcesses: Bool {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,
-      .upgrade, .brokenDisk, .fullDisk:
+      .upgrade, .brokenDisk, .fullDisk, .renumbering:
       true
     default: false
     }

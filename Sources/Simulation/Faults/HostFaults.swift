@@ -29,6 +29,12 @@ enum HostFaults {
         episodes.add(.proxy(host, true), at: begin)
         episodes.add(.proxy(host, false), at: end)
       }
+    case .renumbering:
+      episodes.plan(every: 30, lasting: 4) { episodes, begin, end in
+        let host = episodes.generator.below(episodes.hosts)
+        episodes.add(.renumber(host), at: begin)
+        episodes.add(.detect(host), at: end)
+      }
     case .duplicateAddress: planDuplicates(&episodes)
     case .brokenDisk, .fullDisk: planDisks(kind, &episodes)
     case .rotation: planRotations(&episodes)

@@ -7,7 +7,7 @@ enum OutsideFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
     switch kind {
     case .flood: planFloods(&episodes)
-    case .lostNames, .oddNames, .falseNames: planNames(kind, &episodes)
+    case .lostNames, .slowNames, .oddNames, .falseNames: planNames(kind, &episodes)
     default: planLoad(kind, &episodes)
     }
   }
@@ -45,6 +45,7 @@ enum OutsideFaults {
           ? Naming(strays: strays) : Naming(order: order, most: 1 + episodes.generator.below(8), strays: strays % 6)
         return episodes.add(.name(naming), at: begin)
       case .falseNames: episodes.add(.misname(id, episodes.generator.chance(0.5) ? .stale : .foreign), at: begin)
+      case .slowNames: episodes.add(.slowNames(id, .milliseconds(episodes.generator.below(6000))), at: begin)
       default: episodes.add(.loseNames(id), at: begin)
       }
       episodes.add(.end(id), at: end)

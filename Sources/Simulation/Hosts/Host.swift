@@ -24,6 +24,8 @@ package struct Host: Sendable {
   package internal(set) var seeds: [[Int]]
   /// The address that its next process advertises, if it is not its own.
   var advertised: Address?
+  /// Its process advertises an address that the host no longer has.
+  var isRenumbered = false
   /// The settings that its next process starts with.
   package var settings: Settings
   /// Everything on it happens late, by up to this much.

@@ -11,13 +11,19 @@ struct NameServer {
   var naming = Naming()
   private var silent: [FaultID] = []
   private var lies: [(id: FaultID, lie: NameLie)] = []
+  private var delays: [(id: FaultID, delay: Duration)] = []
   private var lookUps = 0
   private var generator: Generator
 
   init(seed: UInt64) { generator = Generator(seed: seed, for: "name server") }
 
-  /// Whether every name stands for all hosts that it should, and for nobody else.
-  var isHonest: Bool { silent.isEmpty && lies.isEmpty && naming == Naming() }
+  /// Whether every name stands for all hosts that it should, and for nobody else, at once.
+  var isHonest: Bool { silent.isEmpty && lies.isEmpty && delays.isEmpty && naming == Naming() }
+
+  /// How long an answer takes: usually as from a server in the same network.
+  var delay: Duration { delays.last?.delay ?? .milliseconds(1) }
+
+  mutating func slowDown(_ id: FaultID, to delay: Duration) { delays.append((id, delay)) }
 
   mutating func fallSilent(_ id: FaultID) { silent.append(id) }
 
@@ -26,6 +32,7 @@ struct NameServer {
   mutating func end(_ id: FaultID) {
     silent.removeAll { $0 == id }
     lies.removeAll { $0.id == id }
+    delays.removeAll { $0.id == id }
   }
 
   /// The answer for a name that stands for these addresses; nil when there is none.

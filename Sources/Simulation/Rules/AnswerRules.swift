@@ -45,7 +45,7 @@ struct AnswerRules {
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request): outstanding.append((request, nil))
     case .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered,
-      .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed:
+      .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed, .moved:
       break
     }
   }

@@ -8,19 +8,23 @@
 
 internal import Gossip
 
-/// The rule about the accusations that one process sends.
+/// The rules about the accusations that one process sends.
 struct AuthorshipRule {
   private let cluster: UInt64
   private var suspects: Set<Address> = []
+  /// How many probes have failed since the last datagram arrived. The second one began and ended in silence.
+  private var failuresInSilence = 0
 
   init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.cluster) }
 
   mutating func check(_ step: Step, _ node: Node, _ accusations: inout Accusations, _ findings: inout Findings) {
+    if case .received = step.event { failuresInSilence = 0 }
     var suspectsSomebody = !suspects.isEmpty
     let ourselves = node.identity.address
     for case .report(.memberChanged(_, let address, _, let to, let reason)) in step.effects {
       if to == .suspect { suspects.insert(address) } else { suspects.remove(address) }
       suspectsSomebody = suspectsSomebody || to == .suspect
+      if reason == .probeFailed { failuresInSilence += 1 }
       switch reason {
       case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:
         if let held = node.claim(about: address) { accusations.note(ourselves, of: address, at: held.incarnation) }
@@ -32,6 +36,7 @@ struct AuthorshipRule {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
       for record in message.rumours {
         guard let accuser = record.accuser else { continue }
+        if failuresInSilence > 1 { findings.broken(.deafAccuseNobody, "accuses \(record.address), and hears nobody") }
         checkAccusation(record, by: accuser, ourselves, &accusations, &findings)
       }
     }

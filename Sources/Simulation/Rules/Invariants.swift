@@ -54,8 +54,7 @@ struct Invariants {
   mutating func started(_ host: Int, _ node: Node, _ settings: Settings, isImpostor: Bool, at time: Instant) {
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, stamps: StampRules(node.stamp),
-      vouching: VouchingRule(
-        of: node.identity.address, from: time, seeds: isImpostor ? 0 : settings.seeds.count, settings),
+      vouching: VouchingRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(pingsBeforeDeath: settings.pingsBeforeDeath), incarnations: IncarnationRules(settings),
       authorship: AuthorshipRule(settings),
@@ -121,9 +120,9 @@ struct Invariants {
     noteOwnIncarnation(of: node, host)
     let (held, released) = (published(host), processes[host].settings.released)
     disks[host].check(step, &findings)
-    receipts.check(step, &findings)
     processes[host].answers.check(step, held: held, &history, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
+    receipts.check(step, history, hosts: members, &findings)
     processes[host].vouching.check(step, &findings)
     processes[host].datagrams.check(step, &findings)
     processes[host].reached.check(step, &findings)

@@ -11,8 +11,6 @@ struct LifeRules {
     if step.event == .leaveRequested { isAskedToLeave = true }
     for effect in step.effects {
       switch effect {
-      // The node found out later that others may know the value.
-      case .readiness(.heldBack): isReady = false
       case .report(.ready):
         if isReady { findings.broken(.lifeIsOrdered, "ready twice") }
         isReady = true

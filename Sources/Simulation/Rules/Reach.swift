@@ -33,6 +33,7 @@ struct Reach {
 
   mutating func note(_ step: Step, own address: Address, tombstoneLifetime: Duration) {
     latest = step.latest
+    if case .moved = step.event { listed = [:] }
     for effect in step.effects {
       switch effect {
       case .publish(let stamp), .retract(let stamp):

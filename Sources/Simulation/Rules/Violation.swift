@@ -54,6 +54,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case incarnationsAreOwn
     /// No accusation names an accuser that did not make it.
     case accusationsAreOwn
+    /// A node that no datagram reaches accuses nobody.
+    case deafAccuseNobody
     /// A node that hears an active member's own newer word lists it as alive: no lie about a member survives its
     /// refutation.
     case ownWordCounts
@@ -62,8 +64,12 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// What a node shows about a member's copy is true: the member's process held that stamp, and a member that is
     /// shown as behind was heard since ours changed.
     case copiesAreShownTruly
-    /// No client hears of more copies of its write than there are, in memory or on disks.
+    /// No client hears of more copies of its write than there are, in memory or on disks; a rival is no copy. And none
+    /// hears that its write is overwritten when it is not.
     case receiptsAreTrue
+    /// If a majority is confirmed, more than half of all hosts held the write. So two sides of a partition never both
+    /// confirm one.
+    case majorityIsTrue
     /// A datagram that a seal rejects changes no value and adds no member. A node that requires seals accepts nothing
     /// without one.
     case sealsHold
@@ -99,6 +105,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
 
     /// Any node accepts a write, and the write stays.
     case writable
+    /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.
+    case majorityIsReached
     /// Every node learns that every other holds what it holds.
     case allAreCurrent
     /// All nodes keep agreeing, and nobody is accused.

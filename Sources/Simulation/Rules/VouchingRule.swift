@@ -1,48 +1,39 @@
 // Nobody writes behind the cluster's back. A new process neither vouches for the value nor writes on top of it before
 // it has heard a process that vouches, or has waited for one in vain. By induction, the stamp that it starts from is
-// one that the cluster held. While a seed has not answered, the wait for it is longer: that seed may know the value,
-// and two newcomers must not make each other ready without it. The rule reads the headers of datagrams, on their way in
-// and out.
+// one that the cluster held. The wait counts from the moment when the process could ask: when its seeds were looked up.
+// And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has met no majority.
+// The rule reads the headers of datagrams, on their way in and out.
 
 internal import Gossip
 
 /// The rule about what one process may vouch for.
 struct VouchingRule {
-  private let started: Instant
-  private let firstStampTimeout: Duration
-  private let seedTimeout: Duration
-  /// The addresses that each seed had last; nil before it was looked up.
-  private var seeds: [[Address]?]
-  /// The sources and senders of received datagrams, and the process's own address.
-  private var heard: Set<Address>
+  private let settings: Settings
+  /// When the wait is over.
+  private var until: Instant
+  /// The seeds whose first look-up has not ended.
+  private var unresolved: Set<Int>
+  /// The members that the process has listed.
+  private var heard: Set<Address> = []
   /// Whether a datagram arrived from a process that vouches, or the wait is over. What the adversary says about itself
   /// does not count.
   private var mayVouch = false
 
-  /// - Parameters:
-  ///   - address: what the process advertises.
-  ///   - started: when it began.
-  ///   - seeds: how many it has. Zero if it advertises another's address: behind a port mapping, the rule cannot see
-  ///     that the process met itself at a seed's address.
-  init(
-    of address: Address? = nil, from started: Instant = Instant(microseconds: 0), seeds: Int = 0,
-    _ settings: Settings = Settings()
-  ) {
-    heard = Set([address].compactMap(\.self))
-    self.started = started
-    // Machines' clocks run up to a thousandth too fast.
-    firstStampTimeout = .microseconds(settings.firstStampTimeout.microseconds * 99 / 100)
-    seedTimeout = .microseconds(settings.seedTimeout.microseconds * 99 / 100)
-    self.seeds = Array(repeating: nil, count: seeds)
+  init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
+    self.settings = settings
+    until = started + VouchingRule.early(settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
+    unresolved = Set(settings.seeds.indices)
   }
+
+  /// Machines' clocks run up to a thousandth too fast.
+  private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
 
   /// Looks at every datagram and every accepted write of a young process.
   mutating func check(_ step: Step, _ findings: inout Findings) {
     guard !mayVouch else { return }
-    note(step.event)
-    let age = step.time - started
-    mayVouch = mayVouch || age >= (seeds.isEmpty ? firstStampTimeout : seedTimeout)
-    guard !mayVouch, age < firstStampTimeout || !hasHeardAllSeeds else { return }
+    note(step)
+    mayVouch = mayVouch || until <= step.time && (hasMetMajority || knowsOfAWrite(step))
+    guard !mayVouch else { return }
     for effect in step.effects {
       switch effect {
       case .send(let bytes, _) where Peek(bytes)?.vouches == true:
@@ -56,18 +47,22 @@ struct VouchingRule {
     }
   }
 
-  private mutating func note(_ event: Event) {
-    switch event {
+  private mutating func note(_ step: Step) {
+    for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { heard.insert(address) }
+    switch step.event {
     case .received(let bytes, let source):
-      guard let header = Peek(bytes), !Adversary.isSource(source) else { return }
-      mayVouch = header.vouches
-      heard.insert(source)
-      if let sender = header.sender { heard.insert(sender) }
-    case .resolved(let seed, let addresses, _):
-      if !addresses.isEmpty, seeds.indices.contains(seed) { seeds[seed] = addresses }
+      if let header = Peek(bytes), !Adversary.isSource(source) { mayVouch = header.vouches }
+    case .resolved(let seed, _, _):
+      unresolved.remove(seed)
+      if unresolved.isEmpty { until = min(until, step.time + VouchingRule.early(settings.joinTimeout)) }
     default: return
     }
   }
 
-  private var hasHeardAllSeeds: Bool { seeds.allSatisfy { $0?.allSatisfy(heard.contains) ?? false } }
+  private var hasMetMajority: Bool { 2 * (heard.count + 1) > settings.size ?? 0 }
+
+  /// Whether the process holds a written stamp that is not its own write of this step.
+  private func knowsOfAWrite(_ step: Step) -> Bool {
+    if case .setRequested = step.event { step.latest.generation > 1 } else { step.latest.generation > 0 }
+  }
 }

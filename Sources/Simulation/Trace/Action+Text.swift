@@ -16,7 +16,8 @@ extension Action {
       limit.map { "connections to n\(host) are forgotten after \($0.inWords) without use" }
         ?? "idle connections to n\(host) stay open again"
     case .proxy(let host, let isThere): "n\(host)'s HTTP port is \(isThere ? "behind a proxy" : "its own again")"
-    case .move(let host): "n\(host) gets another address"
+    case .move(let host), .renumber(let host): "n\(host) gets another address"
+    case .detect(let host): "n\(host) looks for its address"
     case .pause(let host): "n\(host) is stopped"
     case .resume(let host): "n\(host) resumes"
     case .leave(let host): "n\(host) is asked to leave"
@@ -44,6 +45,7 @@ extension Action {
     case .worsen(let id, let conditions): "\(id.inWords): \(conditions.inWords)"
     case .name(let naming): "the name server \(naming.inWords)"
     case .misname(let id, let lie): "\(id.inWords): names stand for \(lie.inWords)"
+    case .slowNames(let id, let delay): "\(id.inWords): look-ups take \(delay.microseconds / 1000) ms"
     case .loseNames(let id): "\(id.inWords): no name resolves"
     case .end(let id): "\(id.inWords) ends"
     case .flood(let id, let host, let flood): "\(id.inWords): n\(host) is flooded \(flood.inWords)"

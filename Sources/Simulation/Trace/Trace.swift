@@ -85,7 +85,7 @@ package struct Trace: Sendable {
       case .accepted(let stamp): add(stamp)
       case .aboveCeiling(let ceiling): hash = Hash.mix(hash ^ ceiling)
       case .overloaded: hash = Hash.mix(hash ^ 2)
-      case .heldBack: hash = Hash.mix(hash ^ 3)
+      case .notReady: hash = Hash.mix(hash ^ 3)
       case .notStored: hash = Hash.mix(hash ^ 4)
       case .copied(let receipt):
         add(receipt.stamp)

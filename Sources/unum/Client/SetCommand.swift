@@ -7,7 +7,7 @@ struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Write a value to a running node.",
     discussion: ClientOptions.statuses
-      + " With --wait\nit is also 1 if too few members confirm in time; the value is written anyway.")
+      + " With --wait\nit is also 1 if a concurrent write has replaced the value, or if too few members\nconfirm in time; then the value is written anyway.")
 
   // A negative number looks like an option.
   @Argument(
@@ -42,7 +42,7 @@ struct SetCommand: AsyncParsableCommand {
     try await options.run(client, "POST", target, within: SetCommand.longestSilence(timeout: timeout))
   }
 
-  /// How long a node may be silent: longer than the 2.4 s that a node holds back a write just after its start, and
+  /// How long a node may be silent: longer than the 4 s that a node holds back a write just after its start, and
   /// longer than it waits for copies, which is five minutes at most.
   static func longestSilence(timeout: String?) -> Duration {
     guard let timeout else { return .seconds(5) }

@@ -4,37 +4,72 @@ import Gossip
 
 /// Writes receipts.
 enum ReceiptText {
-  /// The answer: the value, as for any write, or an error if too few members hold it. In JSON it is the receipt either
-  /// way.
+  /// The answer: the value, as for any write, or an error that says why we cannot confirm it. In JSON it is the receipt
+  /// either way.
   static func answer(_ receipt: Receipt, form: Form) -> HTTPAnswer {
     var answer = HTTPAnswer.written(receipt.stamp, form: form)
-    let isReached = receipt.isReached
-    if !isReached { answer.status = .timeout }
+    guard let (status, reason, sentence) = problem(with: receipt) else {
+      if form == .json { answer.body = JSON.object(members(receipt)) + "\n" }
+      return answer
+    }
+    answer.status = status
     switch form {
-    case .text: if !isReached { answer.body = sentence(receipt) + "\n" }
-    case .json where isReached: answer.body = JSON.object(members(receipt)) + "\n"
+    case .text: answer.body = sentence + "\n"
     case .json:
       answer.type = HTTPAnswer.problemType
-      answer.body = HTTPAnswer.problem(answer.status, sentence(receipt), members(receipt))
+      answer.body = HTTPAnswer.problem(status, sentence, [("reason", JSON.string(reason))] + members(receipt))
     }
     return answer
   }
 
   /// The answer when too many clients are already waiting, so that we cannot track this write's copies.
   static func unknown(_ stamp: Stamp, form: Form) -> HTTPAnswer {
-    var answer = HTTPAnswer(
-      HTTPError(
-        .timeout,
-        "The value is written here, as generation \(stamp.generation), but too many clients wait for copies to say more.",
-        route: .set, form: form))
+    var error = HTTPError(
+      .timeout,
+      "The value is written here, as generation \(stamp.generation), but too many clients wait for copies to say more.",
+      route: .set, form: form)
+    error.reason = "unknown"
+    var answer = HTTPAnswer(error)
     answer.tag = stamp
     return answer
   }
 
-  private static func sentence(_ receipt: Receipt) -> String {
-    "The value is written here, as generation \(receipt.stamp.generation), but after \(receipt.waited.inWords) only "
-      + "\(receipt.copies) of the \(receipt.needed) members that you want are known to hold it. Nothing is undone: the others "
-      + "get it as soon as they can."
+  /// The answer to `wait=majority` if nobody has said of how many.
+  static func withoutSize(form: Form) -> HTTPAnswer {
+    var error = HTTPError(
+      .badRequest,
+      "Nothing was written: wait=majority needs the cluster's size. Start the nodes with --size (CLUSTER_SIZE), or say "
+        + "how many copies you want, as in wait=2 or wait=all.", route: .set, form: form)
+    error.reason = "no_size"
+    return HTTPAnswer(error)
+  }
+
+  /// What is wrong, for programs and for people; nil if enough members hold the write.
+  private static func problem(with receipt: Receipt) -> (HTTPStatus, reason: String, sentence: String)? {
+    let written = "\(receipt.stamp.value) was written here, as generation \(receipt.stamp.generation)"
+    return switch receipt.outcome {
+    case .copied: nil
+    case .overwritten:
+      (
+        .conflict, "overwritten",
+        "The value \(written), but a concurrent write has replaced it. Read the value, and write again if you still want "
+          + "yours."
+      )
+    case .unknown:
+      (
+        .timeout, "unknown",
+        "The value \(written), but this node cannot tell whether the present value was written on top of it. Read the "
+          + "value."
+      )
+    case .tooFewCopies:
+      (
+        .timeout, "too_few_copies",
+        "The value is written here, as generation \(receipt.stamp.generation), but after \(receipt.waited.inWords) only "
+          + "\(receipt.copies) of the \(receipt.needed) members that you want are known to hold it"
+          + "\(receipt.behind.isEmpty ? ", and no other is active" : ""). Nothing is undone: the others get it as soon "
+          + "as they can."
+      )
+    }
   }
 
   private static func members(_ receipt: Receipt) -> [(String, String)] {

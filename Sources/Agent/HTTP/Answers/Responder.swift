@@ -14,6 +14,9 @@ enum Responder {
     to request: RoutedRequest, from backend: any Backend, knownTags: String?, counts: RequestCounts,
     until withdrawal: Withdrawal? = nil, completion: @escaping @Sendable (HTTPAnswer) -> Void
   ) {
+    if request.copies?.goal == .majority, backend.size == nil {
+      return completion(ReceiptText.withoutSize(form: request.form))
+    }
     guard let seen = request.seen, seen > backend.published else {
       return carryOut(request, from: backend, knownTags, counts, until: withdrawal, completion: completion)
     }
@@ -86,7 +89,7 @@ enum Responder {
           "The generation of a new value would be above \(ceiling), the highest that this node may write now; the limit "
             + "rises by a million each second, so try again.", route: .set, form: form, retryAfter: 1))
     case .overloaded: return overloaded(.set, form)
-    case .heldBack(let obstacle): return heldBack(obstacle, .set, form)
+    case .notReady(let state): return notReady(state, .set, form)
     // A write that came before the failure may be on the disk all the same.
     case .notStored(let reason):
       return HTTPAnswer(
@@ -121,7 +124,7 @@ enum Responder {
           "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
             + "microseconds since 1970, plus a day.", route: route, form: form))
     case .overloaded: return overloaded(route, form)
-    case .heldBack(let obstacle): return heldBack(obstacle, route, form)
+    case .notReady(let state): return notReady(state, route, form)
     }
   }
 
@@ -175,20 +178,22 @@ enum Responder {
     case .unreachable(.taken, let member):
       (false, "member \(member) finds another process at this node's advertised address (ADVERTISE_ADDR)")
     case .heldBack(let obstacle): (false, obstacle.inWords)
+    case .withoutMajority(let met, let needed):
+      (false, "it holds no written value, and has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)")
     case .notStoring(let reason):
       (false, "its disk failed (\(reason)), so it takes no writes until it is restarted")
     case .leaving: (false, "leaving the cluster")
     case .ready(.synchronised): (true, "has the cluster's value")
-    case .ready(.first): (true, "started as the first node, with no other to join")
-    case .ready(.alone): (true, "no ready member answered in time, so it went on with its own copy")
+    case .ready(.first): (true, "it is the first node, with no other to join")
+    case .ready(.alone): (true, "no other member is active, so it goes on with its own copy")
     }
   }
 
-  private static func heldBack(_ obstacle: Obstacle, _ route: Route, _ form: Form) -> HTTPAnswer {
+  private static func notReady(_ state: ReadinessState, _ route: Route, _ form: Form) -> HTTPAnswer {
     HTTPAnswer(
       HTTPError(
         .unavailable,
-        "This node does not know the cluster's value: \(obstacle.inWords). Write to another node, or see /readyz.",
+        "Nothing was written, because this node is not ready: \(words(for: state).1). Write to another node.",
         route: route, form: form, retryAfter: 1))
   }
 

@@ -1,0 +1,50 @@
+// The stamps that led to this node's latest one, much further back than a lineage reaches.
+//
+// A member that shows a greater stamp than a client's write need not hold that write: it may hold a rival. It counts as
+// a copy only if both stamps are in our ancestry. A lineage alone would not do, because in a stream of writes a member
+// is hundreds of generations further on by the time it answers. Rejected: longer lineages, which every datagram would
+// pay for.
+
+/// The hashes of a write and of its ancestors, one for each generation and without a gap.
+struct Ancestry: Equatable, Sendable {
+  /// The generation of the first hash.
+  private var first: UInt64 = 0
+  private var hashes: [UInt16] = []
+
+  init(of write: Write) { follow(write) }
+
+  /// Whether this is the latest stamp or led to it; nil if we do not know what its generation held. As with lineages,
+  /// one rival in 65,535 passes for an ancestor.
+  func contains(_ stamp: Stamp) -> Bool? { hash(of: stamp.generation).map { $0 == Lineage.hash(of: stamp) } }
+
+  /// This write is the latest now. We keep what we knew up to the last ancestor that its lineage shares with us.
+  mutating func follow(_ write: Write) {
+    var distance: UInt64 = 1
+    while true {
+      let ancestor = distance <= write.generation ? write.lineage.entry(distance) : 0
+      guard ancestor != 0 else {
+        first = write.generation + 1 - distance
+        hashes.removeAll()
+        break
+      }
+      guard ancestor != hash(of: write.generation - distance) else {
+        hashes.removeLast(hashes.count - Int(write.generation - distance - first) - 1)
+        break
+      }
+      distance += 1
+    }
+    for nearer in (1..<distance).reversed() { hashes.append(write.lineage.entry(nearer)) }
+    hashes.append(Lineage.hash(of: write.stamp))
+    guard hashes.count >= 2 * Ancestry.reach else { return }
+    hashes.removeFirst(Ancestry.reach)
+    first += UInt64(Ancestry.reach)
+  }
+
+  private func hash(of generation: UInt64) -> UInt16? {
+    generation >= first && generation - first < UInt64(hashes.count) ? hashes[Int(generation - first)] : nil
+  }
+
+  /// How many generations we keep at least, in 128 kB at most: what one node writes at full speed while a datagram goes
+  /// around the world and back. With fewer, distant members of a busy cluster would never count as copies.
+  static let reach = 32_000
+}
