@@ -19,6 +19,8 @@ struct AuthorshipRule {
 
   mutating func check(_ step: Step, _ node: Node, _ accusations: inout Accusations, _ findings: inout Findings) {
     if case .received = step.event { failuresInSilence = 0 }
+    // Datagrams of this step may have left before its probe failed.
+    let isDeaf = failuresInSilence > 1
     var suspectsSomebody = !suspects.isEmpty
     let ourselves = node.identity.address
     for case .report(.memberChanged(_, let address, _, let to, let reason)) in step.effects {
@@ -36,7 +38,7 @@ struct AuthorshipRule {
       guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
       for record in message.rumours {
         guard let accuser = record.accuser else { continue }
-        if failuresInSilence > 1 { findings.broken(.deafAccuseNobody, "accuses \(record.address), and hears nobody") }
+        if isDeaf { findings.broken(.deafAccuseNobody, "accuses \(record.address), and hears nobody") }
         checkAccusation(record, by: accuser, ourselves, &accusations, &findings)
       }
     }
