@@ -1,0 +1,193 @@
+"""Real nodes on a private network, for what only a kernel can show: routes, firewalls, addresses that come and go.
+
+    UNUM_BIN=.build/debug/unum python3 -B -m pytest Tests/System
+
+    def test_two_nodes_meet(network):
+        one = network.host("10.0.0.1/24").start()
+        network.host("10.0.0.2/24").start("--join", "10.0.0.1")
+        until(lambda: one.alive() == {"10.0.0.1:7946", "10.0.0.2:7946"})
+
+A host is a pair of namespaces, for network and mounts, that a sleeping process holds. Rejected: `ip netns`, whose namespaces
+outlive a test that is killed. Here the kernel ends every process when pytest ends, and the namespaces go with them.
+"""
+
+import collections
+import concurrent.futures
+import ctypes
+import http.client
+import os
+import pathlib
+import socket
+import subprocess
+import time
+
+import pytest
+
+PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or pathlib.Path(__file__).parents[2] / ".build/debug/unum")
+# Nodes must not inherit settings such as CLUSTER_ADDR.
+ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+LIBC = ctypes.CDLL(None, use_errno=True)
+
+Answer = collections.namedtuple("Answer", "status text")
+
+
+def until(condition, within=20):
+    """Returns the condition's first true result. The deadline is generous, because it only costs time when a test fails."""
+    __tracebackhide__ = True
+    deadline = time.monotonic() + within
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"this did not happen within {within} s"
+        time.sleep(0.05)
+    return result
+
+
+class Host:
+    """A machine with loopback, its own /etc/hosts, and no name server."""
+
+    def __init__(self, network, name):
+        self.network, self.name = network, name
+        self.holder = network.spawn(["unshare", "--net", "--mount", "sh", "-c", "echo; exec sleep infinity"], stdout=subprocess.PIPE)
+        with self.holder.stdout as output:
+            assert output.readline(), "cannot make namespaces"
+        self.enter = ["nsenter", "--target", str(self.holder.pid), "--net", "--mount"]
+        self.hosts, resolver = network.directory / f"{name}.hosts", network.directory / f"{name}.resolv"
+        self.names({})
+        resolver.write_text("nameserver 127.0.0.1\n")
+        self.run(f"ip link set lo up; mount --bind {self.hosts} /etc/hosts; mount --bind {resolver} /etc/resolv.conf")
+        # Addresses are usable at once, unless a test asks for the check for duplicates.
+        self.run("echo 0 > /proc/sys/net/ipv6/conf/default/accept_dad")
+
+    def run(self, script, text=None):
+        """Runs shell commands here, and returns what they print. All must succeed."""
+        done = subprocess.run([*self.enter, "sh", "-ec", script], input=text, env=ENVIRONMENT, capture_output=True, text=True)
+        assert done.returncode == 0, f"{script}: {done.stderr}"
+        return done.stdout
+
+    def nft(self, rules=""):
+        """Replaces all rules of the firewall."""
+        self.run("nft -f -", f"flush ruleset\n{rules}\n")
+
+    def drop(self, *matches):
+        """Replaces all rules: incoming packets are dropped if they match one of these, such as `udp dport 7946`."""
+        rules = "".join(f"{match} drop; " for match in matches)
+        self.nft(f"table inet test {{ chain arriving {{ type filter hook input priority 0; {rules}}}; }}")
+
+    def names(self, addresses):
+        """Replaces the names that resolve here: {"seeds": ["10.0.0.1", "10.0.0.2"]}."""
+        lines = [f"{address} {name}\n" for name, some in addresses.items() for address in some]
+        self.hosts.write_text("127.0.0.1 localhost\n" + "".join(lines))
+
+    def plug(self, *addresses, interface="eth0", bridge="br0"):
+        """Adds an interface with these addresses, such as `10.0.0.1/24`, and a cable to a bridge of the switch."""
+        port = f"{self.name}-{interface}"
+        self.network.switch.run(f"""
+            ip link show {bridge} || ip link add {bridge} up type bridge mcast_snooping 0
+            ip link add {port} up master {bridge} type veth peer name {interface} netns {self.holder.pid}""")
+        self.run(f"ip link set {interface} up" + "".join(f"; ip address add {address} dev {interface}" for address in addresses))
+        until(lambda: "state UP" in self.run(f"ip link show {interface}"))
+
+    def start(self, *options, wait=True, port=8080, **variables):
+        """Starts a node, and waits until it answers on 127.0.0.1 at `port`. It is named after the host, unless options differ."""
+        node = Node(self, options, port, variables)
+        if wait:
+            until(lambda: node.process.poll() is not None or node.ask("/livez").status == 200)
+            assert node.process.poll() is None, node.log()
+        return node
+
+    def socket(self, family=socket.AF_INET, kind=socket.SOCK_STREAM):
+        """A socket of this host. A thread enters the namespace to make it, and ends there."""
+
+        def make():
+            with open(f"/proc/{self.holder.pid}/ns/net") as namespace:
+                assert LIBC.setns(namespace.fileno(), 0) == 0, os.strerror(ctypes.get_errno())
+            return socket.socket(family, kind)
+
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            return thread.submit(make).result()
+
+
+class Node:
+    """A process of the program. Its log is shown if the test fails."""
+
+    def __init__(self, host, options, port, variables):
+        self.host, self.port = host, port
+        self.file = host.network.directory / f"{host.name}-{len(host.network.nodes)}.log"
+        with self.file.open("w") as log:
+            self.process = host.network.spawn(
+                [*host.enter, PROGRAM, *map(str, options)], {"NODE_NAME": host.name, **variables}, stdout=log, stderr=log)
+        host.network.nodes.append(self)
+
+    def ask(self, path, method="GET", headers=None, within=10):
+        """Asks over the host's loopback. The status is 0 if there is no answer."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.port)
+        with self.host.socket() as connection.sock:
+            try:
+                connection.sock.settimeout(within)
+                connection.sock.connect(("127.0.0.1", self.port))
+                connection.request(method, path, headers=headers or {})
+                answer = connection.getresponse()
+                return Answer(answer.status, answer.read().decode().strip())
+            except (OSError, http.client.HTTPException) as error:
+                return Answer(0, str(error))
+
+    def value(self):
+        return self.ask("/get").text
+
+    def is_ready(self):
+        return self.ask("/readyz").status == 200
+
+    def alive(self):
+        """The addresses of the members that it lists as alive, with its own."""
+        return {row.split()[1] for row in self.ask("/members").text.splitlines() if " alive " in row}
+
+    def address(self):
+        """The address that it advertises; None while it does not answer."""
+        return next((row.split()[1] for row in self.ask("/members").text.splitlines() if "this node" in row), None)
+
+    def log(self):
+        return self.file.read_text()
+
+    def stop(self):
+        """Lets it leave, and returns its status."""
+        self.process.terminate()
+        return self.process.wait(20)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+
+class Network:
+    """Hosts around a switch. The switch is a host too, so it can have addresses and rules, and be a gateway."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        self.processes, self.hosts, self.nodes = [], [], []
+        self.switch = None
+
+    def host(self, *addresses, bridge="br0"):
+        """A new host, h1, h2 and so on, whose eth0 has these addresses."""
+        self.switch = self.switch or Host(self, "switch")
+        self.hosts.append(Host(self, f"h{len(self.hosts) + 1}"))
+        self.hosts[-1].plug(*addresses, bridge=bridge)
+        return self.hosts[-1]
+
+    def spawn(self, command, variables=None, **streams):
+        """Starts a process that ends with the test, or with the thread that starts it."""
+        self.processes.append(subprocess.Popen(
+            ["setpriv", "--pdeathsig", "KILL", *command], env=ENVIRONMENT | (variables or {}), stdin=subprocess.DEVNULL, **streams))
+        return self.processes[-1]
+
+
+@pytest.fixture
+def network(tmp_path):
+    if os.geteuid() != 0:
+        pytest.skip("network namespaces and firewall rules need root")
+    assert os.access(PROGRAM, os.X_OK), f"there is no program at {PROGRAM}: build it, or name one with UNUM_BIN"
+    made = Network(tmp_path)
+    yield made
+    for process in made.processes:
+        process.kill()
+        process.wait()
+    for node in made.nodes:
+        print(f"--- {node.file.name}\n{node.log()}")
