@@ -1,5 +1,5 @@
 // Non-blocking sends and peeks on a socket's descriptor, for the places where NIO costs too much or closes the channel
-// on an error.
+// on an error; and questions to the routing table.
 
 package import Gossip
 
@@ -39,6 +39,29 @@ package enum Sockets {
       unsafe bytes.withUnsafeBytes { buffer in
         let sent = unsafe sendto(socket, buffer.baseAddress, buffer.count, withoutWaiting, address, size)
         return sent < 0 ? SystemError.last : nil
+      }
+    }
+  }
+
+  /// The address from which a datagram to `target` would be sent, with port 0; nil if there is no route. Connecting a
+  /// UDP socket asks the routing table, and sends nothing.
+  package static func source(towards target: Address) -> Address? {
+    #if canImport(Glibc)
+      let kind = Int32(SOCK_DGRAM.rawValue)
+    #else
+      let kind = Int32(SOCK_DGRAM)
+    #endif
+    let probe = socket(target.isIPv4 ? AF_INET : AF_INET6, kind, 0)
+    guard probe >= 0 else { return nil }
+    defer { _ = close(probe) }
+    let status = unsafe target.withSocketAddress(isV6: !target.isIPv4) { unsafe connect(probe, $0, $1) }
+    guard status == 0 else { return nil }
+    var storage = sockaddr_storage()
+    var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
+    return unsafe withUnsafeMutablePointer(to: &storage) { pointer in
+      unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { name in
+        guard unsafe getsockname(probe, name, &size) == 0 else { return nil }
+        return unsafe Address(socketAddress: name, size: Int(size))?.with(port: 0)
       }
     }
   }

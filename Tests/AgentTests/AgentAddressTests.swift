@@ -13,7 +13,8 @@ import Testing
     let address = try given.map { try #require(Address(ip: $0.host, port: $0.port)) }
     // Far more than a look-up takes, because tests that compute may hold up this one.
     return try await AdvertisedAddress.find(
-      configured: address, bound: bound, seeds: seeds, loop: Support.group.next(), within: .seconds(60))
+      configured: address.map { .literal($0) }, bound: bound, seeds: seeds, loop: Support.group.next(),
+      within: .seconds(60))
   }
 
   @Test func aConfiguredAddressIsUsedAndDefaultsToTheBoundPort() async throws {
@@ -81,7 +82,7 @@ import Testing
   @Test func aNodeWithHTTPOnLoopbackAdvertisesNoPort() async throws {
     let log = Log()
     var configuration = AgentConfiguration(
-      bind: Address(ipv4: 0, port: 0), http: Support.loopback, advertise: Address(ipv4: 0x0A01_0203, port: 0),
+      bind: Address(ipv4: 0, port: 0), http: Support.loopback, advertise: .literal(Address(ipv4: 0x0A01_0203, port: 0)),
       name: "n1")
     configuration.stopTimes.drain = .seconds(60)
     configuration.stopTimes.leave = .seconds(60)

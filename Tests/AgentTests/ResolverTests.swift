@@ -9,9 +9,9 @@ import Testing
 
   private let loop = Support.group.next()
 
-  private func make(_ seeds: [String], takesIPv6: Bool = false) -> (NameResolver, Answers) {
+  private func make(_ seeds: [String], bound: Address = Address(ipv4: 0, port: 7000)) -> (NameResolver, Answers) {
     let answers = Answers()
-    let resolver = NameResolver(seeds: seeds, loop: loop, takesIPv6: takesIPv6) {
+    let resolver = NameResolver(seeds: seeds, loop: loop, bound: bound) {
       answers.add(($0, $1, $2))
     }
     return (resolver, answers)
@@ -22,7 +22,7 @@ import Testing
     ("fd00::1", "[fd00::1]:7946"), ("::ffff:10.0.0.1", "10.0.0.1:7946"),
   ])
   func aNumericSeedIsItsOwnAnswer(seed: String, address: String) async throws {
-    let (resolver, answers) = make([seed], takesIPv6: true)
+    let (resolver, answers) = make([seed], bound: Address(high: 0, low: 0, port: 7000))
     resolver.resolve(seed: 0)
     try await Support.eventually("it is answered") { !answers.all.isEmpty }
     #expect(answers.all[0].addresses.map { $0.description } == [address])
@@ -56,11 +56,13 @@ import Testing
     #expect(resolver.failures == 2)
   }
 
-  @Test func aSeedOfTheOtherFamilyOnlyIsAFailureThatSaysSo() async throws {
-    let (resolver, answers) = make(["fd00::1"])
+  @Test(arguments: [("[fd00::1]:7946", "0.0.0.0"), ("10.0.0.1:7946", "fd00::2")])
+  func aSeedOfTheOtherFamilyOnlyIsAFailureThatNamesTheCure(seed: String, bound: String) async throws {
+    let (resolver, answers) = make([seed], bound: try #require(Address(ip: bound, port: 7000)))
     resolver.resolve(seed: 0)
     try await Support.eventually("it is answered") { !answers.all.isEmpty }
-    #expect(answers.all[0].failure?.contains("[fd00::1]:7946") == true)
+    #expect(answers.all[0].failure?.contains(seed) == true)
+    #expect(answers.all[0].failure?.contains("--bind [::]:7000") == true)
   }
 
   @Test func aSeedThatIsBeingLookedUpIsNotLookedUpTwice() async throws {

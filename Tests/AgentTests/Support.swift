@@ -57,7 +57,8 @@ enum Support {
     settings: Settings = patient
   ) async throws -> Agent {
     var configuration = AgentConfiguration(
-      bind: bind, http: http, advertise: advertise, name: name, seeds: seeds, notify: notify, settings: settings)
+      bind: bind, http: http, advertise: advertise.map { .literal($0) }, name: name, seeds: seeds, notify: notify,
+      settings: settings)
     configuration.data = data
     // A busy machine may let a test stand still for longer than clients usually have.
     configuration.limits.requestSeconds = 600

@@ -77,6 +77,19 @@ import Testing
     }
   }
 
+  /// The lines that depend on where the advertised address came from.
+  private static var addressLines: [LogLine] {
+    let (old, new) = (Address(ipv4: 0x0A00_0001, port: 7946), Address(ipv4: 0x0A00_0003, port: 7946))
+    let refused = [AdvertisedAddress.Source.configured, .defaultRoute].flatMap { source in
+      var lines = LogLines(seeds: [])
+      lines.advertised = AdvertisedAddress(address: old, source: source)
+      return lines.lines(for: .advertisedAddressRefused(by: two, .unreachable))
+    }
+    return refused + [
+      LogLines.moved(from: old, to: AdvertisedAddress(address: new, source: .defaultRoute), because: .vanished)
+    ]
+  }
+
   @Test func `every line that a node can log is in the table with its level`() throws {
     #expect(Set(DocumentLogTests.reports.map(DocumentLogTests.kind)) == Set(0...21))
     let rows = Document.rows(try Document("Sources/Agent/README.md").section("## The log"))
@@ -87,7 +100,7 @@ import Testing
       \.self)
     let open = LogLines.openToAll(datagrams: Address(ipv4: 0, port: 7946), http: Address(ipv4: 0, port: 8080))
     let lines =
-      DocumentLogTests.reports.flatMap { logLines.lines(for: $0) }
+      DocumentLogTests.addressLines + DocumentLogTests.reports.flatMap { logLines.lines(for: $0) }
       + logLines.lines(for: .written(Stamp(generation: 1, value: 5))) + logLines.lines(for: flood, others: 2312)
       + sealing.map { LogLines.sealing(with: $0) } + [
         LogLines.noAddressYet
@@ -109,6 +122,8 @@ import Testing
     .otherFamily(
       advertised: Address(high: 0xFD00 << 48, low: 5, port: 7946), bound: Address(ipv4: 0, port: 7946)),
     .tooFewFiles(allowed: 20),
+    .nothingToAdvertise(in: "network 10.0.0.0/8", bound: Address(ipv4: 0, port: 7946), others: ["192.168.0.2 on eth0"]),
+    .unknownName("eth7", reason: "it does not resolve"),
   ]
 
   /// A new kind does not compile until it is added here; then the test demands a sample.
@@ -120,11 +135,13 @@ import Testing
     case .notReachable: 3
     case .otherFamily: 4
     case .tooFewFiles: 5
+    case .nothingToAdvertise: 6
+    case .unknownName: 7
     }
   }
 
   @Test func `every line about a failed start is in its table`() throws {
-    #expect(Set(DocumentLogTests.failures.map(DocumentLogTests.kind)) == Set(0...5))
+    #expect(Set(DocumentLogTests.failures.map(DocumentLogTests.kind)) == Set(0...7))
     let rows = Document.rows(try Document("Sources/Agent/README.md").section("## When a node does not start"))
     for failure in DocumentLogTests.failures {
       #expect(rows.contains { $0[0] == "unum: \(failure)" }, "\(failure)")

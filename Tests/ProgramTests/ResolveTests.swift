@@ -81,17 +81,25 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   @Test(arguments: [
     ("10.0.0.1", "0.0.0.0", "10.0.0.1:0"), ("10.0.0.1:7000", "0.0.0.0", "10.0.0.1:7000"),
     ("fd00::1", "::", "[fd00::1]:0"), ("10.0.0.1", "::", "10.0.0.1:0"), ("[fd00::1]:7000", "fd00::2", "[fd00::1]:7000"),
-    ("127.0.0.1:1", "127.0.0.2", "127.0.0.1:1"),
+    ("127.0.0.1:1", "127.0.0.2", "127.0.0.1:1"), ("10.0.0.0/8", "0.0.0.0", "10.0.0.0/8 0"),
+    ("fd00::/8:7000", "::", "fd00::/8 7000"),
+    ("eth0", "0.0.0.0", "eth0 0"), ("eth0.100:7000", "::", "eth0.100 7000"),
+    ("a.long.name.example.com", "::", "a.long.name.example.com 0"),
   ])
   func anAdvertisedAddressMayLackItsPort(text: String, bind: String, address: String) throws {
-    #expect(try agent([.advertise: text, .bind: bind]).advertise?.description == address)
+    switch try #require(try agent([.advertise: text, .bind: bind]).advertise) {
+    case .literal(let literal): #expect("\(literal)" == address)
+    case .network(let network, let port): #expect("\(network) \(port)" == address)
+    case .name(let name): #expect("\(name.host) \(name.port)" == address)
+    }
   }
 
   @Test(arguments: [
     ("0.0.0.0", "0.0.0.0"), ("::", "::"), ("224.0.0.1", "0.0.0.0"), ("255.255.255.255", "0.0.0.0"),
-    ("ff02::1", "::"), ("name", "0.0.0.0"), ("", "0.0.0.0"), ("0.0.0.0:7946", "0.0.0.0"),
+    ("ff02::1", "::"), ("10.0.0.300", "0.0.0.0"), ("10.0.0.0/33", "::"), ("10.0.0.0/", "::"), ("eth0/8", "::"),
+    ("10.0.0.0:1/8", "::"), ("eth0:x", "::"), ("", "0.0.0.0"), ("0.0.0.0:7946", "0.0.0.0"),
     // It is of the other address family than the socket, so the node could not answer.
-    ("fd00::1", "0.0.0.0"), ("10.0.0.1", "fd00::1"),
+    ("fd00::1", "0.0.0.0"), ("10.0.0.1", "fd00::1"), ("fd00::/8", "0.0.0.0"),
   ])
   func anAdvertisedAddressThatNobodyCanReachIsRefused(text: String, bind: String) {
     let error = #expect(throws: ConfigurationError.self) { try configuration([.advertise: text, .bind: bind]) }

@@ -108,7 +108,7 @@ extension Agent {
       peers: configuration.notify, name: identity.name, loop: httpLoop, signatures: configuration.signatures
     ) { [weak self] in self?.handle($0) }
     let resolver = NameResolver(
-      seeds: configuration.seeds, loop: loop, takesIPv6: !datagramAddress.isIPv4
+      seeds: configuration.seeds, loop: loop, bound: datagramAddress
     ) { [weak self] seed, addresses, failure in
       self?.handle(.resolved(seed: seed, addresses, failure: failure))
     }
@@ -133,11 +133,13 @@ extension Agent {
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)
     }
+    eventLog.use(advertised)
     handle(.timePassed)
     server.open()
     loop.execute { [self] in
       summarise(DropSummary(), 0)
       keepMembers()
+      AddressWatcher(agent: self, resolver: resolver).watch(advertised)
     }
   }
 
@@ -189,6 +191,7 @@ extension Agent {
     await disk?.close(
       with: core.withLockedValue { $0.node?.register.latest }, within: configuration.stopTimes.disk, on: loop)
     await workers?.notifier.close()
+    await joinPorts.close()
     await datagrams.close()
     // The server refers to its backend, which is this agent.
     bindings.withLockedValue { $0.server = nil }

@@ -25,6 +25,7 @@ package final class Agent: Backend, Service {
   let eventLog: EventLog
   let replayer: Replayer
   let datagrams: Datagrams
+  let joinPorts: JoinPorts
   let seal: DatagramSeal
   /// The disk that stores the value, if there is one.
   let disk: Disk?
@@ -50,6 +51,7 @@ package final class Agent: Backend, Service {
     seal = DatagramSeal(configuration.keys, cluster: configuration.cluster)
     core = NIOLockedValueBox(AgentCore(recorder: Recorder(limit: configuration.traceMemory)))
     loop = datagrams.loop
+    joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
     lines = LogLines(seeds: configuration.seeds)
     let shown = NIOLockedValueBox(PublishedState())
@@ -137,7 +139,9 @@ extension Agent {
   /// Lets the node handle a datagram, or only count it if its seal is invalid. Runs on the loop.
   func received(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
     switch seal.opened(bytes, from: source) {
-    case .failure(let error): handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
+    case .failure(let error):
+      joinPorts.keepUsualPort(for: source)
+      handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
       let outcome = take(.received(plain, from: source), moreFollow: moreFollow)
       if outcome?.heardAnswer == true { seal.prove(bytes) }
@@ -223,7 +227,9 @@ extension Agent {
     guard loop.inEventLoop else {
       return loop.execute { [self] in dispatch(outgoing, mustArm: mustArm) }
     }
-    if !outgoing.isEmpty { datagrams.send(seal.sealed(outgoing)) }
+    let (usual, joins) = joinPorts.divide(outgoing) { workers?.resolver.addresses ?? [] }
+    if !usual.isEmpty { datagrams.send(seal.sealed(usual)) }
+    if !joins.isEmpty { joinPorts.send(seal.sealed(joins)) }
     if mustArm { arm() }
   }
 

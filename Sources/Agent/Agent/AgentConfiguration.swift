@@ -8,9 +8,8 @@ package struct AgentConfiguration: Sendable {
   package var bind: Address
   /// The address at which HTTP listens. Port 0 takes any free one.
   package var http: Address
-  /// The address at which peers reach the node; if nil, the agent finds it (see `AdvertisedAddress`). Port 0 stands for
-  /// the bound port.
-  package var advertise: Address?
+  /// The address at which peers reach the node; if nil, the agent finds it (see `AdvertisedAddress`).
+  package var advertise: GivenAddress?
   /// The member's name.
   package var name: String
   /// Names under which browsers may reach the node, besides IP addresses, `localhost` and its own name.
@@ -43,7 +42,7 @@ package struct AgentConfiguration: Sendable {
   package static let usualTraceMemory = 8 << 20
 
   package init(
-    bind: Address, http: Address, advertise: Address? = nil, name: String, cluster: String = "unum",
+    bind: Address, http: Address, advertise: GivenAddress? = nil, name: String, cluster: String = "unum",
     seeds: [String] = [], notify: [String] = [], settings: Settings = Settings()
   ) {
     self.bind = bind

@@ -11,7 +11,7 @@ import NIOCore
 
 /// Logs the events of one node.
 final class EventLog: Sendable {
-  private let lines: LogLines
+  private let lines: NIOLockedValueBox<LogLines>
   private let log: NodeLog
   private let loop: any EventLoop
   private let clocks: Clocks
@@ -19,11 +19,14 @@ final class EventLog: Sendable {
 
   /// - Parameter loop: for the timers.
   init(lines: LogLines, log: NodeLog, loop: any EventLoop, clocks: Clocks) {
-    self.lines = lines
+    self.lines = NIOLockedValueBox(lines)
     self.log = log
     self.loop = loop
     self.clocks = clocks
   }
+
+  /// Notes the node's address, for the lines about it.
+  func use(_ advertised: AdvertisedAddress) { lines.withLockedValue { $0.advertised = advertised } }
 
   /// Logs an entry, now or within a second.
   func record(_ entry: LogEntry, _ kind: LineKind) {
@@ -47,6 +50,6 @@ final class EventLog: Sendable {
   }
 
   private func write(_ entry: LogEntry, others: UInt64 = 0) {
-    for line in lines.lines(for: entry, others: others) { log.write(line) }
+    for line in lines.withLockedValue({ $0 }).lines(for: entry, others: others) { log.write(line) }
   }
 }

@@ -5,11 +5,19 @@ import Logging
 package import Platform
 
 extension LogLines {
-  /// The machine has only loopback addresses, and the seeds are on others.
+  /// The seeds are on other machines, and no address of this one leads there.
   package static let noAddressYet = LogLine(
     .warning,
     "This machine has no address yet at which others could reach it: waiting up to "
       + "\(AdvertisedAddress.networkTime.inWords) for one. Set --advertise (ADVERTISE_ADDR) to start without waiting")
+
+  /// The node takes another address.
+  package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
+    LogLine(
+      .warning,
+      "Moving from \(old) to \(new.address) (\(new.source.words)), because \(reason.rawValue); this node keeps its "
+        + "value and joins as a new member")
+  }
 
   /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
   package static func openToAll(datagrams: Address?, http: Address?) -> LogLine? {

@@ -22,6 +22,8 @@ package struct LogLine: Equatable, Sendable {
 /// Turns reports into lines.
 package struct LogLines: Sendable {
   private let seeds: [String]
+  /// The node's address, if it is known. What to do about a wrong one depends on where it came from.
+  package var advertised: AdvertisedAddress?
 
   /// - Parameter seeds: the seeds as configured, to name them.
   package init(seeds: [String]) { self.seeds = seeds }
@@ -163,7 +165,18 @@ package struct LogLines: Sendable {
       case .unreachable: "cannot reach us at our advertised address"
       case .taken: "finds another process at our advertised address"
       }
-    return LogLine(.error, "Member \(member) \(reason); set --advertise (ADVERTISE_ADDR) to one that leads here")
+    return LogLine(.error, "Member \(member) \(reason)\(remedy(why))")
+  }
+
+  private func remedy(_ why: RefusedAddress) -> String {
+    let usual = "set --advertise (ADVERTISE_ADDR) to one that leads here"
+    guard let advertised, why == .unreachable else { return "; \(usual)" }
+    guard advertised.source == .configured else {
+      return " \(advertised.address) (\(advertised.source.words)); let UDP through to it, or \(usual)"
+    }
+    // The members' own retries keep the gateway's entry alive, so it never expires.
+    return "; \(usual). If a port mapping does, its gateway may still track connections to the previous process: run "
+      + "conntrack -D -p udp --dport \(advertised.address.port) there"
   }
 
   private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {

@@ -132,14 +132,19 @@ package final class Datagrams: Sendable {
   package func send(_ datagrams: [(bytes: [UInt8], to: Address)]) {
     onLoop { [self] in
       guard !state.value.isClosed else { return }
-      let isV6 = !localAddress.isIPv4
-      let sent: Void? = state.value.transport?.withSocket { socket in
-        for (bytes, target) in datagrams {
-          if let failure = Sockets.transmit(bytes, to: target, on: socket, isV6: isV6) { count(failure, times: 1) }
-        }
-      }
-      if sent == nil { count(.notConnected, times: datagrams.count) }
+      transmit(datagrams, on: state.value.transport)
     }
+  }
+
+  /// The same on any socket of our address family. Runs on the loop.
+  func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on transport: SocketTransport?) {
+    let isV6 = !localAddress.isIPv4
+    let sent: Void? = transport?.withSocket { socket in
+      for (bytes, target) in datagrams {
+        if let failure = Sockets.transmit(bytes, to: target, on: socket, isV6: isV6) { count(failure, times: 1) }
+      }
+    }
+    if sent == nil { count(.notConnected, times: datagrams.count) }
   }
 
   package var currentCounts: Counts { counts.withLockedValue { $0 } }
@@ -161,7 +166,7 @@ package final class Datagrams: Sendable {
 // MARK: Binding and binding again
 
 extension Datagrams {
-  private static func bootstrap(for address: Address, loop: any EventLoop) -> DatagramBootstrap {
+  static func bootstrap(for address: Address, loop: any EventLoop) -> DatagramBootstrap {
     // Neither SO_REUSEADDR nor SO_REUSEPORT: two processes on one port would each get some of the datagrams.
     let bootstrap = DatagramBootstrap(group: loop)
       .channelOption(.autoRead, value: false)
@@ -178,11 +183,15 @@ extension Datagrams {
   private func adopt(_ channel: any Channel) {
     state.value.channel = channel
     guard state.value.receiver != nil else { return }
+    readDatagrams(from: channel) { [weak self] in self?.closed() }
+  }
+
+  /// Hands all that arrives on a channel to the receiver. Runs on the loop.
+  func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
     let handler = Inlet(
       receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
       isGreeting: { [weak self] in self?.isGreeting($0) ?? false },
-      noteError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } },
-      closed: { [weak self] in self?.closed() })
+      noteError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
     do {
       try channel.pipeline.syncOperations.addHandler(handler)
       try channel.syncOptions?.setOption(.autoRead, value: true)
@@ -215,51 +224,5 @@ extension Datagrams {
         }
       }
     }
-  }
-}
-
-/// The end of the channel's pipeline, which hands on datagrams. Whatever they contain, nothing here throws or closes.
-private final class Inlet: ChannelInboundHandler {
-  typealias InboundIn = AddressedEnvelope<ByteBuffer>
-
-  private let receiver: Datagrams.Receiver
-  private let isGreeting: ([UInt8]) -> Bool
-  private let noteError: () -> Void
-  private let closed: () -> Void
-  /// The last datagram read. It is handed on when the next one, or the end of this read, shows whether more follow.
-  private var last: (bytes: [UInt8], sender: Address)?
-
-  init(
-    receiver: @escaping Datagrams.Receiver, isGreeting: @escaping ([UInt8]) -> Bool,
-    noteError: @escaping () -> Void, closed: @escaping () -> Void
-  ) {
-    self.receiver = receiver
-    self.isGreeting = isGreeting
-    self.noteError = noteError
-    self.closed = closed
-  }
-
-  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    let envelope = unwrapInboundIn(data)
-    guard let sender = Address(envelope.remoteAddress) else { return }
-    let bytes = Array(envelope.data.readableBytesView)
-    guard !isGreeting(bytes) else { return }
-    handOn(moreFollow: true)
-    last = (bytes, sender)
-  }
-
-  func channelReadComplete(context: ChannelHandlerContext) { handOn(moreFollow: false) }
-
-  private func handOn(moreFollow: Bool) {
-    guard let (bytes, sender) = last.take() else { return }
-    receiver(bytes, sender, moreFollow)
-  }
-
-  func errorCaught(context: ChannelHandlerContext, error: any Error) { noteError() }
-
-  func channelInactive(context: ChannelHandlerContext) {
-    // After an error that closes it, NIO does not say that the read is complete.
-    handOn(moreFollow: false)
-    closed()
   }
 }

@@ -9,12 +9,12 @@ import Platform
 /// The seal of one node. Without keys it lets everything through as it is.
 package final class DatagramSeal: Sendable {
   private let seal: NIOLockedValueBox<Seal<ClusterKey>?>
-  private let ownHosts: Set<Address>
+  private let ownHosts: NIOLockedValueBox<Set<Address>>
 
   package init(_ keys: KeyRing<ClusterKey>?, cluster: String) {
     var system = SystemRandomNumberGenerator()
     let boot = BootID(high: system.next(), low: system.next())
-    ownHosts = keys == nil ? [] : DatagramSeal.findOwnHosts()
+    ownHosts = NIOLockedValueBox(keys == nil ? [] : DatagramSeal.findOwnHosts())
     seal = NIOLockedValueBox(keys.map { Seal($0, cluster: Hash.of(cluster), boot: boot) })
   }
 
@@ -42,12 +42,21 @@ package final class DatagramSeal: Sendable {
       do throws(DecodeError) {
         return .success(
           try seal?.open(
-            bytes, isFromHere: source.isLoopback || ownHosts.contains(source.with(port: 0)), at: DatagramSeal.now)
-            ?? bytes)
+            bytes, isFromHere: isOwn(source), at: DatagramSeal.now) ?? bytes)
       } catch {
         return .failure(error)
       }
     }
+  }
+
+  /// Looks at the machine's addresses again. One that it has lost may be somebody else's by now.
+  func addressesChanged() {
+    let hosts = DatagramSeal.findOwnHosts()
+    ownHosts.withLockedValue { $0 = hosts }
+  }
+
+  private func isOwn(_ source: Address) -> Bool {
+    source.isLoopback || ownHosts.withLockedValue { $0.contains(source.with(port: 0)) }
   }
 
   /// Notes that this datagram, which the node has handled, answered one of the node's requests.

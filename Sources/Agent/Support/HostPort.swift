@@ -27,6 +27,9 @@ extension Address {
   /// Whether a socket bound to it takes both families: `::`.
   package var isDualStack: Bool { high == 0 && low == 0 }
 
+  /// Whether a socket bound to this address can send to that one.
+  package func canSend(to target: Address) -> Bool { isDualStack || isIPv4 == target.isIPv4 }
+
   /// The address families that a socket bound to it can send to.
   package var reach: Settings.Reach { isIPv4 ? .ipv4 : isDualStack ? .both : .ipv6 }
 }

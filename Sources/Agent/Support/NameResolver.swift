@@ -16,12 +16,13 @@ package final class NameResolver: Sendable {
 
   private let seeds: [HostPort?]
   private let loop: any EventLoop
-  private let takesIPv6: Bool
+  private let bound: Address
   private let receiver: Receiver
   private let state: NIOLockedValueBox<State>
 
   private struct State {
     var inFlight: [Bool]
+    var addresses: [[Address]]
     var failures: UInt64 = 0
     /// Why the last look-up of a seed gave no address, by its number.
     var unresolved: [Int: String] = [:]
@@ -33,13 +34,13 @@ package final class NameResolver: Sendable {
 
   /// - Parameters:
   ///   - loop: on which `receiver` is called.
-  ///   - takesIPv6: whether our socket can send to IPv6 at all; if not, such addresses are left out.
-  package init(seeds: [String], loop: any EventLoop, takesIPv6: Bool, receiver: @escaping Receiver) {
+  ///   - bound: the address of our socket. Addresses that it cannot send to are left out.
+  package init(seeds: [String], loop: any EventLoop, bound: Address, receiver: @escaping Receiver) {
     self.seeds = seeds.map { HostPort($0, defaultPort: DefaultPort.gossip) }
     self.loop = loop
-    self.takesIPv6 = takesIPv6
+    self.bound = bound
     self.receiver = receiver
-    state = NIOLockedValueBox(State(inFlight: seeds.map { _ in false }))
+    state = NIOLockedValueBox(State(inFlight: seeds.map { _ in false }, addresses: seeds.map { _ in [] }))
   }
 
   /// Look-ups that gave no address.
@@ -47,6 +48,9 @@ package final class NameResolver: Sendable {
 
   /// The seeds whose last look-up gave no address, and why.
   package var unresolved: [Int: String] { state.withLockedValue { $0.unresolved } }
+
+  /// The last addresses that each seed had.
+  package var addresses: [[Address]] { state.withLockedValue { $0.addresses } }
 
   /// Looks up the seed, and later calls the receiver once. It does nothing while a look-up of the same seed is in
   /// progress, because that answer will do. (A resolver that hangs for half a minute must not fill the thread pool with
@@ -72,7 +76,7 @@ package final class NameResolver: Sendable {
     loop.execute { [self] in
       switch result.flatMap(usable) {
       case .success(let addresses):
-        state.withLockedValue { $0.unresolved[seed] = nil }
+        state.withLockedValue { ($0.unresolved[seed], $0.addresses[seed]) = (nil, addresses) }
         receiver(seed, addresses, nil)
       case .failure(let failure):
         state.withLockedValue { state in
@@ -85,7 +89,11 @@ package final class NameResolver: Sendable {
   }
 
   private func usable(_ addresses: [Address]) -> Result<[Address], LookupFailure> {
-    let usable = addresses.filter { takesIPv6 || $0.isIPv4 }.filter(\.isReachable)
+    let usable = addresses.filter { bound.canSend(to: $0) && $0.isReachable }
+    if usable.isEmpty, let other = addresses.first(where: \.isReachable) {
+      let reason = "only to \(other.isIPv4 ? "IPv4" : "IPv6"), such as \(other), but this node is bound to \(bound)"
+      return .failure(LookupFailure("\(reason): --bind [::]:\(bound.port) takes both families"))
+    }
     if usable.isEmpty, !addresses.isEmpty {
       return .failure(LookupFailure("no address that this socket can send to, only \(addresses[0])"))
     }

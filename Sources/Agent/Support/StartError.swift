@@ -35,6 +35,10 @@ package enum StartError: Error, Equatable, CustomStringConvertible {
   case notReachable(Address)
   /// The datagram socket at `bound` cannot send to addresses of the family of `advertised`.
   case otherFamily(advertised: Address, bound: Address)
+  /// This interface or network has no address that a socket at `bound` could advertise. The machine has `others`.
+  case nothingToAdvertise(in: String, bound: Address, others: [String])
+  /// The name to advertise is no interface, and gives no address, for a reason in words.
+  case unknownName(String, reason: String)
   /// The process may open so few files that it could not even start its loops.
   case tooFewFiles(allowed: Int)
 
@@ -52,6 +56,13 @@ package enum StartError: Error, Equatable, CustomStringConvertible {
     case .otherFamily(let advertised, let bound):
       "advertised address \(advertised) and bound address \(bound) are of different families; choose another with "
         + "\(StartError.advertise) or \(Socket.datagrams.option)"
+    case .nothingToAdvertise(let place, let bound, let others):
+      "\(place) has no address of this machine that a node bound to \(bound) can advertise (the machine has "
+        + "\(others.isEmpty ? "none" : others.joined(separator: ", "))); change \(StartError.advertise) or "
+        + Socket.datagrams.option
+    case .unknownName(let name, let reason):
+      "\(name) is neither an interface with an address nor a host name that can be advertised (\(reason)); choose "
+        + "another with \(StartError.advertise)"
     case .tooFewFiles(let allowed):
       "this process may open \(allowed) files, and a node needs at least \(StartError.leastOpenFiles); raise the limit "
         + "(ulimit -n, or LimitNOFILE= of a systemd unit)"

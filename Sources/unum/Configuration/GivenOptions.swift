@@ -51,21 +51,43 @@ extension GivenOptions {
   ///
   /// The agent checks the address families too, for callers without options. If the check fails here, the program ends
   /// with status 64 before anything is bound.
-  func advertised(boundTo bind: Address) throws(ConfigurationError) -> Address? {
+  func advertised(boundTo bind: Address) throws(ConfigurationError) -> GivenAddress? {
     guard let given = given(.advertise) else { return nil }
-    let remedy = "give the ip or ip:port at which other machines reach this node"
-    guard let address = GivenOptions.address(given.text, defaultPort: 0) else {
-      throw given.error("not an IP address", remedy: remedy)
+    let remedy = "give the ip, interface, network or host name at which others reach this node, with :port if needed"
+    guard let wanted = GivenOptions.advertised(given.text) else {
+      throw given.error("not an IP address, an interface, a network such as 10.0.0.0/8, or a host name", remedy: remedy)
     }
-    guard address.with(port: 1).isReachable else {
-      throw given.error("an unspecified, multicast or broadcast address reaches no node", remedy: remedy)
+    let address: Address
+    switch wanted {
+    case .name: return wanted
+    case .network(let network, _): address = network.base
+    case .literal(let literal):
+      guard literal.with(port: 1).isReachable else {
+        throw given.error("an unspecified, multicast or broadcast address reaches no node", remedy: remedy)
+      }
+      address = literal
     }
-    guard bind.isDualStack || address.isIPv4 == bind.isIPv4 else {
+    guard bind.canSend(to: address) else {
       throw given.error(
         "is \(address.isIPv4 ? "IPv4" : "IPv6"), but \(Setting.bind.flag) \(bind) is not",
         remedy: "bind to [::]:\(bind.port), which takes both, or advertise an address of the other family")
     }
-    return address
+    return wanted
+  }
+
+  /// A network's port follows its length, as in `fd00::/8:7000`, so it needs no brackets.
+  private static func advertised(_ text: String) -> GivenAddress? {
+    if let slash = text.firstIndex(of: "/") {
+      guard let rest = hostPort(String(text[slash...].dropFirst()), defaultPort: 0), let length = Int(rest.host),
+        let base = address(String(text[..<slash]), defaultPort: 0), base.port == 0
+      else { return nil }
+      return Subnet(base, length: length).map { .network($0, port: rest.port) }
+    }
+    if let literal = address(text, defaultPort: 0) { return .literal(literal) }
+    guard let name = hostPort(text, defaultPort: 0) else { return nil }
+    // The interface of a VLAN ends in a number, as in `eth0.100`, which no host name does.
+    let isVLAN = name.host.first?.isLetter == true && !name.host.contains(":") && name.host.utf8.count < 16
+    return isVLAN || isHost(text, defaultPort: 1) ? .name(name) : nil
   }
 
   /// A comma-separated list of hosts, trimmed, in order, each once. The word `none` is an empty list, so that a flag

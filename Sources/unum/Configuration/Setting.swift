@@ -63,7 +63,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// What its value looks like, for the help; empty for a flag that takes none.
   package var placeholder: String {
     switch self {
-    case .advertise: "ip[:port]"
+    case .advertise: "where[:port]"
     case .join, .notify: "host[:port],…"
     case .bind, .http: "ip:port"
     case .name, .cluster: "name"
@@ -108,7 +108,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// One sentence for the help.
   package var summary: String {
     switch self {
-    case .advertise: "The address at which peers reach this node; detected if unset."
+    case .advertise: "The IP address, interface, network or host name at which peers reach this node."
     case .join: "Members to join, UDP; names are looked up again on every attempt."
     case .bind: "The UDP address to listen on."
     case .http: "The HTTP address to listen on; peers learn the port by gossip."

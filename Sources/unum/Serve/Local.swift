@@ -93,7 +93,7 @@ private struct LocalCluster: Service {
     var logger = logger
     logger[metadataKey: "node"] = "\(name)"
     var configuration = AgentConfiguration(
-      bind: loopback, http: loopback.with(port: port), advertise: loopback, name: name, cluster: "local",
+      bind: loopback, http: loopback.with(port: port), advertise: .literal(loopback), name: name, cluster: "local",
       seeds: seed.map { ["\($0)"] } ?? [], settings: settings)
     configuration.limits = limits
     configuration.traceMemory /= nodes

@@ -67,7 +67,7 @@ enum OptionsTarget {
       try expect(ForeignText.isVisible(label), "control characters in \(label)")
     }
     for address in [agent.bind, agent.http] { try checkSpelling(address) }
-    if let advertise = agent.advertise {
+    if case .literal(let advertise) = agent.advertise {
       try expect(advertise.with(port: 1).isReachable, "\(advertise) is advertised")
       try checkSpelling(advertise)
     }
