@@ -13,6 +13,7 @@ final class FakeBackend: Backend {
     var readiness = ReadinessState.ready(.first)
     /// The answer to writes and notifies, if they are not to be accepted.
     var answer: Answer?
+    var size: Int? = 5
     var isHolding = false
     var held: [@Sendable () -> Void] = []
     var notified: [(Stamp, String)] = []
@@ -38,6 +39,8 @@ final class FakeBackend: Backend {
   var published: Stamp { state.withLockedValue { $0.stamp } }
 
   var readiness: ReadinessState { state.withLockedValue { $0.readiness } }
+
+  var size: Int? { state.withLockedValue { $0.size } }
 
   func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void) {
     whenReleased {

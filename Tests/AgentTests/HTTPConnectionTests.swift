@@ -107,7 +107,7 @@ import Testing
       (.version(3), "seed 10.0.0.9:7946 speaks version 3 of the protocol, and this node version \(Wire.version)"),
     ] {
       backend.state.withLockedValue { state in
-        state.answer = .heldBack(Obstacle(why, seed))
+        state.answer = .notReady(.heldBack(Obstacle(why, seed)))
         state.readiness = .heldBack(Obstacle(why, seed))
       }
       for target in ["POST /set/1", "POST /notify/1/1", "GET /readyz"] {

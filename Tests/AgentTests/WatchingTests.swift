@@ -354,6 +354,31 @@ import Testing
       problem.contains("\"status\":504,") && problem.hasSuffix(members.replacing("\"wanted\":3", with: "\"wanted\":4")))
   }
 
+  @Test(
+    arguments: [(false, 504, "too_few_copies"), (true, 409, "overwritten"), (nil, 504, "unknown")]
+      as [(Bool?, Int, String)])
+  func `a write that cannot be confirmed is an error with a reason`(isSuperseded: Bool?, status: Int, reason: String)
+    throws
+  {
+    backend.state.withLockedValue { state in
+      state.receipt = Receipt(
+        stamp: Stamp(generation: 1, value: 5), copies: isSuperseded == false ? 2 : 3, onDisk: 0, needed: 3, members: 5,
+        behind: [], waited: .zero, isSuperseded: isSuperseded)
+    }
+    let connection = try connect()
+    let text = try connection.exchange(request("POST /set/5?wait=majority"))
+    #expect(statuses(text) == [status] && body(text).hasPrefix("The value "))
+    let json = try connection.exchange(request("POST /set/5?wait=majority&format=json"))
+    #expect(statuses(json) == [status] && json.contains("\"reason\":\"\(reason)\""))
+  }
+
+  @Test func `without a size a write that wants a majority is refused before anything changes`() throws {
+    backend.state.withLockedValue { $0.size = nil }
+    let answer = try connect().exchange(request("POST /set/5?wait=majority&seen=3.3&format=json"))
+    #expect(statuses(answer) == [400] && answer.contains("--size") && answer.contains("\"reason\":\"no_size\""))
+    #expect(backend.published == .initial)
+  }
+
   @Test func `a client that waits for copies and goes away is forgotten`() throws {
     let connection = try connect()
     #expect(try connection.exchange(request("POST /set/5?wait=all")) == "")

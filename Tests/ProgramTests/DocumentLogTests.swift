@@ -46,6 +46,7 @@ import Testing
     .heldBack(Obstacle(.version(3), Address(ipv4: 0x0A00_0009, port: 7946))),
     .heldBack(Obstacle(.cluster, Address(ipv4: 0x0A00_0009, port: 7946))), .heldBack(Obstacle(.heldBack, two)),
     .goesOn(without: Obstacle(.cluster, Address(ipv4: 0x0A00_0009, port: 7946))),
+    .withoutMajority(met: 2, needed: 3), .sizeTooSmall(size: 5), .answersOnlyHTTP(name: "n2", two),
     .refuted(.dead, incarnation: 17), .storeFailed("Input/output error"),
   ]
 
@@ -74,6 +75,9 @@ import Testing
     case .storeFailed: 19
     case .goesOn: 20
     case .writesLost: 21
+    case .withoutMajority: 22
+    case .sizeTooSmall: 23
+    case .answersOnlyHTTP: 24
     }
   }
 
@@ -91,7 +95,7 @@ import Testing
   }
 
   @Test func `every line that a node can log is in the table with its level`() throws {
-    #expect(Set(DocumentLogTests.reports.map(DocumentLogTests.kind)) == Set(0...21))
+    #expect(Set(DocumentLogTests.reports.map(DocumentLogTests.kind)) == Set(0...24))
     let rows = Document.rows(try Document("Sources/Agent/README.md").section("## The log"))
     let logLines = LogLines(seeds: ["seed-1", "10.0.0.9:7946"])
     let flood = LogEntry.report(.valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))

@@ -10,6 +10,25 @@ enum MemberPlants {
   static let all: [Plant] = ofMembers + ofAgreement
 
   private static let ofMembers: [Plant] = [
+    Plant(
+      "a node that nothing reaches accuses the others", .deafAccuseNobody, under: [.outage], for: .seconds(30),
+      onlyIt: true
+    ) { bug in
+      var (incarnations, suspects): ([Address: UInt64], Set<Address>) = ([:], [])
+      bug.plant { event, effects in
+        if let sender = event.message?.message.sender { incarnations[sender.address] = sender.incarnation }
+        for case .report(.memberChanged(_, let address, _, let to, _)) in effects {
+          if to == .suspect { suspects.insert(address) } else { suspects.remove(address) }
+        }
+        return effects.retold { message, to in
+          guard suspects.contains(to), message.rumours.isEmpty, let incarnation = incarnations[to] else { return }
+          let accuser = message.sender.address
+          message.rumours = [
+            Record(address: to, incarnation: incarnation, state: .suspect, name: "n", httpPort: 0, accuser: accuser)
+          ]
+        }
+      }
+    },
     Plant("a newcomer is announced before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
         guard let stranger = event.stranger else { return effects }

@@ -23,6 +23,8 @@ struct Plant: Sendable {
   var forgets: Bool
   /// Whether the hosts take only sealed datagrams.
   var isSealed: Bool
+  /// Whether the hosts know how many they are.
+  var hasSize: Bool
   /// Whether no other rule finds the bug.
   var isFoundByNoOther: Bool
   /// Makes a fresh mutation for each run, because bugs have state.
@@ -31,7 +33,7 @@ struct Plant: Sendable {
   init(
     _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.writes, .notifies],
     for faults: Duration = .seconds(8), forgets: Bool = false, onDisk: Bool = false, isSealed: Bool = false,
-    onlyIt: Bool = false,
+    hasSize: Bool = false, onlyIt: Bool = false,
     _ plant: @escaping @Sendable (inout Mutation) -> Void
   ) {
     self.name = name
@@ -40,6 +42,7 @@ struct Plant: Sendable {
     self.faults = faults
     self.forgets = forgets
     self.isSealed = isSealed
+    self.hasSize = hasSize
     disks = onDisk ? [Plant.place] : []
     isFoundByNoOther = onlyIt
     make = {
@@ -58,6 +61,7 @@ struct Plant: Sendable {
     trial.settings.maximumLocalHealth = 2
     trial.disks = disks
     if isSealed { trial.keys = KeyRing([.first]) }
+    if hasSize { trial.settings.size = Plant.hosts }
     if forgets { trial.settings.tombstoneLifetime = .seconds(5) }
     return trial
   }
@@ -132,6 +136,26 @@ extension Mutation {
   /// What one host's effects become.
   mutating func plant(on place: Int = Plant.place, _ change: @escaping (Event, [Effect]) -> [Effect]) {
     effects = { host, event, effects in host == place ? change(event, effects) : effects }
+  }
+
+  /// Changes the settings that every process starts with.
+  mutating func plant(setting change: @escaping (inout Settings) -> Void) {
+    settings = { _, settings in
+      var settings = settings
+      change(&settings)
+      return settings
+    }
+  }
+
+  /// Changes the receipts that one host gives.
+  mutating func plant(receipt change: @escaping (inout Receipt) -> Void) {
+    plant { _, effects in
+      effects.map { effect in
+        guard case .answer(let request, .copied(var receipt)) = effect else { return effect }
+        change(&receipt)
+        return .answer(request, .copied(receipt))
+      }
+    }
   }
 
   /// Changes what one host receives.

@@ -44,13 +44,20 @@ enum ValuePlants {
       })
     },
     Plant("a client is told of one copy too many", .receiptsAreTrue, under: [.copies], onlyIt: true) { bug in
-      bug.plant { _, effects in
-        effects.map { effect in
-          guard case .answer(let request, .copied(var receipt)) = effect else { return effect }
-          receipt.copies += 1
-          return .answer(request, .copied(receipt))
-        }
-      }
+      bug.plant(receipt: { $0.copies += 1 })
+    },
+    Plant("a rival counts as a copy", .receiptsAreTrue, under: [.copies]) { bug in
+      bug.plant(receipt: { if $0.outcome == .overwritten { ($0.isSuperseded, $0.copies) = (false, Plant.hosts) } })
+    },
+    Plant("a write that is kept is called overwritten", .receiptsAreTrue, under: [.copies]) { bug in
+      bug.plant(receipt: { $0.isSuperseded = true })
+    },
+    Plant(
+      "a majority is one of the members that a node knows", .majorityIsTrue, under: [.partition, .copies],
+      for: .seconds(30), hasSize: true, onlyIt: true
+    ) { $0.plant(setting: { $0.size = 1 }) },
+    Plant("members that are long gone count in a majority", .majorityIsReached, hasSize: true, onlyIt: true) { bug in
+      bug.plant(receipt: { $0.needed += 2 })
     },
     Plant("an answer is given twice", .answeredOnce, onlyIt: true) { bug in
       bug.plant { _, effects in effects + effects.filter(\.isAnswer) }
@@ -105,12 +112,16 @@ enum ValuePlants {
       bug.plant { _, effects in effects.retold { message, _ in message.sender.vouches = true } }
     },
     Plant("a restarted node writes at once", .vouchesForWhatIsKnown, under: [.crash, .writes]) { bug in
-      bug.settings = { host, settings in
-        var settings = settings
-        if host == Plant.place { settings.firstStampTimeout = .zero }
-        return settings
-      }
+      bug.plant(setting: { $0.joinTimeout = .zero })
     },
+    Plant(
+      "a node stops waiting before its first look-up has ended", .vouchesForWhatIsKnown,
+      under: [.slowNames, .restartOfAll], for: .seconds(30)
+    ) { $0.plant(setting: { $0.lookUpTimeout = $0.joinTimeout }) },
+    Plant(
+      "a node that has met no majority goes on with 42", .vouchesForWhatIsKnown, under: [.outage, .crash],
+      for: .seconds(30), hasSize: true
+    ) { $0.plant(setting: { $0.startsAlone = true }) },
     Plant("of two writes in one generation each node keeps its own", .oneValue, under: [.writes], onlyIt: true) { bug in
       bug.hide { stamp, held in stamp.generation == held.generation && stamp.value != held.value }
     },

@@ -48,7 +48,8 @@ package enum LineKind: Int, CaseIterable, Sendable {
     case .advertisedAddressRefused: self = .addressRefused
     case .advertisedAddressReached: self = .addressReached
     case .sizeTooSmall: self = .sizeTooSmall
-    case .stampGivenUp, .withoutMajority, .answersOnlyHTTP, .ready, .summary, .seedUnresolved, .noSeedAnswered, .heldBack, .goesOn, .storeFailed:
+    case .stampGivenUp, .withoutMajority, .answersOnlyHTTP, .ready, .summary, .seedUnresolved, .noSeedAnswered,
+      .heldBack, .goesOn, .storeFailed:
       return nil
     }
   }

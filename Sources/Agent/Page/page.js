@@ -81,9 +81,8 @@ async function write(event) {
 
 function copiesText(receipt) {
   const forecast = predicted();
-  const outcome = receipt.superseded ? " A concurrent write has won since." : "";
   return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after `
-    + `${milliseconds(receipt.waited_ms)}${forecast ? `; the simulation predicts ${forecast}` : ""}.${outcome}`;
+    + `${milliseconds(receipt.waited_ms)}${forecast ? `; the simulation predicts ${forecast}` : ""}.`;
 }
 
 /** In the simulation the last copy is known after the longest round trip, as all members are pinged at once. */

@@ -72,8 +72,9 @@ enum OutsideFaults {
         episodes.add(.notifyNearCeiling(host, below: below, value), at: begin)
       case .copies:
         episodes.add(.set(host, value), at: begin)
+        if episodes.generator.chance(0.3) { episodes.add(.set((host + 1) % episodes.hosts, value + 1), at: begin) }
         episodes.add(
-          .awaitCopies(host, episodes.generator.chance(0.5) ? .majority : .all), at: begin + .milliseconds(1))
+          .awaitCopies(host, episodes.generator.chance(0.5) ? .majority : .all), at: begin + .microseconds(1))
       case .notifies: episodes.add(.notify(host, ahead: UInt64(episodes.generator.below(3)), value), at: begin)
       default:
         episodes.add(.set(host, value), at: begin)

@@ -40,9 +40,11 @@ struct ReceiptRule: Sendable {
     for case .answer(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
       let holders = holders(of: receipt.stamp, history)
       check(receipt, holders, &findings)
-      if receipt.outcome == .overwritten, history.isWritten(step.latest, onTopOf: receipt.stamp) {
+      if receipt.outcome == .overwritten,
+        step.latest == receipt.stamp || history.isWritten(step.latest, onTopOf: receipt.stamp)
+      {
         findings.broken(
-          .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, and holds \(step.latest) on top of it")
+          .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but it led to \(step.latest)")
       }
       let holding = Set(holders.map(\.host)).count
       if majorities.remove(request) != nil, receipt.outcome == .copied, 2 * holding <= hosts {

@@ -7,7 +7,8 @@ struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Write a value to a running node.",
     discussion: ClientOptions.statuses
-      + " With --wait\nit is also 1 if a concurrent write has replaced the value, or if too few members\nconfirm in time; then the value is written anyway.")
+      + " With --wait\nit is also 1 if a concurrent write has replaced the value, or if too few members\nconfirm in time; then the value is written anyway."
+  )
 
   // A negative number looks like an option.
   @Argument(

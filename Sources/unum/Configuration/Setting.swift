@@ -116,7 +116,7 @@ package enum Setting: String, CaseIterable, Sendable {
     case .cluster: "The cluster's name; clusters with different names never merge."
     case .notify: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."
     case .data: "Keep the value in this directory, so that it survives power cuts."
-    case .alone: "Start even if a seed has another version or cluster name."
+    case .alone: "Start with 42 even without a majority, or if a seed is not understood."
     case .allowedHost: "Host names that browsers may use for this node, besides its own."
     case .tokenFile: "Tokens that clients need, a scope and a token on each line."
     case .openNotify: "Accept /notify from anyone, even if there are tokens or keys."

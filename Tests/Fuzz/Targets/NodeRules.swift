@@ -65,7 +65,7 @@ struct NodeRules {
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .copiesUnwanted, .stored, .storeFailed:
+      .copiesUnwanted, .stored, .storeFailed, .moved:
       break
     }
   }
@@ -92,7 +92,6 @@ struct NodeRules {
       isAskedToLeave = false
     case .notify(.member(let address, let http), _, _):
       try expect(address.isReachable && http.high == address.high && http.low == address.low, "notify to \(http)")
-    case .readiness(.heldBack): isReady = false
     case .dial(let address, let http):
       try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
     case .watch(let members): try expect(members.count <= node.settings.sentinels, "watches \(members.count) members")
@@ -153,7 +152,7 @@ extension Event {
     case .resolved(_, let addresses, _): addresses.count
     case .timePassed, .dropped, .setRequested, .notified, .connectionRefused, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed:
+      .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved:
       0
     }
   }

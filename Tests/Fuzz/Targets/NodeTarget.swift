@@ -30,6 +30,7 @@ struct History {
     settings.seeds = Array(["a", "b", "c"].prefix(Int(bits & 3)))
     settings.notifyPeers = Array(repeating: "peer", count: Int(bits >> 2 & 1))
     if bits & 8 != 0 { settings.maximumMembers = 4 }
+    if bits & 16 != 0 { settings.size = 3 }
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: Identity(address: FuzzInput.node, name: "n", httpPort: 8080), settings: settings, seed: UInt64(bits),
@@ -118,7 +119,7 @@ struct History {
     case 3, 4: .notifyDelivered(input.address())
     case 5: .portAnswered(input.address(), isOpen: input.flag())
     case 6: .leaveRequested
-    default: .timePassed
+    default: .moved(to: Identity(address: input.address(), name: "n", httpPort: 8080))
     }
   }
 
