@@ -1,0 +1,77 @@
+"""What `?wait=majority` says in partitions, and after nodes have restarted or moved."""
+
+import concurrent.futures
+import json
+import subprocess
+
+from conftest import PROGRAM, until
+
+
+def cluster(network, size):
+    """Hosts 10.0.0.1 and up, and their nodes once all are ready and know each other."""
+    hosts = [network.host(f"10.0.0.{number}/24") for number in range(1, size + 1)]
+    nodes = [start(host, size) for host in hosts]
+    until(lambda: all(len(node.alive()) == size and node.is_ready() for node in nodes))
+    return hosts, nodes
+
+
+def start(host, size):
+    return host.start("--join", f"10.0.0.1,10.0.0.{size}", "--size", size)
+
+
+def write(node, value, timeout="5s"):
+    answer = node.ask(f"/set/{value}?wait=majority&timeout={timeout}&format=json", "POST")
+    return answer.status, json.loads(answer.text)
+
+
+def test_only_the_larger_side_of_a_partition_confirms_though_the_smaller_one_restarts(network):
+    hosts, nodes = cluster(network, 5)
+    assert write(nodes[0], 1)[0] == 200
+    until(lambda: nodes[4].value() == "1")
+    for host in hosts[3:]:
+        host.drop("ip saddr 10.0.0.1-10.0.0.3")
+    nodes[3].stop()
+    restarted = start(hosts[3], 5)
+    until(restarted.is_ready)
+    status, receipt = write(restarted, 2, "500ms")
+    assert (status, receipt["reason"], receipt["copies"], receipt["wanted"]) == (504, "too_few_copies", 2, 3)
+    assert write(nodes[0], 3)[0] == 200
+
+
+def test_a_pod_that_crashes_again_and_again_at_new_addresses_counts_once(network):
+    _, nodes = cluster(network, 3)
+    for number in (11, 12, 13):
+        nodes[1].kill()
+        nodes[1] = start(network.host(f"10.0.0.{number}/24"), 3)
+        until(lambda: nodes[0].alive() == {"10.0.0.1:7946", "10.0.0.3:7946", f"10.0.0.{number}:7946"})
+    nodes[1].kill()
+    status, receipt = write(nodes[0], 7)
+    assert (status, receipt["wanted"], receipt["of"]) == (200, 2, 3)
+
+
+def test_a_write_on_a_node_that_lags_is_a_conflict(network):
+    hosts, nodes = cluster(network, 3)
+    hosts[2].drop("iif eth0")
+    for value in (1, 2, 3):
+        assert write(nodes[0], value)[0] == 200
+    command = [*hosts[2].enter, PROGRAM, "set", "8", "--wait", "majority", "--timeout", "20s"]
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        writing = threads.submit(subprocess.run, command, capture_output=True, text=True)
+        until(lambda: nodes[2].value() == "8")
+        hosts[2].drop()
+        done = writing.result()
+    assert (done.returncode, done.stdout) == (1, "") and "a concurrent write has replaced it" in done.stderr
+    assert [node.value() for node in nodes] == ["3"] * 3
+
+
+def test_a_size_that_is_too_small_is_logged_and_the_members_count(network):
+    nodes = [network.host(f"10.0.0.{number}/24").start("--join", "10.0.0.1", "--size", 1) for number in (1, 2, 3)]
+    until(lambda: len(nodes[0].alive()) == 3 and nodes[0].is_ready())
+    assert write(nodes[0], 5)[1]["wanted"] == 2
+    until(lambda: "The size is too small" in nodes[0].log())
+
+
+def test_without_a_size_there_is_no_majority(network):
+    node = network.host("10.0.0.1/24").start()
+    status, problem = write(node, 5)
+    assert (status, problem["reason"], node.value()) == (400, "no_size", "42")
