@@ -11,6 +11,12 @@ import CMalloc
 #endif
 
 package enum Memory {
+  /// Whether these are the same bytes. The `==` of arrays compares them one by one, which is slow for whole pages.
+  package static func isEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+    guard one.count == other.count else { return false }
+    return unsafe memcmp(one, other, one.count) == 0
+  }
+
   /// Whether both places hold the same bytes. Each must have at least `count`.
   package static func isEqual(_ one: UnsafeRawPointer, _ other: UnsafeRawPointer, count: Int) -> Bool {
     unsafe memcmp(one, other, count) == 0

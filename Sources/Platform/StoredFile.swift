@@ -46,6 +46,13 @@ package struct StoredFile: Sendable {
     return (status.st_mode & S_IFMT == S_IFREG, status.st_mode & (S_IROTH | S_IWOTH) != 0)
   }
 
+  /// Whether this path leads to this very file, and not to another one that has taken its name.
+  package func isAt(_ path: String) throws(SystemError) -> Bool {
+    var (ours, named) = (stat(), stat())
+    guard unsafe fstat(number, &ours) == 0, unsafe stat(path, &named) == 0 else { throw .last }
+    return ours.st_dev == named.st_dev && ours.st_ino == named.st_ino
+  }
+
   /// The whole content, up to this many bytes.
   /// - Parameter page: the size of a page; if given, a page that the disk cannot read counts as zeros, and otherwise it
   ///   is an error.
@@ -120,6 +127,11 @@ package enum Directory {
       let result = unsafe Darwin.rename(path, other)
     #endif
     guard result == 0 else { throw .last }
+  }
+
+  /// Removes a file.
+  package static func remove(_ path: String) throws(SystemError) {
+    guard unsafe unlink(path) == 0 else { throw .last }
   }
 
   /// Returns when the names in a directory are on the disk.

@@ -171,7 +171,7 @@ import Testing
     settings.notifyInterval = .milliseconds(50)
     let agent = try await Support.start(notify: ["\(server.address)"], settings: settings)
     try await Support.eventually("two posts come") { server.requests.all.count >= 2 }
-    #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1 HTTP/1.1\r\n"))
+    #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))
     try await Support.eventually("they are counted") {
       let metrics = agent.shellMetrics()
       let delivered = metrics.first { $0.name == "unum_notifies_sent_total" && $0.labels.first?.1 == "delivered" }

@@ -38,7 +38,7 @@ import Testing
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let first = try open()
     #expect(first.restored.stamp == .initial && !first.wasTorn)
-    let errors = Collected<SystemError?>()
+    let errors = Collected<String?>()
     first.store(stamp, lineage) { errors.add($0) }
     try await Support.eventually("it is stored") { errors.all.count == 1 }
     #expect(errors.all == [nil])

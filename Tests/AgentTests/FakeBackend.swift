@@ -33,6 +33,7 @@ final class FakeBackend: Backend {
     var replay = ReplayAnswer.off
   }
 
+  let cluster = "unum"
   let state = NIOLockedValueBox(State())
 
   var published: Stamp { state.withLockedValue { $0.stamp } }

@@ -19,17 +19,17 @@ import Testing
     times.connect = .seconds(60)
     times.answer = answer
     times.idle = .seconds(60)
-    return (Notifier(peers: peers, name: name, loop: loop, times: times) { events.add($0) }, events)
+    return (Notifier(peers: peers, name: name, cluster: "our own", loop: loop, times: times) { events.add($0) }, events)
   }
 
-  @Test func aMemberIsToldInExactlyTheOriginalsWords() async throws {
+  @Test func aMemberIsToldInTheOriginalsWordsAndWithTheClustersName() async throws {
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let (notifier, events) = make(name: "a b/ü&")
     notifier.post(Stamp(generation: 3, value: -7), to: .member(member, http: server.address))
     try await Support.eventually("it is delivered") { events.all == [.notifyDelivered(member)] }
     #expect(
       server.requests.all[0].text
-        == "POST /notify/-7/3?notifier=a%20b%2F%C3%BC%26 HTTP/1.1\r\n"
+        == "POST /notify/-7/3?notifier=a%20b%2F%C3%BC%26&cluster=our%20own HTTP/1.1\r\n"
         + "Host: \(server.address)\r\nContent-Length: 0\r\n\r\n")
     #expect(notifier.count(of: .delivered) == 1)
     await notifier.close()
@@ -165,7 +165,7 @@ import Testing
     try await Support.eventually("both are decided") {
       notifier.count(of: .delivered) == 1 && notifier.count(of: .failed) == 1
     }
-    #expect(server.requests.all[0].text.hasPrefix("POST /notify/2/1?notifier=n1 HTTP/1.1\r\n"))
+    #expect(server.requests.all[0].text.hasPrefix("POST /notify/2/1?notifier=n1&cluster=our%20own HTTP/1.1\r\n"))
     #expect(events.all.isEmpty)
     await notifier.close()
     try await server.close()

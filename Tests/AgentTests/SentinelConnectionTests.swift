@@ -17,7 +17,8 @@ import Testing
     var times = Notifier.Times()
     (times.connect, times.answer, times.idle) = (.seconds(60), answer, .zero)
     return (
-      Notifier(peers: [], name: "n1", loop: Support.group.next(), times: times) { events.add($0) }, events
+      Notifier(peers: [], name: "n1", cluster: "unum", loop: Support.group.next(), times: times) { events.add($0) },
+      events
     )
   }
 

@@ -97,7 +97,7 @@ import Testing
       #expect(row?[1] == line.level.rawValue, "\(line.message)")
     }
     // The program around the node writes the others, which tests of processes see.
-    #expect(rows.count == lines.count + 20)
+    #expect(rows.count == lines.count + 21)
   }
 
   /// One failure of each kind, with the addresses of the table.

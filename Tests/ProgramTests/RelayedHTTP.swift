@@ -27,7 +27,8 @@ struct HTTPPassage: Sendable {
   /// The node that sent this; nil while its request line is incomplete.
   func sender(of request: ByteBuffer) -> Int? {
     let line = String(buffer: request).split(separator: "\r\n", omittingEmptySubsequences: false)
-    guard line.count > 1, let name = line[0].split(separator: "notifier=").last?.split(separator: " ").first else {
+    guard line.count > 1, let name = line[0].split(separator: "notifier=").last?.prefix(while: { !" &".contains($0) })
+    else {
       return nil
     }
     return names.firstIndex { $0 == name }

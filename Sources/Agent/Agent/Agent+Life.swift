@@ -45,7 +45,7 @@ extension Agent {
     extraMetrics: @escaping @Sendable () -> [ShellMetric] = { [] }
   ) async throws -> Agent {
     let disk = try configuration.data.map { path throws(DiskError) in
-      try Disk(path, cluster: configuration.cluster)
+      try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.forgetsMembers)
     }
     do {
       return try await start(
@@ -105,7 +105,8 @@ extension Agent {
     if let open { log(open) }
     if let keys = configuration.keys { log(LogLines.sealing(with: keys)) }
     let notifier = Notifier(
-      peers: configuration.notify, name: identity.name, loop: httpLoop, signatures: configuration.signatures
+      peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: httpLoop,
+      signatures: configuration.signatures
     ) { [weak self] in self?.handle($0) }
     let resolver = NameResolver(
       seeds: configuration.seeds, loop: loop, takesIPv6: !datagramAddress.isIPv4
@@ -137,7 +138,7 @@ extension Agent {
     server.open()
     loop.execute { [self] in
       summarise(DropSummary(), 0)
-      keepMembers()
+      tendDisk()
     }
   }
 
@@ -264,12 +265,15 @@ extension Agent {
     }
   }
 
-  /// Stores the members' addresses on disk, and schedules itself again. Runs on the loop.
-  private func keepMembers() {
+  /// Checks that the disk still has the stamp, stores the members' addresses there, and schedules itself again. Runs on
+  /// the loop.
+  private func tendDisk() {
     guard let disk, !stopped.isOpen else { return }
+    // Even if nobody writes, this node keeps telling others that its stamp is on disk.
+    disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
     // A crash loses the members that joined since then.
-    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.keepMembers() }
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.tendDisk() }
   }
 
   /// The interval of the other periodic lines, or a minute if those are turned off.

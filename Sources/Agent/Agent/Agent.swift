@@ -72,6 +72,8 @@ package final class Agent: Backend, Service {
 
   // MARK: Backend
 
+  package var cluster: String { configuration.cluster }
+
   package var published: Stamp { shown.withLockedValue { $0.stamp } }
 
   package var readiness: ReadinessState { shown.withLockedValue { $0.readiness } }
@@ -200,7 +202,7 @@ extension Agent {
         let clients = workers?.clients ?? loop
         let tell = { @Sendable [weak self] (event: Event) in self?.handle(event) }
         disk?.store(stamp, lineage) { failure in
-          clients.execute { tell(failure.map { .storeFailed($0.words) } ?? .stored) }
+          clients.execute { tell(failure.map { .storeFailed($0) } ?? .stored) }
         }
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .readiness:

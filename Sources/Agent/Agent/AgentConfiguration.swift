@@ -21,6 +21,8 @@ package struct AgentConfiguration: Sendable {
   package var keys: KeyRing<ClusterKey>?
   /// The directory in which the node keeps its value; if nil, it keeps the value in memory.
   package var data: String?
+  /// Whether to forget the members that the directory lists, because it may be a copy from another cluster.
+  package var forgetsMembers = false
   /// The signer of notifies, if there are keys.
   var signatures: NotifySignatures? { keys.map { NotifySignatures($0, cluster: cluster) } }
   /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.

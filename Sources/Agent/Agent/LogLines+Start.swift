@@ -50,11 +50,14 @@ extension LogLines {
   static func restored(_ disk: Disk) -> [LogLine] {
     let stamp = disk.restored.stamp
     let line = LogLine(.info, "Data: \(disk.path) has \(stamp.value) of generation \(stamp.generation)")
-    guard disk.wasTorn else { return [line] }
     let torn = LogLine(
       .notice,
       "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest whole one")
-    return [torn, line]
+    let forgot = LogLine(
+      .notice,
+      "Data: because of --join none, this node ignores the members of its last run (\(disk.forgotten)), and has removed "
+        + "their list")
+    return (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
   }
 
   /// The first line: what started, and where.

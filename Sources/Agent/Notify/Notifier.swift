@@ -1,4 +1,5 @@
-// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&lineage=<hashes>`.
+// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`,
+// with `&lineage=<hashes>` if it is known.
 //
 // This is the slow safety net beside the datagrams, and all that the original program understands. Each peer has at
 // most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it. Rejected:
@@ -38,7 +39,9 @@ package final class Notifier: Sendable {
 
   private let loop: any EventLoop
   private let peers: [HostPort?]
-  private let (name, encodedName): (String, String)
+  private let name: String
+  /// Says who posts. It names the cluster, because a member's address may have gone to a node of another one.
+  private let query: String
   private let times: Times
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
@@ -94,15 +97,17 @@ package final class Notifier: Sendable {
   /// - Parameters:
   ///   - peers: the extra peers as configured.
   ///   - name: this node's name, for `notifier`.
+  ///   - cluster: the name of its cluster.
   ///   - times: how long each step may take.
   ///   - signatures: show that the posts are ours; nil for a node without keys.
   ///   - report: called when a member's port refuses, and when a member answers.
   package init(
-    peers: [String], name: String, loop: any EventLoop, times: Times = Times(),
+    peers: [String], name: String, cluster: String, loop: any EventLoop, times: Times = Times(),
     signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
-    (self.name, encodedName) = (name, PercentEncoding.encode(name))
+    self.name = name
+    query = "notifier=\(PercentEncoding.encode(name))&cluster=\(PercentEncoding.encode(cluster))"
     self.loop = loop
     self.times = times
     self.report = report
@@ -227,7 +232,7 @@ extension Notifier {
 
   private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
     let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
-    let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?notifier=\(encodedName)\(lineage)"
+    let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)"
     let signature = state.value.signatures?.signature(of: notify.stamp, notify.lineage, by: name)
     connection.post(uri, signature: signature).assumeIsolated().whenComplete { [self] result in
       switch result {

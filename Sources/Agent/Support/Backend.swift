@@ -5,6 +5,9 @@ package import Gossip
 
 /// A node, as its clients see it. Every method may be called from any thread.
 package protocol Backend: AnyObject, Sendable {
+  /// The name of its cluster.
+  var cluster: String { get }
+
   /// The last published stamp. This never waits for the protocol.
   var published: Stamp { get }
 

@@ -193,6 +193,7 @@ private struct AnswerHead {
 
 /// A node that is ready, and lists members with names that strangers chose.
 private final class NodeBackend: Backend {
+  let cluster = "unum"
   private let node: NIOLockedValueBox<Node>
   private static let now = Now(monotonic: Instant(microseconds: 5_000_000), wall: FuzzInput.wall)
   /// All nodes begin as a copy of this one, because making one costs more than most inputs. Its time advances from

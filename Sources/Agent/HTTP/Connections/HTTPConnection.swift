@@ -50,7 +50,8 @@ final class HTTPConnection: TurnTaker {
   ) {
     (self.backend, self.counts, self.table, self.limits) = (backend, counts, table, limits)
     (clock, prepared) = (table.clock, table.prepared)
-    reader = RequestReader(limits: limits, browsers: browsers, access: table.access, usesFastPath: usesFastPath)
+    reader = RequestReader(
+      limits: limits, cluster: backend.cluster, browsers: browsers, access: table.access, usesFastPath: usesFastPath)
   }
 
   /// Completes when the channel is closed.

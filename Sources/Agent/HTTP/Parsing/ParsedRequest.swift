@@ -58,7 +58,7 @@ struct ParsedRequest: Equatable {
     self.rights = rights
   }
 
-  init(_ head: HTTPRequestHead, _ browsers: BrowserRules, _ access: AccessRules) {
+  init(_ head: HTTPRequestHead, cluster: String, _ browsers: BrowserRules, _ access: AccessRules) {
     let fields = RequestFields(head.headers)
     rights = access.rights(fields.authorization)
     isHead = head.method == .HEAD
@@ -80,7 +80,7 @@ struct ParsedRequest: Equatable {
     do throws(HTTPError) {
       if let httpError { throw httpError }
       if badLength { throw HTTPError(.badRequest, "Content-Length is not a number.") }
-      outcome = .success(try ParsedRequest.route(head, fields, browsers, access, rights))
+      outcome = .success(try ParsedRequest.route(head, fields, cluster, browsers, access, rights))
     } catch {
       outcome = .failure(error)
     }
@@ -102,10 +102,11 @@ struct ParsedRequest: Equatable {
   }
 
   private static func route(
-    _ head: HTTPRequestHead, _ fields: RequestFields, _ browsers: BrowserRules, _ access: AccessRules,
-    _ rights: AccessRights
+    _ head: HTTPRequestHead, _ fields: RequestFields, _ cluster: String, _ browsers: BrowserRules,
+    _ access: AccessRules, _ rights: AccessRights
   ) throws(HTTPError) -> RoutedRequest {
-    var request = try Routes.route(method: head.method.rawValue, target: head.uri, accept: fields.accept)
+    var request = try Routes.route(
+      method: head.method.rawValue, target: head.uri, accept: fields.accept, cluster: cluster)
     if request.command == .get, let wait = fields.wait, let known = fields.ifNoneMatch.flatMap({ Stamp(text: $0) }) {
       request.command = .poll(after: known, for: wait)
     }

@@ -23,6 +23,7 @@ final class RequestReader {
   }
 
   private let limits: HTTPLimits
+  private let cluster: String
   private let browsers: BrowserRules
   private let access: CurrentAccess
   private var scanner: HeadScanner
@@ -37,8 +38,9 @@ final class RequestReader {
   /// The error that the decoder reported.
   private var failure: HTTPError?
 
-  init(limits: HTTPLimits, browsers: BrowserRules, access: CurrentAccess, usesFastPath: Bool) {
+  init(limits: HTTPLimits, cluster: String, browsers: BrowserRules, access: CurrentAccess, usesFastPath: Bool) {
     self.limits = limits
+    self.cluster = cluster
     self.browsers = browsers
     self.access = access
     self.usesFastPath = usesFastPath
@@ -105,7 +107,7 @@ final class RequestReader {
     guard let head = decoded.head, !decoded.hasSecondHead else { return .failed(limits.malformed) }
     // The decoder also accepts protocols that only look like HTTP.
     guard HeadScanner.isHTTP(bytes.readableBytesUInt8Span) else { return .failed(limits.otherProtocol) }
-    let request = ParsedRequest(head, browsers, access.rules)
+    let request = ParsedRequest(head, cluster: cluster, browsers, access.rules)
     if decoded.hasEnded {
       if usesFastPath { known.remember(bytes, request) }
       return .request(request)

@@ -43,6 +43,11 @@ struct RequestTarget {
     parameters.first { $0.name == name }?.value
   }
 
+  /// The first parameter with this name and another value. It compares bytes, as the hash in a datagram does.
+  func parameter(_ name: String, otherThan value: String) -> String? {
+    parameters.first { $0.name == name && !$0.value.utf8.elementsEqual(value.utf8) }?.value
+  }
+
   /// The first parameter with none of these names. A request may ask for a guarantee, so a mistyped parameter must not
   /// be ignored.
   func unknownParameter(among names: [String]) -> String? {

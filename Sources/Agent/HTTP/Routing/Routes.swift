@@ -12,8 +12,9 @@ package enum Routes {
   ///   - method: as on the request line; methods are case-sensitive.
   ///   - target: path and query, as on the request line.
   ///   - accept: all Accept fields, joined by commas.
+  ///   - cluster: the name of this node's cluster.
   package static func route(
-    method: String, target: String, accept: String? = nil
+    method: String, target: String, accept: String? = nil, cluster: String = "unum"
   ) throws(HTTPError) -> RoutedRequest {
     // `OPTIONS *` asks about the server as a whole (RFC 9110, section 9.3.7).
     if method == "OPTIONS", target == "*" {
@@ -22,6 +23,7 @@ package enum Routes {
     let parts = RequestTarget(target)
     let form = Form(parts, accept: accept)
     guard let parts, let route = Route(parts.segments) else { throw unknownPath(form: form) }
+    if let other = parts.parameter("cluster", otherThan: cluster) { throw otherCluster(other, route, form) }
     guard route.methods.contains(method) else { throw wrongMethod(method, of: route, form: form) }
     if method == "OPTIONS" {
       return RoutedRequest(command: .options(isBareWrite(parts) ? bareWriting : route.methods), form: form)
@@ -46,6 +48,15 @@ package enum Routes {
     case .other: throw unknownPath(form: form)
     }
     return RoutedRequest(command: command, form: form)
+  }
+
+  /// The error for a request that is meant for another cluster. It comes before any about tokens, because a notifier
+  /// takes 401 as a sign that its member is alive. So anybody may get it, and it does not say what our name is.
+  private static func otherCluster(_ name: String, _ route: Route, _ form: Form) -> HTTPError {
+    HTTPError(
+      .conflict,
+      "Nothing was done: this node does not belong to the cluster \"\(ForeignText.visible(name))\"; check the address.",
+      reason: "other_cluster", route: route, form: form)
   }
 
   private static func wrongMethod(_ method: String, of route: Route, form: Form) -> HTTPError {
@@ -77,7 +88,7 @@ package enum Routes {
     }
     let text = target.segments.dropFirst().joined(separator: "/")
     let command = text.isEmpty && method != "GET" ? Command.setBody : .set(try value(text, form: form))
-    if let name = target.unknownParameter(among: ["seen", "wait", "timeout", "format"]) {
+    if let name = target.unknownParameter(among: ["seen", "wait", "timeout", "format", "cluster"]) {
       throw HTTPError(
         .badRequest, "Nothing was written: /set has no parameter \"\(ForeignText.visible(name))\".", route: .set,
         form: form)
