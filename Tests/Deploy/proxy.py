@@ -69,11 +69,11 @@ class Cluster:
         self.tokens.touch(mode=0o600)
         self.tokens.write_text("".join(f"{scope} {token}\n" for scope, token in TOKENS.items()), encoding="utf-8")
 
-    def start(self, address, *options):
+    def start(self, address, *options, seeds=NODES):
         with open(self.directory / f"{address}.log", "a", encoding="utf-8") as log:
             self.processes[address] = subprocess.Popen(
                 [self.program, "--name", address, "--advertise", address, "--bind", f"{address}:7946",
-                 "--http", f"{address}:8080", "--join", ",".join(NODES), "--allowed-host", NAME,
+                 "--http", f"{address}:8080", "--join", ",".join(seeds), "--allowed-host", NAME,
                  "--token-file", self.tokens, "--trace-from", "any", *options], stderr=log)
 
     def kill(self, address):

@@ -85,7 +85,9 @@ import Testing
     "docker run -e CLUSTER_ADDR=172.17.0.2 -p 8082:8080 unum": ["-e CLUSTER_ADDR=172.17.0.4 -p 8083:8080"],
     "docker build --target test .": ["--target test"],
     "docker compose -f deploy/compose.yaml up --build --wait": ["--file deploy/compose.yaml", "--build --wait"],
-    "docker compose -f deploy/compose.yaml up --wait --scale more=5": ["--scale more=3"],
+    "CLUSTER_SIZE=10 docker compose -f deploy/compose.yaml up --wait --scale more=5": [
+      "CLUSTER_SIZE=8 ", "--scale more=3",
+    ],
     "docker compose -f deploy/compose.yaml --profile monitoring up --build --wait": [
       "--file deploy/compose.yaml", "--profile monitoring up --detach --build --wait",
     ],
@@ -189,7 +191,10 @@ import Testing
 
   /// A node starts with these options, on its own ports (the last option of a name wins).
   private func expectNode(_ arguments: [String]) async throws {
-    let node = try Running(arguments + ["--bind", "127.0.0.1:0", "--http", "127.0.0.1:0"])
+    // Free ports take the place of those that the document names.
+    let ports = ["--bind", "--http"]
+    let others = zip([""] + arguments, arguments).filter { !ports.contains($0) && !ports.contains($1) }.map(\.1)
+    let node = try Running(others + ports.flatMap { [$0, "127.0.0.1:0"] })
     _ = try await eventually("the start of \(arguments)") {
       if !node.isRunning { throw Missed(what: "it ended: \(node.standardError)", limit: .zero) }
       return node.standardError.contains(", HTTP ") ? true : nil

@@ -39,6 +39,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     (.http, "10.0.0.1:1", "10.0.0.1:2"), (.name, "a", "b"), (.cluster, "a", "b"), (.notify, "a", "b"),
     (.logLevel, "trace", "error"), (.logFormat, "json", "text"), (.reportInterval, "1", "2"),
     (.alone, "yes", "no"), (.drain, "1", "2"), (.allowedHost, "a", "b"), (.connectionsPerClient, "1", "2"),
+    (.size, "1", "10000"),
   ])
   func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
     setting: Setting, one: String, other: String
@@ -128,7 +129,16 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
       let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
       #expect(error?.remedy.hasSuffix("or the word none") == true)
       #expect(try words(configuration([:], [setting.variable: text])) == words(configuration()))
-      #expect(try words(configuration([setting: "none"], [setting.variable: "a"])) == words(configuration()))
+      let none = try configuration([setting: "none"], [setting.variable: "a"]).agent
+      #expect(none.seeds + none.notify == [] && none.forgetsMembers == (setting == .join))
+    }
+  }
+
+  @Test func `a size is a whole number from 1 to 10000, and there is none by default`() throws {
+    #expect(try agent([:]).settings.size == nil)
+    #expect(try agent([.size: "5"]).settings.size == 5)
+    for text in ["0", "-1", "10001", "2.5", "five", ""] {
+      #expect(throws: ConfigurationError.self) { try configuration([.size: text]) }
     }
   }
 

@@ -10,7 +10,10 @@ import Testing
   private static let small = ["simulate", "--nodes", "8", "--seconds", "10", "--writes", "20"]
 
   private func run(_ arguments: [String]) async throws -> Outcome {
-    let outcome = try await Running(SimulateTests.small + arguments).outcome(within: .seconds(120))
+    // An option may be given only once, so these arguments take the place of those of the small cluster.
+    let small = SimulateTests.small
+    let rest = zip([""] + small, small).filter { ![$0, $1].contains { $0.hasPrefix("--") && arguments.contains($0) } }
+    let outcome = try await Running(rest.map(\.1) + arguments).outcome(within: .seconds(120))
     #expect(outcome.status == 0, "\(outcome.standardError)")
     // This is not a terminal, so there is no bar, however long it takes.
     #expect(outcome.standardError == "")

@@ -120,7 +120,7 @@ def check_replays(nodes, recorder, old, new):
     attacker.expect_no_amplification("of the receiver's last process", target, own, new)
 
     subprocess.run(["ip", "addr", "add", f"{NEIGHBOUR}/32", "dev", "lo"], check=True)
-    nodes.start(NEIGHBOUR, "--key-file", nodes.keys, "--cluster", "other", "--join", "none")
+    nodes.start(NEIGHBOUR, "--key-file", nodes.keys, "--cluster", "other", seeds=["none"])
     eventually("the other cluster's node is ready", lambda: plainly(NEIGHBOUR, "/readyz") == 200)
     attacker.expect_no_amplification("for another cluster", NEIGHBOUR, recorded(new, source=first, target=target), new)
     nodes.kill(NEIGHBOUR)

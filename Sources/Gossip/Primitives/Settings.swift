@@ -29,6 +29,7 @@ package struct Identity: Equatable, Sendable {
 package struct Settings: Equatable, Sendable {
   /// The cluster's name. Nodes with different cluster names ignore each other.
   package var cluster = "unum"
+  package var size: Int?
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []

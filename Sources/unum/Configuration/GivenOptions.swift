@@ -26,6 +26,8 @@ extension GivenOptions {
   private static let maximumSeconds = 86_400
   /// More memory than anybody would spend on one integer.
   private static let maximumMegabytes = 4096
+  /// The largest cluster that has been tried, in the simulation.
+  private static let maximumSize = 10_000
   /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
   private static let maximumHostName = 253
 
@@ -74,11 +76,9 @@ extension GivenOptions {
   /// An empty flag does not mean "none". It comes from `--join "$SEEDS"` where nobody has set `SEEDS`, and would start
   /// a cluster of one beside the real one. The same goes for a list of nothing but commas.
   func hosts(_ setting: Setting, defaultPort: UInt16) throws(ConfigurationError) -> [String] {
-    guard let given = given(setting), given.text != "none" else { return [] }
+    guard let given = given(setting), try !isNone(setting) else { return [] }
     var hosts: [String] = []
-    for part in given.text.split(separator: ",") {
-      let host = part.trimmingSpaces()
-      guard !host.isEmpty, !hosts.contains(host) else { continue }
+    for host in GivenOptions.items(given.text) where !hosts.contains(host) {
       guard GivenOptions.isHost(host, defaultPort: defaultPort) else {
         if let port = GivenOptions.impossiblePort(host) {
           throw given.error("there is no port \(port)", remedy: "give one from 1 to 65535")
@@ -96,6 +96,22 @@ extension GivenOptions {
       throw given.error("\(hosts.count) hosts", remedy: "give at most \(GivenOptions.maximumHosts), a few are enough")
     }
     return hosts
+  }
+
+  /// Whether a list was given as `none`, in small letters or capitals.
+  func isNone(_ setting: Setting) throws(ConfigurationError) -> Bool {
+    guard let given = given(setting) else { return false }
+    let items = GivenOptions.items(given.text.lowercased())
+    guard items.contains("none") else { return false }
+    guard items.allSatisfy({ $0 == "none" }) else {
+      throw given.error("none together with hosts", remedy: "give either hosts or the word none")
+    }
+    return true
+  }
+
+  /// What stands between the commas, trimmed, without the blanks.
+  static func items(_ list: String) -> [String] {
+    list.split(separator: ",").map { $0.trimmingSpaces() }.filter { !$0.isEmpty }
   }
 
   /// A comma-separated list of names that browsers may use, without ports, because a browser may come through any port.
@@ -162,6 +178,15 @@ extension GivenOptions {
     guard let given = given(setting) else { return nil }
     guard let count = Int(given.text), count > 0 else {
       throw given.error("not a number above 0", remedy: "give a whole number, 1 or more")
+    }
+    return count
+  }
+
+  /// A number of nodes; nil if it was not given.
+  func nodes(_ setting: Setting) throws(ConfigurationError) -> Int? {
+    guard let given = given(setting) else { return nil }
+    guard let count = Int(given.text), (1...GivenOptions.maximumSize).contains(count) else {
+      throw given.error("not a number of nodes", remedy: "give a whole number from 1 to \(GivenOptions.maximumSize)")
     }
     return count
   }

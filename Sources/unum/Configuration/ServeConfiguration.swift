@@ -51,6 +51,7 @@ package func resolve(
   var settings = Settings()
   settings.reportInterval = .seconds(try options.wholeSeconds(.reportInterval, default: 5))
   settings.startsAlone = try options.choice(.alone, default: Decision.no) == .yes
+  settings.size = try options.nodes(.size)
   var agent = AgentConfiguration(
     bind: bind, http: http,
     advertise: try options.advertised(boundTo: bind),
@@ -60,6 +61,7 @@ package func resolve(
     notify: try options.hosts(.notify, defaultPort: DefaultPort.http),
     settings: settings)
   agent.data = try options.path(.data, "directory")
+  agent.forgetsMembers = try options.isNone(.join)
   agent.allowedHosts = try options.names(.allowedHost)
   agent.stopTimes.lameDuck = .seconds(try options.wholeSeconds(.drain, default: 0))
   agent.traceMemory = try options.megabytes(.traceMemory) ?? agent.traceMemory

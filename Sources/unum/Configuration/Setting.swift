@@ -14,6 +14,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case http
   case name
   case cluster
+  case size
   case notify
   case data
   case alone
@@ -30,6 +31,9 @@ package enum Setting: String, CaseIterable, Sendable {
   case traceFrom = "trace-from"
   case traceMemory = "trace-memory"
 
+  /// The settings whose flags may be repeated, and then add up.
+  static let lists: [Setting] = [.join, .notify, .allowedHost]
+
   /// The flag, as it is typed.
   package var flag: String { "--\(rawValue)" }
 
@@ -42,6 +46,7 @@ package enum Setting: String, CaseIterable, Sendable {
     case .http: "HTTP_ADDR"
     case .name: "NODE_NAME"
     case .cluster: "CLUSTER_NAME"
+    case .size: "CLUSTER_SIZE"
     case .notify: "NOTIFY_ADDR"
     case .data: "DATA_DIR"
     case .alone: "ALONE"
@@ -68,7 +73,7 @@ package enum Setting: String, CaseIterable, Sendable {
     case .bind, .http: "ip:port"
     case .name, .cluster: "name"
     case .allowedHost: "host,…"
-    case .connectionsPerClient: "count"
+    case .size, .connectionsPerClient: "count"
     case .tokenFile, .keyFile: "file"
     case .seal: "mode"
     case .data: "dir"
@@ -88,7 +93,7 @@ package enum Setting: String, CaseIterable, Sendable {
   package var defaultText: String {
     switch self {
     case .advertise: "detected"
-    case .join, .notify, .data, .allowedHost, .tokenFile, .keyFile: "none"
+    case .join, .size, .notify, .data, .allowedHost, .tokenFile, .keyFile: "none"
     case .bind: "0.0.0.0:\(DefaultPort.gossip)"
     case .http: "0.0.0.0:\(DefaultPort.http)"
     case .name: "host name"
@@ -114,6 +119,7 @@ package enum Setting: String, CaseIterable, Sendable {
     case .http: "The HTTP address to listen on; peers learn the port by gossip."
     case .name: "The member's name, a label of at most 64 bytes."
     case .cluster: "The cluster's name; clusters with different names never merge."
+    case .size: "How many nodes the cluster should have; a majority is more than half."
     case .notify: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."
     case .data: "Keep the value in this directory, so that it survives power cuts."
     case .alone: "Start even if a seed has another version or cluster name."

@@ -22,6 +22,7 @@ enum Program {
     CurrentProcess.ignoreBrokenPipes()
     do {
       var command = try Unum.parseAsRoot()
+      try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
       if var command = command as? any AsyncParsableCommand {
         try await command.run()
       } else {
@@ -78,7 +79,7 @@ struct Unum: ParsableCommand {
     discussion: """
       `unum` alone means `unum serve`. These are its options, their environment
       variables and their defaults. An option wins over its variable; an empty
-      variable counts as unset.
+      variable counts as unset. Lists add up; other options may be given once.
 
       \(Setting.table)
 

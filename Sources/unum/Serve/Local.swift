@@ -89,6 +89,7 @@ private struct LocalCluster: Service {
     // request.
     var settings = Settings()
     settings.reportInterval = .zero
+    settings.size = nodes
     let name = "node\(index + 1)"
     var logger = logger
     logger[metadataKey: "node"] = "\(name)"

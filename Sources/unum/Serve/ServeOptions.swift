@@ -9,15 +9,16 @@ import Logging
 /// The options of a node.
 struct ServeOptions: ParsableArguments {
   @Option(help: Setting.advertise.help) var advertise: String?
-  @Option(help: Setting.join.help) var join: String?
+  @Option(help: Setting.join.help) var join: [String] = []
   @Option(help: Setting.bind.help) var bind: String?
   @Option(help: Setting.http.help) var http: String?
   @Option(help: Setting.name.help) var name: String?
   @Option(help: Setting.cluster.help) var cluster: String?
-  @Option(help: Setting.notify.help) var notify: String?
+  @Option(help: Setting.size.help) var size: String?
+  @Option(help: Setting.notify.help) var notify: [String] = []
   @Option(help: Setting.data.help, completion: .directory) var data: String?
   @Flag(help: Setting.alone.help) var alone = false
-  @Option(help: Setting.allowedHost.help) var allowedHost: String?
+  @Option(help: Setting.allowedHost.help) var allowedHost: [String] = []
   @Option(help: Setting.tokenFile.help, completion: .file()) var tokenFile: String?
   @Flag(help: Setting.openNotify.help) var openNotify = false
   @Option(help: Setting.keyFile.help, completion: .file()) var keyFile: String?
@@ -32,13 +33,21 @@ struct ServeOptions: ParsableArguments {
   /// The options that were given.
   var flags: [Setting: String] {
     let given: [Setting: String?] = [
-      .advertise: advertise, .join: join, .bind: bind, .http: http, .name: name, .cluster: cluster, .notify: notify,
-      .data: data, .alone: alone ? "yes" : nil, .allowedHost: allowedHost, .reportInterval: reportInterval,
+      .advertise: advertise, .join: list(join), .bind: bind, .http: http, .name: name, .cluster: cluster, .size: size,
+      .notify: list(notify), .data: data, .alone: alone ? "yes" : nil, .allowedHost: list(allowedHost),
+      .reportInterval: reportInterval,
       .tokenFile: tokenFile, .openNotify: openNotify ? "yes" : nil, .keyFile: keyFile,
       .seal: seal, .drain: drain,
       .connectionsPerClient: connectionsPerClient, .traceFrom: traceFrom, .traceMemory: traceMemory,
     ]
     return log.flags.merging(given.compactMapValues { $0 }) { flag, _ in flag }
+  }
+
+  /// The values of a repeated option as one list. A value that names no host is a mistake, which the others must not
+  /// hide, so it takes their place and `resolve` refuses it.
+  private func list(_ values: [String]) -> String? {
+    guard !values.isEmpty else { return nil }
+    return values.first { GivenOptions.items($0).isEmpty } ?? values.joined(separator: ",")
   }
 }
 

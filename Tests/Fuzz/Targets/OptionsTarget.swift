@@ -78,6 +78,8 @@ enum OptionsTarget {
         try expect(address.isReachable, "\(host) passed as a host")
       }
     }
+    try expect((1...10_000).contains(agent.settings.size ?? 1), "a size of \(agent.settings.size ?? 0)")
+    try expect(!agent.forgetsMembers || agent.seeds.isEmpty, "none together with \(agent.seeds)")
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
     // A host name keeps its spaces. A label that people type loses those at both ends, and must not be blank.
     let spaces: [Character?] = [" ", "\t"]
