@@ -2,7 +2,8 @@
 # can write.
 #
 #   docker compose -f deploy/compose.yaml up --build --wait
-#   docker compose -f deploy/compose.yaml up --wait --scale more=5    five more, without published ports
+#   CLUSTER_SIZE=10 docker compose -f deploy/compose.yaml up --wait --scale more=5
+#                                                                     five more, without published ports
 #   docker compose -f deploy/compose.yaml down                        stops all; add --volumes to forget the value, too
 #
 # With `--profile monitoring` before `up` and `down`, they also start and stop Prometheus, on http://localhost:9090.
@@ -32,13 +33,16 @@ x-node: &node
   image: unum
   environment: &environment
     CLUSTER_ADDR: node1,node2,node3
+    # Five, plus those of `more`. A majority is more than half of this. A node without a value is not ready until it has
+    # met a majority, so no node may wait for another one's health (`depends_on`).
+    CLUSTER_SIZE: ${CLUSTER_SIZE:-5}
     # Each node has a volume of its own there, so the value outlives the containers and a power cut.
     DATA_DIR: /data
   healthcheck:
     test: [CMD, unum, health]
     interval: 2s
     timeout: 3s
-    # A node whose seeds do not answer is ready, alone, after three seconds.
+    # The nodes of a new cluster are ready three seconds after a majority of them has started.
     start_period: 10s
     retries: 2
 

@@ -11,6 +11,7 @@ from unittest import mock
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "deploy" / "chaos.d"))
 
+import client
 import plan
 from bounds import Bounds
 from docker_engine import DockerEngine
@@ -286,12 +287,35 @@ class JudgeTest(unittest.TestCase):
         self.assertEqual(self.found, ["unready"])
 
     def test_who_was_never_ready_has_the_time_since_its_start(self):
-        self.ask(1.0, 503)
-        self.truth.change(0, UP, 5.0, side=1)
-        self.ask(5.9, 503)
+        self.truth.change(1, UP, 0.0)
+        self.ask(1.0, 503, [self.PEER])
+        self.truth.change(0, UP, 5.0)
+        self.ask(5.9, 503, [self.PEER])
         self.assertEqual(self.found, [])
-        self.ask(6.1, 503)
+        self.ask(6.1, 503, [self.PEER])
         self.assertEqual(self.found, ["unready"])
+
+    def write(self, now, answer):
+        self.judge.wrote(0, self.truth.view()[0], None, 5, answer, now, now)
+
+    def test_a_node_without_a_value_may_wait_for_a_majority_but_no_longer(self):
+        self.ask(1.0, 503)
+        self.ask(20.0, 503)
+        self.write(20.0, client.Refused())
+        self.truth.change(1, UP, 20.0)
+        self.ask(20.1, 503, [self.PEER])
+        self.write(25.9, client.Refused())
+        self.assertEqual(self.found, [])
+        self.ask(26.2, 503, [self.PEER])
+        self.write(26.2, client.Refused())
+        self.assertEqual(self.found, ["unready", "refused"])
+
+    def test_an_overwritten_write_is_neither_refused_nor_owed(self):
+        self.ask(1.0)
+        with mock.patch.object(client, "ask", return_value=(409, {}, "{}")), self.assertRaises(client.Overwritten) as caught:
+            client.write(None, 5)
+        self.write(20.0, caught.exception)
+        self.assertEqual((self.found, self.truth.acknowledged), ([], []))
 
 
 class FilesEngine(Engine):

@@ -172,8 +172,15 @@ class ManifestsTest(unittest.TestCase):
         self.assertEqual(workload["spec"]["replicas"], overlay["replicas"][0]["count"])
         image = workload["spec"]["template"]["spec"]["containers"][0]["image"]
         self.assertEqual(image, f"{overlay['images'][0]['newName']}:{version()}")
-        # The patch adds a variable, and takes none away.
-        self.assertEqual(variables(objects), {**variables(self.objects), "LOG_FORMAT": "json"})
+        # The patch adds a variable, keeps the size true, and takes none away.
+        size = str(workload["spec"]["replicas"])
+        self.assertEqual(variables(objects), {**variables(self.objects), "LOG_FORMAT": "json", "CLUSTER_SIZE": size})
+
+    def test_the_size_is_true_and_a_new_cluster_can_meet_its_majority(self):
+        workload = self.objects["StatefulSet", "unum"]["spec"]
+        self.assertEqual(variables(self.objects)["CLUSTER_SIZE"], str(workload["replicas"]))
+        self.assertEqual(workload["podManagementPolicy"], "Parallel")
+        self.assertTrue(self.objects["Service", workload["serviceName"]]["spec"]["publishNotReadyAddresses"])
 
 
 class ComposeTest(unittest.TestCase):
@@ -192,6 +199,13 @@ class ComposeTest(unittest.TestCase):
             self.assertEqual(list(mounted), [directory] if directory else [], name)
             volumes += mounted.values()
         self.assertEqual(sorted(volumes), sorted(set(self.file["volumes"]) - {"prometheus"}))
+
+    def test_the_size_is_true_and_no_node_waits_for_another(self):
+        nodes = [service for service in self.file["services"].values() if service["image"] == "unum"]
+        size = sum(service.get("scale", 1) for service in nodes)
+        for service in nodes:
+            self.assertEqual(service["environment"]["CLUSTER_SIZE"], f"${{CLUSTER_SIZE:-{size}}}")
+            self.assertNotIn("depends_on", service)
 
     def test_only_this_machine_reaches_the_ports_and_every_service_has_limits(self):
         for name, service in self.file["services"].items():

@@ -100,6 +100,8 @@ def end(pods):
 
 def check(family, program, inside, variables, grace):
     addresses = FAMILIES[family]
+    # As in an overlay with two replicas: two of five would never be ready.
+    variables = variables | {"CLUSTER_SIZE": str(len(addresses))}
     with open("/etc/hosts", "w", encoding="utf-8") as hosts:
         hosts.writelines(f"{address} {variables['CLUSTER_ADDR']}\n" for address in addresses)
     with contextlib.ExitStack() as stack:

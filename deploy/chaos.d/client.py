@@ -8,7 +8,7 @@ import socket
 
 # A node that is alive answers within milliseconds. On a busy machine one answer in ten thousand takes a second.
 TIMEOUT = 2.0
-# Just after its start a node holds a write until it knows the cluster's value, for at most 2.4 s.
+# Just after its start a node holds a write until it knows the cluster's value, for some 3 s.
 WRITE_TIMEOUT = 5.0
 # How often a watcher that hears nothing checks whether it should keep watching.
 POLL_INTERVAL = 0.05
@@ -22,6 +22,10 @@ class Unanswered(Exception):
 
 class Refused(Unanswered):
     """There was an answer, but not to what was asked: another status, or something that makes no sense."""
+
+
+class Overwritten(Unanswered):
+    """The node took the write, and knows that another one has replaced it."""
 
 
 class Contradiction(Unanswered):
@@ -95,6 +99,9 @@ def watch(address, seen, stays):
 def write(address, value):
     """Writes a value and returns the stamp that it was given."""
     status, _, text = ask(address, f"/set/{value}?format=json", method="POST", timeout=WRITE_TIMEOUT)
+    # No request of ours names a cluster, which is the other cause of this status.
+    if status == 409:
+        raise Overwritten(f"/set answered 409: {text[:80]!r}")
     if status != 200:
         raise Refused(f"/set answered {status}: {text[:80]!r}")
     try:

@@ -142,6 +142,7 @@ class Engine:
             "ADVERTISE_ADDR": self.gossip_address(node),
             "CLUSTER_ADDR": ",".join(self.gossip_address(seed) for seed in seeds),
             "CLUSTER_NAME": "chaos",
+            "CLUSTER_SIZE": str(self.count),
             "LOG_LEVEL": "debug",
             # We request traces from outside the node's container.
             "TRACE_FROM": "any",

@@ -101,6 +101,8 @@ class Judge:
         self.told = set()
         # For each node, the start time of the last process that was ready.
         self.ready = [None] * len(addresses)
+        # When each node was last seen with no value and no majority, and so had a reason not to become ready.
+        self.outnumbered = [float("-inf")] * len(addresses)
         # When each node was last seen to reach nobody.
         self.alone = [float("-inf")] * len(addresses)
         # For each direction: how long others took to notice, and who noticed whom.
@@ -117,7 +119,14 @@ class Judge:
     def wrote(self, node, before, owed, value, answer, asked, now):
         """A write was answered with a stamp, or with an error. `before` is the node's state when it was asked."""
         is_settled = self.truth.view()[node].epoch == before.epoch
+        if isinstance(answer, client.Overwritten):
+            # Writers collide all the time. Nobody owes such a write, and `written` knows that it may be seen.
+            return
         if isinstance(answer, client.Unanswered):
+            # Once a majority is within its reach, the node needs a moment to meet it.
+            if self._is_outnumbered(node, self.truth.view(), owed, now) or (
+                    before.born <= self.outnumbered[node] and asked - self.outnumbered[node] < self.bounds.ready):
+                return
             # A process that starts or wakes up may need a moment until it answers. But once it does, it takes writes.
             if is_settled and (isinstance(answer, client.Refused) or asked - before.since >= self.bounds.answer):
                 self.violation("refused", f"n{node + 1} is {before} and took no write: {answer}")
@@ -172,11 +181,20 @@ class Judge:
         """A process has some time after its start to become ready. Later it may be unready for as long, but not often."""
         node, is_ready, text = look.node, look.ready == 200, f"is {state}, and /readyz answers {look.ready}: {look.why}"
         was_ready = self.ready[node] == state.born
-        check("readyz", "unready", now if was_ready else state.born, is_ready, text, self.bounds.ready)
+        is_excused = self._is_outnumbered(node, look.states, look.stamp, now)
+        check("readyz", "unready", now if was_ready else state.born, is_ready or is_excused, text, self.bounds.ready)
         if was_ready:
             self._count(node, "readyz", "unready", is_ready, f"n{node + 1} {text}")
         elif is_ready:
             self.ready[node] = state.born
+
+    def _is_outnumbered(self, node, states, stamp, now):
+        """Whether a new process must stay unready, and refuse writes: it holds generation 0, and cannot meet a majority."""
+        state = states[node]
+        is_new = self.ready[node] != state.born and (stamp or FIRST)[0] == 0
+        if is_so := is_new and 2 * sum(map(state.reaches, states)) <= len(states):
+            self.outnumbered[node] = now
+        return is_so
 
     def _check_members(self, look, current, now):
         node, statuses = look.node, {}

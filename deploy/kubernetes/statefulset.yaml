@@ -9,8 +9,10 @@ metadata:
     app.kubernetes.io/name: unum
 spec:
   serviceName: unum-peers
+  # Change CLUSTER_SIZE below together with this.
   replicas: 5
-  # All pods start at once: none waits for another, and each finds those that are there.
+  # All pods start at once: none waits for another, and each finds those that are there. One after the other, a new
+  # cluster would never start, because its first pod is not ready until it has met a majority.
   podManagementPolicy: Parallel
   # In an update, each new pod must have been ready for these seconds before the next one is replaced. So a version that
   # fails right after its start costs only one copy. A higher number makes an update longer by as much for each pod.
@@ -84,6 +86,9 @@ spec:
                   fieldPath: status.podIP
             - name: CLUSTER_ADDR
               value: unum-peers
+            # The number of replicas. A majority is more than half of this.
+            - name: CLUSTER_SIZE
+              value: "5"
             # A new pod may get the address of one that is gone. When a node tries a lost member's address and finds a
             # node of another cluster there, only different names keep the two clusters from merging.
             - name: CLUSTER_NAME
@@ -125,9 +130,9 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 6
-          # A node is ready within three seconds of its start, and no longer ready once it begins to leave. One whose
-          # seeds speak another version of the protocol, or belong to another cluster, stays unready, and an update
-          # stops there.
+          # A node is ready within seconds of its start, and no longer ready once it begins to leave. One that has no
+          # value stays unready while it has met no majority, or its seeds speak another version of the protocol or
+          # belong to another cluster, and an update stops there.
           readinessProbe:
             httpGet:
               path: /readyz
