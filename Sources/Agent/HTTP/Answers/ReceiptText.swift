@@ -17,7 +17,7 @@ enum ReceiptText {
     case .text: answer.body = sentence + "\n"
     case .json:
       answer.type = HTTPAnswer.problemType
-      answer.body = HTTPAnswer.problem(status, sentence, [("reason", JSON.string(reason))] + members(receipt))
+      answer.body = HTTPAnswer.problem(status, sentence, reason: reason, members(receipt))
     }
     return answer
   }
