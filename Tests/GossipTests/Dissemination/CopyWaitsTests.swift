@@ -26,7 +26,7 @@ import Testing
   @Test(arguments: [(CopyGoal.majority, 3), (.all, 5), (.count(2), 2), (.count(1), 1)])
   func `a client learns when enough members hold its write`(goal: CopyGoal, needed: Int) throws {
     let receipt = try #require(write(goal, answering: 4).receipts.first)
-    #expect(receipt.isReached && receipt.needed == needed && receipt.copies >= needed)
+    #expect(receipt.outcome == .copied && receipt.needed == needed && receipt.copies >= needed)
     #expect(
       receipt.stamp == stamp(1, 5) && receipt.isSuperseded == false && receipt.members == 5 && receipt.onDisk == 0)
     #expect(receipt.waited < .milliseconds(20))
@@ -66,7 +66,7 @@ import Testing
     for (goal, names) in [(CopyGoal.majority, ["p3"]), (.all, [])] {
       let effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
       let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
-      #expect(receipt.isReached && receipt.behind == names, "\(receipt)")
+      #expect(receipt.outcome == .copied && receipt.behind == names, "\(receipt)")
     }
   }
 
@@ -75,7 +75,7 @@ import Testing
     #expect(receipts.isEmpty)
     receipts = self.receipts(stage.pass(.milliseconds(500)))
     let receipt = try #require(receipts.first)
-    #expect(!receipt.isReached && receipt.copies == 2 && receipt.needed == 3 && receipt.behind.count == 3)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.needed == 3 && receipt.behind.count == 3)
     #expect(receipt.waited == .milliseconds(500))
   }
 
@@ -85,7 +85,7 @@ import Testing
     _ = stage.handle(.setRequested(6, RequestID(3)))
     var effects = stage.handle(.copiesWanted(stamp(2, 6), .all, within: .seconds(2), RequestID(4)))
     effects += stage.pass(.milliseconds(50))
-    #expect(try #require(receipts(effects).first).isReached)
+    #expect(try #require(receipts(effects).first).outcome == .copied)
   }
 
   @Test func `a receipt does not call a write kept when its fate is unknown`() throws {
@@ -114,7 +114,7 @@ import Testing
     let effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
     #expect(receipts(effects).isEmpty)
     let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
-    #expect(!receipt.isReached && receipt.copies == 1 && receipt.needed == 3)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 1 && receipt.needed == 3)
   }
 
   @Test func `a thousand clients cost as many pings as one`() {
@@ -218,7 +218,7 @@ import Testing
     var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
     effects += stage.pass(.milliseconds(100))
     let receipt = try #require(receipts(effects).first)
-    #expect(receipt.isReached && receipt.members == 3)
+    #expect(receipt.outcome == .copied && receipt.members == 3)
   }
 
   /// What a client learns of its write on a node that is alone, and whose two seeds are silent.
@@ -265,7 +265,7 @@ import Testing
 
   @Test func `a node whose seeds are silent is no majority`() throws {
     let receipt = try receiptOfOneAlone()
-    #expect(!receipt.isReached && receipt.copies == 1 && receipt.members == 3)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 1 && receipt.members == 3)
   }
 
   // MARK: Without a node
@@ -286,8 +286,7 @@ import Testing
       context.members.observe(at: index) { $0.showed(stamp) }
     }
     var outbox = Outbox()
-    waits.advance(
-      context, onOwnDisk: nil, unlisted: 0, isSuperseded: { _ in false }, using: &generator, into: &outbox)
+    waits.advance(Register(Write(stamp), at: start), onOwnDisk: nil, context, using: &generator, into: &outbox)
     // One round of pings for all clients, to those that are behind.
     #expect(outbox.sent.count == (waits.isEmpty ? 0 : 5 - holders))
     return outbox.emitted.compactMap { effect in

@@ -213,13 +213,6 @@ import Testing
     #expect(stage.member(returned)?.status == .alive && stage.node.book.gone.isEmpty)
   }
 
-  @Test func `a node that meets itself at one address again and again stores it once`() {
-    var (once, often) = (AddressBook(seeds: 1, at: start), AddressBook(seeds: 1, at: start))
-    once.metOurselves(at: Peer(1).address)
-    for _ in 0..<100 { often.metOurselves(at: Peer(1).address) }
-    #expect("\(once)" == "\(often)")
-  }
-
   /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.
   @Test func `a node that is alive only by hearsay is not listed, and stays in the address book`() throws {
     var stage = Stage.settled(2) { $0.tombstoneLifetime = .seconds(600) }

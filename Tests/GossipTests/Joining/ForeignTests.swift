@@ -44,12 +44,12 @@ import Testing
     #expect(stage.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
     let effects = Self.receiveTwice(bytes, on: &stage)
     #expect(Self.reports(effects) == [why])
-    #expect(effects.answers == [.heldBack(Obstacle(why, Self.seed.address))], "the write that waited")
+    #expect(effects.answers == [.notReady(.heldBack(Obstacle(why, Self.seed.address)))], "the write that waited")
     #expect(effects.contains(.readiness(.heldBack(Obstacle(why, Self.seed.address)))))
     let later = stage.pass(.seconds(3600))
     #expect(stage.node.readinessState == .heldBack(Obstacle(why, Self.seed.address)))
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
-    #expect(stage.handle(.setRequested(2, RequestID(2))).answers == [.heldBack(Obstacle(why, Self.seed.address))])
+    #expect(stage.handle(.setRequested(2, RequestID(2))).answers == [.notReady(.heldBack(Obstacle(why, Self.seed.address)))])
     let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.vouches) == [false], "it vouches for nothing")
   }
@@ -92,7 +92,7 @@ import Testing
     for var stage in [restored, notified] {
       #expect(Self.reports(Self.receiveTwice(Self.otherVersion, on: &stage)) == [.version(9)])
       let obstacle = Obstacle(.version(9), Self.seed.address)
-      #expect(stage.handle(.setRequested(1, RequestID(2))).answers == [.heldBack(obstacle)])
+      #expect(stage.handle(.setRequested(1, RequestID(2))).answers == [.notReady(.heldBack(obstacle))])
       stage.pass(.seconds(60))
       #expect(stage.node.readinessState == .heldBack(obstacle))
       #expect(stage.node.stamp == kept)

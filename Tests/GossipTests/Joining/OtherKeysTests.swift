@@ -24,7 +24,7 @@ import Testing
     for _ in 0..<2 { _ = stage.handle(.dropped(reason, from: Self.seed.address)) }
     let obstacle = Obstacle(why, Self.seed.address)
     #expect(stage.node.readinessState == .heldBack(obstacle))
-    #expect(stage.handle(.setRequested(1, RequestID(1))).answers == [.heldBack(obstacle)])
+    #expect(stage.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.heldBack(obstacle))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
       stage.pass(.seconds(30))

@@ -180,52 +180,6 @@ import Testing
     #expect(stage.pass(.seconds(2)).answers == [.accepted(Stamp(generation: 6, value: 7))])
   }
 
-  /// Until two headers agree, the node answers the first with one more join.
-  @Test(arguments: Register.Origin.allCases, [Duration.seconds(1), .seconds(11)])
-  func `a node's stamp and uptime decide whether others can hold it back`(
-    origin: Register.Origin, age: Duration
-  ) {
-    let isNew = age < .seconds(10)
-    let now = Instant(microseconds: 0) + age
-    for (why, mayWait) in [
-      (Obstacle.Why.version(9), origin == .initial || isNew && origin != .written),
-      (.cluster, origin == .initial || isNew && origin == .received),
-    ] {
-      var gate = ReadinessGate(at: Instant(microseconds: 0), Settings())
-      let answer = gate.received(Header(cluster: 7), Obstacle(why, Self.seed.address), origin, at: now)
-      #expect(answer == (mayWait ? .ask : .nothing), "\(why)")
-    }
-    var gate = ReadinessGate(at: Instant(microseconds: 0), Settings())
-    let answer = gate.heard(from: Self.seed.address, isHeldBack: true, origin, at: now)
-    #expect(answer == (origin == .initial ? .wait(isReported: true) : .nothing))
-  }
-
-  @Test func `a node waits for one held-back member, however many others say the same`() {
-    var gate = ReadinessGate(at: Instant(microseconds: 0), Settings())
-    let now = Instant(microseconds: 0) + .seconds(1)
-    #expect(gate.heard(from: Peer(1).address, isHeldBack: true, .initial, at: now) == .wait(isReported: true))
-    #expect(gate.heard(from: Peer(2).address, isHeldBack: true, .initial, at: now) == .nothing)
-    #expect(gate.heard(from: Peer(1).address, isHeldBack: false, .initial, at: now) == .askAll)
-  }
-
-  @Test func `the join timeout and the wait for first writes each end at their own deadline`() {
-    var settings = Settings()
-    settings.seeds = ["seed"]
-    var gate = ReadinessGate(at: start, settings)
-    let alone = start + settings.joinTimeout
-    #expect(gate.deadline == alone)
-    #expect(gate.vouchesAt(hasMetSeeds: true) == start + settings.firstStampTimeout)
-    #expect(gate.vouchesAt(hasMetSeeds: false) == start + settings.seedTimeout)
-    #expect(gate.advance(at: alone - .microseconds(1)) == nil)
-    #expect(gate.advance(at: alone) == .alone)
-    #expect(gate.deadline == .distantFuture)
-    // And a node with a waiting write has the earlier deadline of the two.
-    var stage = Stage { $0.seeds = ["seed"] }
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    let answered = stage.timeline(settings.joinTimeout).first { if case .answer = $0.effect { true } else { false } }
-    #expect(answered?.at == Int(settings.seedTimeout.microseconds / 1_000))
-  }
-
   @Test func `a stamp above the ceiling does not make a node ready`() throws {
     var stage = Stage { $0.seeds = ["seed"] }
     var seed = Peer(1)

@@ -139,6 +139,9 @@ struct Transcript {
     case .noSeedAnswered(let attempts): "no seed answered \(attempts) attempts"
     case .heldBack(let obstacle): "is held back by \(name(obstacle.node)): \(obstacle.why)"
     case .goesOn(let obstacle): "goes on without \(name(obstacle.node)): \(obstacle.why)"
+    case .withoutMajority(let met, let needed): "has met \(met) of the \(needed) nodes that it waits for"
+    case .sizeTooSmall(let size): "has more than \(size) members"
+    case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
     case .storeFailed(let reason): "has a disk that failed: \(reason)"
     case .refuted(let status, let incarnation): "refutes \(status.rawValue), now #\(text(incarnation))"
     }
@@ -180,7 +183,7 @@ struct Transcript {
     case .accepted(let stamp): text(stamp)
     case .aboveCeiling: "above the ceiling"
     case .overloaded: "overloaded"
-    case .heldBack(let obstacle): "held back by \(name(obstacle.node))"
+    case .notReady(let state): "not ready: \(state)"
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(text(receipt.stamp))"
     case .notStored: "not stored"
     }

@@ -27,7 +27,7 @@ import Testing
     var register = contested()
     #expect(register.judge(by: evidence(agreed: agreed), stored: nil).lost.count == lost)
     #expect(register.ownWrites.losses.lost == lost && register.ownWrites.losses.contested == 1 - lost)
-    #expect(register.isSuperseded(Stamp(generation: 1, value: 1)) == true)
+    #expect(register.ancestry.contains(Stamp(generation: 1, value: 1)) == false)
   }
 
   @Test func `a write that waits for the disk is not lost, because it may still be refused`() {
@@ -75,7 +75,8 @@ import Testing
       _ = losses.contest(
         Losses.Entry(loss: LostWrite(write: Write(stamp), winner: stamp, noticed: 1), replaced: time(1)))
     }
-    #expect(stamps.allSatisfy(losses.contains))
+    let later = Write(Stamp(generation: 13, value: 1))
+    #expect(losses.withinReach(of: later).map(\.loss.write.stamp) == stamps)
   }
 
   @Test func `withdrawing a contested write leaves the count of older ones alone`() {

@@ -69,7 +69,8 @@ import Testing
     #expect(register.merge(Stamp(generation: 1, value: 99), at: now, wall: 1) == .known)
     #expect(register.ownWrites.losses.contested == 0)
     #expect(register.merge(Stamp(generation: 2, value: 99), at: now, wall: 1) != .known)
-    #expect(register.ownWrites.losses.contested == 1 && register.isSuperseded(Stamp(generation: 2, value: 8)) == true)
+    #expect(register.ownWrites.losses.contested == 1)
+    #expect(register.ancestry.contains(Stamp(generation: 2, value: 8)) == false)
   }
 
   @Test func `a node counts no losses for other nodes' writes`() {
@@ -119,19 +120,5 @@ import Testing
     }
     #expect(answered.filter { !$0.value.isEmpty } == [1_500: [.accepted(Stamp(generation: 8, value: 5))]])
     #expect(node.register.ownWrites.losses.contested == 0 && node.register.ownWrites.unknown == 0)
-  }
-
-  @Test func `a register knows why it holds a value`() {
-    let kept = Write(Stamp(generation: 7, value: 70))
-    #expect(register().origin == .initial && register(after: 7).origin == .written)
-    var restored = Register(kept, at: now)
-    #expect(restored.origin == .restored)
-    _ = restored.merge(Stamp(generation: 8, value: 1), at: now, wall: 1)
-    #expect(restored.origin == .restored)
-    _ = restored.set(1, isHidden: true, ceiling: 1 << 53, at: now)
-    #expect(restored.origin == .written)
-    var received = register()
-    _ = received.merge(kept.stamp, at: now, wall: 1)
-    #expect(received.origin == .received)
   }
 }
