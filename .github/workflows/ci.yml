@@ -93,6 +93,6 @@ jobs:
       - uses: actions/checkout@v4
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv
       - run: Tests/Deploy/run tools
-      - run: .ci/run tools release mapped sealed disks
+      - run: .ci/run tools release mapped sealed system disks
       # Both steps build changed programs, and share a build.
       - run: UNUM_BINARY=.build-shipped/unum Tests/Deploy/run planted upgrade

@@ -1,9 +1,10 @@
 """Which address a node advertises, what it does when the machine's addresses change, and seeds behind address translation."""
 
 import re
+import subprocess
 
 import pytest
-from conftest import until
+from conftest import PROGRAM, until
 
 
 def test_a_node_advertises_the_address_that_leads_to_its_seed(network):
@@ -162,6 +163,21 @@ def test_a_node_joins_a_late_seed_through_a_firewall_that_opens_only_its_own_por
     until(lambda: "No seed has answered" in node.log())
     seed = seed_host.start()
     until(lambda: len(seed.alive()) == len(node.alive()) == 2)
+
+
+def test_a_node_with_a_wrong_key_still_recognises_the_seed_that_it_cannot_read(network):
+    def start(address):
+        key = subprocess.run([PROGRAM, "keygen"], capture_output=True, text=True, check=True).stdout
+        file = network.directory / address
+        file.touch(0o600)
+        file.write_text(key)
+        return network.host(f"{address}/24").start("--join", "10.0.0.1,10.0.0.2", "--key-file", file)
+
+    first = start("10.0.0.1")
+    assert first.ask("/set/7").text == "7"
+    second = start("10.0.0.2")
+    until(lambda: "a key that this node does not have" in second.ask("/readyz").text)
+    assert "Ready" not in second.log()
 
 
 def test_the_cure_that_the_log_names_for_a_stale_port_mapping_works(network):

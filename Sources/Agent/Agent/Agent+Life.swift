@@ -95,15 +95,7 @@ extension Agent {
     let identity = Identity(
       address: advertised.address, name: configuration.name,
       httpPort: advertised.httpPort(of: server.localAddress))
-    log(
-      LogLines.started(
-        version: version, identity: identity, found: advertised.source, datagrams: datagramAddress,
-        http: server.localAddress, configuration: configuration))
-    let open = LogLines.openToAll(
-      datagrams: configuration.keys == nil ? datagramAddress : nil,
-      http: configuration.access.isOpen ? server.localAddress : nil)
-    if let open { log(open) }
-    if let keys = configuration.keys { log(LogLines.sealing(with: keys)) }
+    logStart(of: identity, advertised, http: server.localAddress, version: version)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: httpLoop,
       signatures: configuration.signatures
@@ -134,7 +126,6 @@ extension Agent {
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)
     }
-    eventLog.use(advertised)
     handle(.timePassed)
     server.open()
     loop.execute { [self] in
@@ -142,6 +133,19 @@ extension Agent {
       tendDisk()
       AddressWatcher(agent: self, resolver: resolver).watch(advertised)
     }
+  }
+
+  private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address, version: String) {
+    eventLog.use(advertised)
+    log(
+      LogLines.started(
+        version: version, identity: identity, found: advertised.source, datagrams: datagramAddress,
+        http: http, configuration: configuration))
+    let open = LogLines.openToAll(
+      datagrams: configuration.keys == nil ? datagramAddress : nil,
+      http: configuration.access.isOpen ? http : nil)
+    if let open { log(open) }
+    if let keys = configuration.keys { log(LogLines.sealing(with: keys)) }
   }
 
   /// Switches to these access rules and keys.

@@ -113,7 +113,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// One sentence for the help.
   package var summary: String {
     switch self {
-    case .advertise: "The IP address, interface, network or host name at which peers reach this node."
+    case .advertise: "Where peers reach this node: an IP, interface, network or host name."
     case .join: "Members to join, UDP; names are looked up again on every attempt."
     case .bind: "The UDP address to listen on."
     case .http: "The HTTP address to listen on; peers learn the port by gossip."
