@@ -127,7 +127,8 @@ def test_a_node_leaves_the_default_route_when_its_seed_resolves_late(network):
     node = host.start("--join", "seed")
     assert node.address() == "172.17.0.1:7946"
     host.names({"seed": ["10.0.0.1"]})
-    until(lambda: "10.0.0.2:7946" in seed.alive() and node.is_ready(), within=30)
+    # It takes three seconds to learn that and two to move. It takes fifteen if the seed's notices get lost.
+    until(lambda: "10.0.0.2:7946" in seed.alive() and node.is_ready(), within=10)
     assert "because members cannot reach the old address" in node.log()
 
 

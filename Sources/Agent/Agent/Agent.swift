@@ -229,10 +229,17 @@ extension Agent {
     guard loop.inEventLoop else {
       return loop.execute { [self] in dispatch(outgoing, mustArm: mustArm) }
     }
-    let (usual, joins) = joinPorts.divide(outgoing) { workers?.resolver.addresses ?? [] }
+    let (usual, joins) = joinPorts.divide(outgoing, seeds: unmetSeeds)
     if !usual.isEmpty { datagrams.send(seal.sealed(usual)) }
     if !joins.isEmpty { joinPorts.send(seal.sealed(joins)) }
     if mustArm { arm() }
+  }
+
+  /// The seeds' addresses that may be balanced. An active member's is not, and a join to it checks our own address:
+  /// the member tells only one of our ports that it cannot reach us.
+  private func unmetSeeds() -> Set<Address> {
+    let active = (core.withLockedValue { $0.node?.lastSeen } ?? []).filter { $0.lost == nil }
+    return Set((workers?.resolver.addresses ?? []).joined()).subtracting(active.map(\.address))
   }
 
   private func publish(_ stamp: Stamp, _ retractions: UInt64) {

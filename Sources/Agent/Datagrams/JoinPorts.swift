@@ -41,11 +41,11 @@ final class JoinPorts: Sendable {
   }
 
   /// Takes out the joins whose turn it is to leave from a new port. The datagrams must not be sealed yet.
-  /// - Parameter seeds: the addresses of each seed.
-  func divide(_ batch: Batch, seeds: () -> [[Address]]) -> (usual: Batch, joins: Batch) {
+  /// - Parameter seeds: the addresses that may be balanced.
+  func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
     guard batch.contains(where: { Peek($0.bytes)?.kind == .join }) else { return (batch, []) }
     if state.value.turns.count > JoinPorts.mostTurns { state.value.turns = [:] }
-    let seeds = seeds().joined()
+    let seeds = seeds()
     var parts: (usual: Batch, joins: Batch) = ([], [])
     for datagram in batch {
       let isToSeed = Peek(datagram.bytes)?.kind == .join && seeds.contains(datagram.to)
