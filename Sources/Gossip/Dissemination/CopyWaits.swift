@@ -83,11 +83,11 @@ struct CopyWaits: Equatable, Sendable {
     lookAt = now
     switch message.sender.durability {
     case .inMemory: break
-    case .stored: disks.keep(message.stamp, by: message)
+    case .stored: disks.keep(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
     case .storing:
       // The disk may have another value of that generation.
-      if let generation = message.sender.storedGeneration {
-        disks.keep(Stamp(generation: generation, value: .min), by: message)
+      if let generation = message.sender.storedGeneration, let hash = message.sender.storedHash {
+        disks.keep(Stamp(generation: generation, value: .min), hash: hash, of: message.sender)
       }
       let early = max(now + CopyWaits.usualSync, allowedAt)
       if !isEarly, roundAt > early { (roundAt, isEarly) = (early, true) }
@@ -98,15 +98,14 @@ struct CopyWaits: Equatable, Sendable {
   /// the members that are behind.
   /// - Parameter onOwnDisk: what our own disk has; nil without one.
   mutating func advance(
-    _ register: Register, onOwnDisk: Stamp?, _ context: Context, using generator: inout Generator,
+    _ ancestry: Ancestry, of latest: Stamp, onOwnDisk: Stamp?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     lookAt = .distantFuture
-    let copies = Copies(context, register.ancestry, disks, onOwnDisk: onOwnDisk)
-    let latest = register.latest.stamp
+    let copies = Copies(context, ancestry, disks, onOwnDisk: onOwnDisk)
     list = list.compactMap { wait in
       var wait = wait
-      let isSuperseded = wait.isSuperseded(register.ancestry)
+      let isSuperseded = wait.isSuperseded(ancestry)
       let isOver: Bool
       switch isSuperseded {
       case false?:
@@ -175,23 +174,20 @@ private struct Disks: Equatable, Sendable {
     fileprivate var address: Address
     /// Another process may have another disk.
     fileprivate var incarnation: UInt64
-    /// The stamp that the member held when it said so. The one on its disk is this one, or led to it.
-    var shown: Stamp
     var stored: Stamp
+    /// The hash of the stamp on its disk, which tells an ancestor of ours from a rival.
+    var hash: UInt16
   }
 
   /// In address order: each datagram from one of a thousand members needs a search among all of them.
   private var list: [Copy] = []
 
-  mutating func keep(_ stored: Stamp, by message: Message) {
-    let sender = message.sender
-    let copy = Copy(address: sender.address, incarnation: sender.incarnation, shown: message.stamp, stored: stored)
+  mutating func keep(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
+    let copy = Copy(address: sender.address, incarnation: sender.incarnation, stored: stored, hash: hash)
     let index = position(of: sender.address)
     if index == list.count || list[index].address != sender.address {
       list.insert(copy, at: index)
-    } else if list[index].incarnation != sender.incarnation
-      || (list[index].shown, list[index].stored) < (copy.shown, stored)
-    {
+    } else if list[index].incarnation != sender.incarnation || list[index].stored < stored {
       // Datagrams may overtake each other, so the greatest counts.
       list[index] = copy
     }
@@ -251,7 +247,9 @@ private struct Copies {
     guard member.durability != .inMemory else {
       return member.stamp.flatMap { ancestry.contains($0) == true ? $0 : nil }
     }
-    return disks.copy(of: member).flatMap { ancestry.contains($0.shown) == true ? $0.stored : nil }
+    return disks.copy(of: member).flatMap {
+      ancestry.contains($0.hash, in: $0.stored.generation) == true ? $0.stored : nil
+    }
   }
 
   func needed(for goal: CopyGoal) -> Int {

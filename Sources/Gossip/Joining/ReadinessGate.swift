@@ -67,7 +67,7 @@ struct ReadinessGate: Equatable, Sendable {
   /// The deadline has come.
   mutating func advance(holding stamp: Stamp, _ context: Context, into outbox: inout Outbox) {
     until = nil
-    if deadline(holding: stamp, context) <= context.time { return finish() }
+    if deadline(holding: stamp, context) <= context.time { return endWait() }
     if case .withoutMajority(let met, let needed) = hindrance(holding: stamp, context) {
       outbox.report(.withoutMajority(met: met, needed: needed))
     }
@@ -84,7 +84,7 @@ struct ReadinessGate: Equatable, Sendable {
   // MARK: Events
 
   /// Ends the wait: we have merged the stamp of a member that vouches for it, or waited long enough.
-  mutating func finish() { (vouches, until, sightings) = (true, nil, []) }
+  mutating func endWait() { (vouches, until, sightings) = (true, nil, []) }
 
   /// Each seed has been looked up at least once.
   mutating func lookedUp(at now: Instant, _ settings: Settings) {

@@ -9,7 +9,7 @@ extension Node {
   /// Ends the wait for the cluster's stamp, because we merged the stamp of a peer that vouches for it.
   mutating func receivedFirstStamp() {
     guard !readiness.vouches else { return }
-    readiness.finish()
+    readiness.endWait()
     announceReadiness()
   }
 
@@ -45,6 +45,9 @@ extension Node {
     book.restart(at: context.time)
     summaries.changed()
   }
+
+  /// A clock beyond the year 2255 is not plausible, and starting there would leave less of the range for refuting.
+  static func firstIncarnation(at now: Now) -> UInt64 { min(max(now.wall, 1), 1 << 53) }
 
   /// Starts over as a new member at another address. The others declare the old one dead.
   mutating func move(to identity: Identity) {

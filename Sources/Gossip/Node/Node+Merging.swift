@@ -161,12 +161,6 @@ extension Node {
     sentinels.listChanged(context)
   }
 
-  /// Spreads a claim: pushes it at once to a few members, and puts it on every datagram for a while.
-  mutating func spread(_ claim: Rumours.Claim, because cause: Push.Cause = .membership) {
-    rumours.add(claim, limit: 2 * context.settings.maximumMembers)
-    push.changed(cause, at: context.time, context.settings)
-  }
-
   // MARK: Suspicion and death
 
   /// Chooses the members to watch, and accuses those that do not answer and whose port refuses.

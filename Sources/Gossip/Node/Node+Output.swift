@@ -65,12 +65,18 @@ extension Node {
     message.sender.durability = writes.durability(of: register.stamp)
     // A stranger gets no more bytes than it sent, and does not wait for copies.
     if message.sender.durability == .storing, datagram.limit == nil, !datagram.isStranger {
-      // A rival on our disk is no copy of anything that led to our stamp.
-      let isAncestor =
-        register.ancestry.contains(writes.stored) == true && register.ancestry.contains(register.stamp) == true
-      message.sender.storedGeneration = isAncestor ? writes.stored.generation : 0
+      message.sender.storedGeneration = writes.stored.generation
+      message.sender.storedHash = Lineage.hash(of: writes.stored)
     }
     return message
+  }
+
+  /// Spreads a claim: pushes it at once to a few members, and puts it on every datagram for a while.
+  mutating func spread(_ claim: Rumours.Claim, because cause: Push.Cause = .membership) {
+    // An accusation would wait until we hear again, and then reach members that know better.
+    if probe.isDeaf, claim.accuser == context.ourselves { return }
+    rumours.add(claim, limit: 2 * context.settings.maximumMembers)
+    push.changed(cause, at: context.time, context.settings)
   }
 
   /// Sends one round of pushes.

@@ -112,9 +112,6 @@ package struct Node: Equatable, Sendable {
     book.restore(lastSeen, except: identity.address, at: now, settings, using: &generator)
   }
 
-  /// A clock beyond the year 2255 is not plausible, and starting there would leave less of the range for refuting.
-  static func firstIncarnation(at now: Now) -> UInt64 { min(max(now.wall, 1), 1 << 53) }
-
   package var identity: Identity { context.identity }
   package var settings: Settings { context.settings }
 
@@ -253,7 +250,8 @@ extension Node {
     case .rollCall: judgeContestedWrites()
     case .copies:
       copies.advance(
-        register, onOwnDisk: writes.hasDisk ? writes.stored : nil, context, using: &generator, into: &outbox)
+        register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
+        using: &generator, into: &outbox)
     case .push:
       send(push.advance(register.stamp, loss: probe.loss, context, using: &generator))
     case .summaries: summaries.advance(register.stamp, context, into: &outbox)

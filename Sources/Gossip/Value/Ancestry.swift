@@ -15,10 +15,17 @@ struct Ancestry: Equatable, Sendable {
 
   /// Whether this is the latest stamp or led to it; nil if we do not know what its generation held. As with lineages,
   /// one rival in 65,535 passes for an ancestor.
-  func contains(_ stamp: Stamp) -> Bool? { hash(of: stamp.generation).map { $0 == Lineage.hash(of: stamp) } }
+  func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.hash(of: stamp), in: stamp.generation) }
+
+  /// The same for a stamp of which we know only the hash.
+  func contains(_ other: UInt16, in generation: UInt64) -> Bool? { hash(of: generation).map { $0 == other } }
 
   /// This write is the latest now. We keep what we knew up to the last ancestor that its lineage shares with us.
   mutating func follow(_ write: Write) {
+    // After a stamp without a lineage, the next one's may reach further back than we do.
+    if first > 0, first <= write.generation, write.lineage.entry(write.generation - first + 1) != 0 {
+      hashes.removeAll()
+    }
     var distance: UInt64 = 1
     while true {
       let ancestor = distance <= write.generation ? write.lineage.entry(distance) : 0

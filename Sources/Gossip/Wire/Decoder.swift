@@ -73,7 +73,10 @@ private struct Decoder {
     var body = Message.Body.gossip
     if let kind = Message.Kind(rawValue: kind) {
       body = try bodyDecoder.body(of: kind)
-      if durability == Wire.storingWithGeneration { sender.storedGeneration = try bodyDecoder.integer() }
+      if durability == Wire.storingWithGeneration {
+        sender.storedGeneration = try bodyDecoder.integer()
+        sender.storedHash = try? bodyDecoder.integer(UInt16.self)
+      }
     }
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body)
     message.lineage = lineage

@@ -19,9 +19,12 @@ extension Wire {
     encoder.put(message.nonce)
     encoder.put(message.sender.cookie)
     encoder.put(message.sender.address)
-    encoder.put(UInt16(size(of: message.body) + (message.sender.storedGeneration == nil ? 0 : 8)))
+    encoder.put(UInt16(size(of: message.body) + diskSize(of: message.sender)))
     encoder.put(message.body)
-    if let generation = message.sender.storedGeneration { encoder.put(generation) }
+    if let generation = message.sender.storedGeneration {
+      encoder.put(generation)
+      if let hash = message.sender.storedHash { encoder.put(hash) }
+    }
     encoder.put(UInt8(message.rumours.count))
     for record in message.rumours { encoder.put(record) }
     encoder.pad(to: message.paddedSize - checksumSize)
@@ -39,7 +42,11 @@ extension Wire {
   /// The size of a message without rumours, so that the code that adds them knows how much room is left.
   package static func size(of message: Message) -> Int {
     addressOffset + size(of: message.sender.address) + 2 + size(of: message.body) + 1 + checksumSize
-      + (message.sender.storedGeneration == nil ? 0 : 8)
+      + diskSize(of: message.sender)
+  }
+
+  private static func diskSize(of sender: Message.Sender) -> Int {
+    sender.storedGeneration == nil ? 0 : sender.storedHash == nil ? 8 : 10
   }
 
   /// The size of one record, with the byte that says it.

@@ -49,6 +49,8 @@ package struct Message: Equatable, Sendable {
     package var durability = Durability.inMemory
     /// The generation that its disk has, while the stamp is still on its way there.
     package var storedGeneration: UInt64?
+    /// The hash of that stamp, as in a lineage. It is sent only with the generation.
+    package var storedHash: UInt16?
     /// The highest version of the wire format that it understands.
     package var highestVersion = Wire.version
     /// Shows the receiver that the datagram is the sender's own word, wherever it comes from (see `Cookies`).

@@ -29,7 +29,7 @@
 //                   page      1 byte (bit 0: there are more records)
 //                   notice    1 byte: `RefusedAddress`
 //                   ack, misdirected, join, nack, gossip, direct mail   nothing
-//              D  8 bytes if the sender's flags say so: the generation that its disk has.
+//              D  8 bytes if the sender's flags say so: the generation that its disk has. That stamp's hash may follow in 2.
 //                 They count among the bytes for the kind; they are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow;

@@ -94,6 +94,8 @@ import Testing
   @Test func `a node that has just joined does not wait for two seconds before it pulls`() throws {
     var stage = Stage()
     stage.join((1...3).map { Peer($0) })
+    // The lists differed while they joined, and a node follows one difference at a time.
+    for peer in stage.answering { stage.receive(from: peer) }
     stage.digests[Peer(2).address] = 1
     stage.receive(from: Peer(2))
     let pull = try #require(stage.timeline(.seconds(3)).first { ![$0.effect].sent(.pull).isEmpty })

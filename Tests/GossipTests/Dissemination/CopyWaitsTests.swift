@@ -15,7 +15,7 @@ import Testing
   private func write(
     _ goal: CopyGoal, answering: Int, for time: Duration = .seconds(2)
   ) -> (receipts: [Receipt], stage: Stage) {
-    var stage = Stage.settled(4)
+    var stage = Stage.settled(4) { $0.size = 5 }
     stage.answering = Array(stage.answering.prefix(answering))
     _ = stage.handle(.setRequested(5, RequestID(1)))
     var effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
@@ -33,19 +33,37 @@ import Testing
   }
 
   /// Two of four are no majority, or both sides of a partition would have one.
-  @Test(arguments: 1...6) func `a majority is more than half of all`(members: Int) throws {
-    var stage = members == 1 ? Stage() : Stage.settled(members - 1)
+  @Test(arguments: [(1, 1, 1), (2, 2, 2), (3, 3, 2), (4, 2, 3), (5, 2, 3), (3, 4, 3), (1, 6, 4)])
+  func `a majority is more than half of the size, or of the active members if they are more`(
+    size: Int, active: Int, needed: Int
+  ) throws {
+    var stage = active == 1 ? Stage { $0.size = size } : Stage.settled(active - 1) { $0.size = size }
+    stage.pass(.seconds(2))
     stage.answering = []
     _ = stage.handle(.setRequested(5, RequestID(1)))
     var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
     effects += stage.pass(.milliseconds(20))
     let receipt = try #require(receipts(effects).first)
-    #expect(receipt.members == members && 2 * receipt.needed > members && 2 * (receipt.needed - 1) <= members)
+    #expect(receipt.members == max(size, active) && receipt.needed == needed)
+  }
+
+  @Test func `a node reports that the size is too small when it is exceeded`() {
+    var stage = Stage { $0.size = 3 }
+    #expect(
+      (1...4).map { stage.join([Peer($0)]).reports.contains(.sizeTooSmall(size: 3)) } == [false, false, true, false])
+  }
+
+  @Test func `without a size no majority is reached`() throws {
+    var stage = Stage.settled(2)
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    _ = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
+    let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 3)
   }
 
   /// The next round would come 8 ms later, and unanswered pings have a limit.
   @Test func `a client that writes one value after another hardly waits, however many`() throws {
-    var stage = Stage.settled(4)
+    var stage = Stage.settled(4) { $0.size = 5 }
     var slowest = Duration.zero
     for number in 1...200 as ClosedRange<UInt64> {
       _ = stage.handle(.setRequested(5, RequestID(number)))
@@ -56,18 +74,28 @@ import Testing
     #expect(slowest <= .milliseconds(4))
   }
 
-  /// A client that times out wants to know which members were missing.
-  @Test func `dead members are named if they count`() throws {
-    var stage = Stage.settled(3)
-    stage.answering = [Peer(1), Peer(2)]
-    _ = stage.pass(.seconds(30))
-    #expect(stage.member(Peer(3))?.status == .dead)
+  @Test func `members that died or left count neither as copies nor towards a majority`() throws {
+    var stage = Stage.settled(4) { $0.size = 3 }
     _ = stage.handle(.setRequested(5, RequestID(1)))
-    for (goal, names) in [(CopyGoal.majority, ["p3"]), (.all, [])] {
+    stage.pass(.seconds(2))
+    stage.answering.removeLast(3)
+    stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    stage.pass(.seconds(30))
+    for goal in [CopyGoal.majority, .all] {
       let effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
       let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
-      #expect(receipt.outcome == .copied && receipt.behind == names, "\(receipt)")
+      #expect(receipt.copies == 2 && receipt.needed == 2 && receipt.members == 3 && receipt.behind == [], "\(receipt)")
     }
+  }
+
+  @Test func `a node that restarts at a new address does not count twice`() throws {
+    var (_, stage) = write(.majority, answering: 1, for: .milliseconds(300))
+    stage.answering = []
+    var effects = stage.join([Peer(9)])
+    effects += stage.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
+    let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
+    #expect(stage.member(Peer(1))?.convergence == .current && stage.member(Peer(9))?.convergence == .current)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2)
   }
 
   @Test func `a client that times out learns how many members hold its write`() throws {
@@ -88,15 +116,6 @@ import Testing
     #expect(try #require(receipts(effects).first).outcome == .copied)
   }
 
-  @Test func `a receipt does not call a write kept when its fate is unknown`() throws {
-    var (_, stage) = write(.count(9), answering: 4, for: .seconds(1))
-    // The original program says nothing of what came before.
-    _ = stage.handle(.notified(stamp(100, 9), by: "it", RequestID(3)))
-    _ = stage.handle(.setRequested(6, RequestID(4)))
-    let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
-    #expect(receipt.stamp == stamp(1, 5) && receipt.isSuperseded == nil)
-  }
-
   @Test func `a client that is gone is forgotten`() {
     var (receipts, stage) = write(.all, answering: 1, for: .seconds(300))
     #expect(receipts.isEmpty)
@@ -106,7 +125,7 @@ import Testing
   }
 
   @Test func `a node that is cut off is no majority, even after it declares the others dead`() throws {
-    var stage = Stage.settled(4)
+    var stage = Stage.settled(4) { $0.size = 5 }
     stage.answering = []
     stage.pass(.seconds(20))
     #expect(stage.status.members.count { $0.status == .dead } == 4)
@@ -119,7 +138,7 @@ import Testing
 
   @Test func `a thousand clients cost as many pings as one`() {
     func pings(_ clients: Int) -> Int {
-      var stage = Stage.settled(4)
+      var stage = Stage.settled(4) { $0.size = 5 }
       stage.answering = []
       _ = stage.handle(.setRequested(5, RequestID(1)))
       var effects: [Effect] = []
@@ -183,11 +202,13 @@ import Testing
   @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() throws {
     var stage = waiting(.all)
     var peer = Peer(1)
+    for request in 2...9 as ClosedRange<UInt64> { _ = stage.handle(.setRequested(5, RequestID(request + 1))) }
     peer.stamp = stamp(9, 5)
     var message = peer.message(.gossip)
     message.sender.durability = .storing
     for (generation, isEnough) in [(1, false), (2, true)] as [(UInt64, Bool)] {
       message.sender.storedGeneration = generation
+      message.sender.storedHash = Lineage.hash(of: stamp(generation, 5))
       let effects = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
       #expect(receipts(effects).isEmpty != isEnough, "\(generation)")
     }
@@ -208,66 +229,6 @@ import Testing
     #expect(receipt.copies == 1 && receipt.onDisk == 0)
   }
 
-  @Test func `a dead seed that is still listed counts once in a majority`() throws {
-    var stage = Stage.settled(2) { $0.seeds = ["a"] }
-    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    stage.answering.removeAll { $0 == Peer(1) }
-    stage.pass(.seconds(10))
-    #expect(stage.member(Peer(1))?.status == .dead)
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
-    effects += stage.pass(.milliseconds(100))
-    let receipt = try #require(receipts(effects).first)
-    #expect(receipt.outcome == .copied && receipt.members == 3)
-  }
-
-  /// What a client learns of its write on a node that is alone, and whose two seeds are silent.
-  private func receiptOfOneAlone(lastSeen: [LastSeen] = []) throws -> Receipt {
-    var stage = Stage(lastSeen: lastSeen) { $0.seeds = ["a", "b"] }
-    for (seed, peer) in [Peer(1), Peer(2)].enumerated() {
-      _ = stage.handle(.resolved(seed: seed, [peer.address], failure: nil))
-    }
-    stage.pass(.seconds(5))
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
-    effects += stage.pass(.seconds(1))
-    return try #require(receipts(effects).first)
-  }
-
-  /// It is both a seed and a lost member, but only one node.
-  @Test func `a lost seed counts once in a majority`() throws {
-    for lost in [nil, Stage.wall - 7_200_000_000, Stage.wall] {
-      let receipt = try receiptOfOneAlone(lastSeen: [LastSeen(address: Peer(2).address, lost: lost)])
-      #expect(receipt.members == 3, "\(lost ?? 0)")
-    }
-  }
-
-  @Test func `a member that was lost before this node restarted counts in a majority for an hour in all`() throws {
-    for (lost, members) in [(Stage.wall - 7_200_000_000, 3), (Stage.wall, 4)] {
-      let receipt = try receiptOfOneAlone(lastSeen: [LastSeen(address: Peer(3).address, lost: lost)])
-      #expect(receipt.members == members)
-    }
-  }
-
-  /// With less, a liar could make a node a majority by itself. With more, nodes that were replaced would count too.
-  @Test func `members that left count in a majority for a minute`() throws {
-    for (seconds, members) in [(50, 5), (70, 2)] as [(Int64, Int)] {
-      var stage = Stage.settled(4)
-      for peer in stage.answering.dropFirst() { stage.receive(from: peer, rumours: [peer.record(.left)]) }
-      stage.answering.removeLast(3)
-      stage.pass(.seconds(seconds))
-      _ = stage.handle(.setRequested(5, RequestID(1)))
-      var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
-      effects += stage.pass(.seconds(1))
-      #expect(try #require(receipts(effects).first).members == members)
-    }
-  }
-
-  @Test func `a node whose seeds are silent is no majority`() throws {
-    let receipt = try receiptOfOneAlone()
-    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 1 && receipt.members == 3)
-  }
-
   // MARK: Without a node
 
   private var generator = Generator(seed: 1)
@@ -280,13 +241,16 @@ import Testing
       let hasRoom = waits.add(RequestID(UInt64(index)), for: stamp, goal, within: .seconds(2), at: start, limit: 10)
       #expect(hasRoom)
     }
-    var context = Context.withPeers(5, at: time)
+    var context = Context.withPeers(5, at: time) { $0.size = 6 }
     for number in 1..<(holders + 1) {
       guard let index = context.members.index(of: Peer(number).address) else { continue }
-      context.members.observe(at: index) { $0.showed(stamp) }
+      context.members.observe(at: index) {
+        $0.spoke(at: start + time, durability: .inMemory)
+        $0.showed(stamp)
+      }
     }
     var outbox = Outbox()
-    waits.advance(Register(Write(stamp), at: start), onOwnDisk: nil, context, using: &generator, into: &outbox)
+    waits.advance(Ancestry(of: Write(stamp)), of: stamp, onOwnDisk: nil, context, using: &generator, into: &outbox)
     // One round of pings for all clients, to those that are behind.
     #expect(outbox.sent.count == (waits.isEmpty ? 0 : 5 - holders))
     return outbox.emitted.compactMap { effect in

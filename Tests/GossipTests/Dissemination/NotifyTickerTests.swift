@@ -38,18 +38,66 @@ import Testing
     effects.count { if case .notify = $0 { true } else { false } }
   }
 
-  @Test func `a stamp above the ceiling for notifies is not posted, but still travels by datagram`() {
+  @Test func `a stamp above the ceiling for strangers is posted, and accepted by those that already hold it`() {
     var stage = Stage.settled(2)
-    let ceiling = Ceiling(wall: stage.now.wall + 10_000_000, released: 0).forStrangers
     var peer = Peer(1)
-    for (generation, isPosted) in [(ceiling - 60_000_000, true), (ceiling, false)] {
-      peer.stamp = Stamp(generation: generation, value: 1)
-      #expect(stage.receive(from: peer).published == [peer.stamp])
-      // After this time the clock is well past the first stamp, and has not reached the second.
-      let effects = stage.pass(.seconds(5))
-      #expect((Self.notifies(effects) > 0) == isPosted, "\(generation)")
-      #expect(effects.sent.allSatisfy { $0.message.stamp == peer.stamp })
+    peer.stamp = Stamp(generation: stage.node.context.ceiling.forStrangers + 60_000_000, value: 1)
+    func answers(to stamp: Stamp) -> [Answer] { stage.handle(.notified(stamp, by: "it", RequestID(1))).answers }
+    #expect(answers(to: peer.stamp) == [.aboveCeiling(stage.node.context.ceiling.forStrangers)])
+    #expect(stage.receive(from: peer).published == [peer.stamp])
+    #expect(answers(to: peer.stamp) == [.accepted(peer.stamp)])
+    let greater = Stamp(generation: peer.stamp.generation, value: 2)
+    #expect(answers(to: greater) == [.aboveCeiling(stage.node.context.ceiling.forStrangers)])
+    #expect(Self.notifies(stage.pass(.seconds(2))) == 2)
+  }
+
+  /// A node whose first peer has died.
+  private static func bereaved(peers: Int) -> Stage {
+    var stage = Stage.settled(peers) { $0.tombstoneLifetime = .seconds(60) }
+    stage.answering.removeFirst()
+    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    return stage
+  }
+
+  private static func posts(to peer: Peer, _ effects: [Effect]) -> Int {
+    effects.count { if case .notify(.member(peer.address, _), _, _) = $0 { true } else { false } }
+  }
+
+  @Test(arguments: [(1, 8), (2, 8), (3, 2)])
+  func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
+    var stage = Self.bereaved(peers: peers)
+    #expect(Self.posts(to: Peer(1), stage.pass(.seconds(16))) == posts)
+  }
+
+  @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
+    var stage = Self.bereaved(peers: 2)
+    var restarted = Peer(7)
+    restarted.address = Peer(1).address.with(port: 7947)
+    stage.join([restarted])
+    stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    let effects = stage.pass(.seconds(16))
+    #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
+  }
+
+  @Test func `a dead member that answers notifies is reported more and more rarely, and stays listed`() {
+    var stage = Self.bereaved(peers: 2)
+    let report = Report.answersOnlyHTTP(name: "p1", Peer(1).address)
+    let reported = (1...9).filter { _ in
+      stage.pass(.seconds(20))
+      #expect(stage.handle(.notifyDelivered(Peer(2).address)).reports.isEmpty)
+      return stage.handle(.notifyDelivered(Peer(1).address)).reports.contains(report)
     }
-    #expect(Self.notifies(stage.pass(.seconds(10))) > 0)
+    #expect(reported == [2, 4, 8] && stage.member(Peer(1))?.status == .dead)
+    // A newcomer shows that datagrams get through, so the count starts over.
+    stage.join([Peer(3)])
+    #expect((0..<2).map { _ in stage.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
+    stage.pass(.seconds(70))
+    #expect(stage.member(Peer(1)) == nil)
+  }
+
+  @Test func `a node that leaves posts to nobody`() {
+    var stage = Stage.settled(2) { $0.notifyPeers = ["one"] }
+    _ = stage.handle(.leaveRequested)
+    #expect(Self.notifies(stage.pass(.seconds(5))) == 0)
   }
 }

@@ -51,7 +51,7 @@ import Testing
 
   @Test func `a failed first join is retried for ever, after 0.1 to 1 s`() {
     var stage = Stage { $0.seeds = ["seed"] }
-    #expect(Self.resolves(stage.timeline(.milliseconds(4_600))) == [100, 300, 700, 1_500, 2_500, 3_500, 4_500])
+    #expect(Self.resolves(stage.timeline(.milliseconds(4_600))) == [100, 300, 700, 1200, 1700, 2200, 2700, 3700])
     let later = stage.pass(.seconds(3_600)).count { if case .resolve = $0 { true } else { false } }
     #expect(later == 3_600)
   }
@@ -103,14 +103,14 @@ import Testing
   }
 
   @Test func `a large cluster contacts a long book no more often than a small one`() {
-    for (peers, seconds) in [(3, 100), (20, 500)] {
+    for (peers, seconds, expected) in [(3, 100, 99...101), (20, 500, 75...125)] {
       var stage = Stage()
       stage.join((1...peers + 1).map { Peer($0) })
       stage.answering.removeAll { $0 == Peer(1) }
       #expect(stage.pass(atMost: .seconds(60)) { $0.member(Peer(1))?.status == .dead })
       let contacts = stage.pass(.seconds(Int64(seconds))).sent(.join, to: Peer(1).address).count
-      // Every second, or alive / (4 * entries) seconds.
-      #expect((95...101).contains(contacts), "\(contacts) with \(peers)")
+      // Each second, with a chance of 4 * entries / alive.
+      #expect(expected.contains(contacts), "\(contacts) with \(peers)")
     }
   }
 
@@ -121,6 +121,42 @@ import Testing
     stage.receive(.ack, from: Peer(1), nonce: contact[0].message.nonce, rumours: [Peer(1).record()])
     let resolves = stage.pass(.seconds(200)).count { if case .resolve = $0 { true } else { false } }
     #expect((8...35).contains(resolves), "\(resolves) in 200 s")
+  }
+
+  /// A seed that restarts may know nobody, and takes writes after 1.5 s.
+  @Test func `a missing seed is contacted every second, however long the book is`() {
+    let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
+    var stage = Stage(lastSeen: lost) { $0.seeds = ["seed"] }
+    stage.join([Peer(2), Peer(3)])
+    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
+    stage.pass(.seconds(2))
+    for _ in 0..<20 { #expect(stage.pass(.seconds(1)).sent(.join, to: Peer(1).address).count == 1) }
+  }
+
+  @Test func `another address of an active member is no missing seed, until that member dies`() throws {
+    let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
+    var stage = Stage(lastSeen: lost) { $0.seeds = ["service"] }
+    stage.join([Peer(1), Peer(2)])
+    stage.pass(.seconds(2))
+    let alias = Peer(77).address
+    let contact = try #require(stage.handle(.resolved(seed: 0, [alias], failure: nil)).sent(.join, to: alias).first)
+    stage.receive(.ack, from: Peer(1), source: alias, nonce: contact.message.nonce)
+    // It only has its turn, as one entry in 51.
+    #expect(stage.pass(.seconds(10)).sent(.join, to: alias).count <= 2)
+    stage.answering = [Peer(2)]
+    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(stage.pass(.seconds(10)).sent(.join, to: alias).count >= 10)
+  }
+
+  @Test func `a member that dies before it has answered a probe is contacted, too`() {
+    var stage = Stage()
+    stage.join([Peer(1)])
+    stage.elsewhere = [Peer(2)]
+    stage.receive(from: Peer(1), rumours: [Peer(2).record()])
+    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(2)) != nil })
+    stage.elsewhere = []
+    #expect(stage.pass(atMost: .seconds(60)) { $0.member(Peer(2))?.status == .dead })
+    #expect(stage.pass(.seconds(5)).sent(.join, to: Peer(2).address).count == 5)
   }
 
   @Test func `a node contacts no unusable seed address, nor itself once it has joined`() {
@@ -140,8 +176,8 @@ import Testing
     let first = try #require(stage.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join).first)
     // It comes back to us, from the balancer.
     _ = stage.handle(.received(Wire.encode(first.message, cluster: Stage.cluster), from: balancer))
-    #expect(stage.status.readiness == .first)
     stage.pass(.seconds(30))
+    #expect(stage.status.readiness == .first)
     let again = stage.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join, to: balancer)
     #expect(again.count == 1)
     let nonce = try #require(again.first).message.nonce

@@ -22,11 +22,12 @@ import Testing
     return stage
   }
 
-  /// Seed 1 sends this twice: the first of them may have been damaged on its way.
-  private static func receiveTwice(_ bytes: [UInt8], on stage: inout Stage) -> [Effect] {
-    let first = stage.handle(.received(bytes, from: seed.address))
-    #expect(first.isReadinessUnchanged)
-    return stage.handle(.received(bytes, from: seed.address))
+  /// The seed sends this now, and then every second for so long.
+  @discardableResult
+  private static func receive(_ bytes: [UInt8], on stage: inout Stage, seconds: Int = 0) -> [Effect] {
+    (0..<seconds).reduce(stage.handle(.received(bytes, from: seed.address))) { effects, _ in
+      effects + stage.pass(.seconds(1)) + stage.handle(.received(bytes, from: seed.address))
+    }
   }
 
   private static func reports(_ effects: [Effect]) -> [Obstacle.Why] {
@@ -42,25 +43,26 @@ import Testing
   ) {
     var stage = Self.stage()
     #expect(stage.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
-    let effects = Self.receiveTwice(bytes, on: &stage)
+    let effects = Self.receive(bytes, on: &stage)
     #expect(Self.reports(effects) == [why])
     #expect(effects.answers == [.notReady(.heldBack(Obstacle(why, Self.seed.address)))], "the write that waited")
     #expect(effects.contains(.readiness(.heldBack(Obstacle(why, Self.seed.address)))))
-    let later = stage.pass(.seconds(3600))
+    let later = Self.receive(bytes, on: &stage, seconds: 100)
     #expect(stage.node.readinessState == .heldBack(Obstacle(why, Self.seed.address)))
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
-    #expect(stage.handle(.setRequested(2, RequestID(2))).answers == [.notReady(.heldBack(Obstacle(why, Self.seed.address)))])
+    #expect(
+      stage.handle(.setRequested(2, RequestID(2))).answers == [.notReady(.heldBack(Obstacle(why, Self.seed.address)))])
     let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.vouches) == [false], "it vouches for nothing")
   }
 
   @Test func `a node becomes ready only when a peer that it understands vouches for a stamp`() {
     var stage = Self.stage()
-    _ = Self.receiveTwice(Self.otherVersion, on: &stage)
+    Self.receive(Self.otherVersion, on: &stage)
     var newcomer = Peer(2)
     newcomer.vouches = false
     stage.join([newcomer])
-    stage.pass(.seconds(10))
+    Self.receive(Self.otherVersion, on: &stage, seconds: 20)
     #expect(!stage.node.readinessState.isReadyInAnyWay, "two newcomers know nothing either")
     var member = Peer(3)
     member.stamp = Stamp(generation: 5, value: 7)
@@ -71,70 +73,27 @@ import Testing
     #expect(stage.node.readinessState == .ready(.synchronised), "its seeds are upgraded before it")
   }
 
-  @Test func `a node that went on alone stops, unless it holds a write`() {
+  @Test func `a node that went on alone stays ready, and says what it goes on without`() {
     var stage = Self.stage()
     stage.pass(.seconds(4))
+    let effects = Self.receive(Self.otherVersion, on: &stage)
+    #expect(effects.reports == [.goesOn(without: Obstacle(.version(9), Self.seed.address))])
     #expect(stage.node.readinessState == .ready(.alone))
-    var writer = stage
-    #expect(Self.reports(Self.receiveTwice(Self.otherVersion, on: &stage)) == [.version(9)])
-    #expect(stage.node.readinessState == .heldBack(Obstacle(.version(9), Self.seed.address)))
-    #expect(writer.handle(.setRequested(1, RequestID(1))).answers.count == 1)
-    #expect(Self.reports(Self.receiveTwice(Self.otherVersion, on: &writer)) == [])
-    #expect(writer.node.readinessState == .ready(.alone))
   }
 
-  @Test func `a value from the disk or from a client does not make a node ready beside seeds of another version`() {
+  @Test func `a node with a value from its disk or from a notify goes on beside seeds of another version`() {
     let kept = Stamp(generation: 7, value: 5)
     var restored = Stage(restored: kept) { $0.seeds = ["seed"] }
     _ = restored.handle(.resolved(seed: 0, [Self.seed.address], failure: nil))
     var notified = Self.stage()
+    Self.receive(Self.otherVersion, on: &notified)
     _ = notified.handle(.notified(kept, by: "client", RequestID(1)))
     for var stage in [restored, notified] {
-      #expect(Self.reports(Self.receiveTwice(Self.otherVersion, on: &stage)) == [.version(9)])
-      let obstacle = Obstacle(.version(9), Self.seed.address)
-      #expect(stage.handle(.setRequested(1, RequestID(2))).answers == [.notReady(.heldBack(obstacle))])
-      stage.pass(.seconds(60))
-      #expect(stage.node.readinessState == .heldBack(obstacle))
-      #expect(stage.node.stamp == kept)
+      Self.receive(Self.otherVersion, on: &stage, seconds: 2)
+      #expect(stage.node.readinessState == .starting)
+      Self.receive(Self.otherVersion, on: &stage, seconds: 1)
+      #expect(stage.node.readinessState == .ready(.alone) && stage.node.stamp == kept)
     }
-  }
-
-  @Test
-  func `a node that has its value from the disk, or has served for a while, goes on beside seeds of another cluster`() {
-    let other = Header(cluster: Hash.of("other")).bytes
-    func restored() -> Stage {
-      var stage = Stage(restored: Stamp(generation: 7, value: 5)) { $0.seeds = ["seed"] }
-      _ = stage.handle(.resolved(seed: 0, [Self.seed.address], failure: nil))
-      return stage
-    }
-    var early = restored()
-    #expect(Self.reports(Self.receiveTwice(other, on: &early)) == [])
-    var member = Peer(3)
-    member.vouches = false
-    member.isHeldBack = true
-    early.join([member])
-    early.pass(.seconds(10))
-    #expect(early.node.readinessState.isReadyInAnyWay)
-    var late = restored()
-    late.pass(.seconds(11))
-    #expect(Self.reports(Self.receiveTwice(Self.otherVersion, on: &late)) == [])
-    #expect(late.node.readinessState == .ready(.alone))
-  }
-
-  @Test func `a seed that was replaced at another address is no obstacle any more`() {
-    var stage = Self.stage()
-    _ = Self.receiveTwice(Self.otherVersion, on: &stage)
-    let new = Peer(2).address
-    _ = stage.handle(.resolved(seed: 0, [new], failure: nil))
-    stage.pass(.seconds(50))
-    _ = stage.handle(.resolved(seed: 0, [new], failure: nil))
-    #expect(!stage.node.readinessState.isReadyInAnyWay, "the name server may have left it out this time")
-    stage.pass(.seconds(11))
-    _ = stage.handle(.resolved(seed: 0, [new], failure: nil))
-    stage.pass(.seconds(2))
-    #expect(!stage.node.readinessState.isReadyInAnyWay, "the new one may be about to tell the value")
-    stage.pass(.seconds(2))
-    #expect(stage.node.readinessState == .ready(.alone))
   }
 
   @Test func `only seeds hold a node back, and the operator can turn that off`() {
@@ -150,7 +109,7 @@ import Testing
       told += alone.pass(.seconds(2)).reports
     }
     told.removeAll { if case .summary = $0 { true } else { false } }
-    #expect(told == [.ready(.alone), .goesOn(without: Obstacle(.version(9), Self.seed.address))])
+    #expect(told == [.goesOn(without: Obstacle(.version(9), Self.seed.address)), .ready(.alone)])
     #expect(alone.node.readinessState == .ready(.alone))
   }
 
@@ -159,26 +118,23 @@ import Testing
     let elsewhere = Peer(2).address
     let asked = Self.datagrams(stage.pass(.seconds(1)), to: Self.seed.address)
     let other = Header(cluster: Hash.of("other"))
-    for request in [[1, 2, 3], [], asked[0]] {
+    for request in [[1, 2, 3], []] as [[UInt8]] {
       _ = stage.handle(.received(other.answer(to: request), from: elsewhere))
     }
-    #expect(stage.node.readinessState == .starting, "one may be damaged, and the others answer nothing")
+    #expect(stage.node.readinessState == .starting, "these answer nothing")
     _ = stage.handle(.received(other.answer(to: asked[1]), from: elsewhere))
     #expect(stage.node.readinessState == .heldBack(Obstacle(.cluster, Self.seed.address)))
     // It is replaced by one that we understand, which advertises that other address.
-    let contact = stage.pass(.seconds(30)).sent(.join).last { $0.to == Self.seed.address }
+    let contact = stage.pass(.seconds(2)).sent(.join).last { $0.to == Self.seed.address }
     var replaced = Peer(2)
     replaced.vouches = false
     _ = stage.receive(.ack, from: replaced, source: Self.seed.address, nonce: contact?.message.nonce ?? 0)
-    stage.pass(.seconds(10))
+    stage.pass(.seconds(3))
     #expect(stage.node.readinessState.isReadyInAnyWay)
   }
 
-  @Test func `two headers that disagree may be damaged datagrams of our own cluster`() {
+  @Test func `a damaged datagram of our own cluster is no obstacle`() {
     var stage = Self.stage()
-    for version in UInt8(3)...9 {
-      _ = stage.handle(.received(Header(version: version, cluster: 0).bytes, from: Self.seed.address))
-    }
     var damaged = Wire.encode(Self.seed.message(.gossip), cluster: Stage.cluster)
     damaged[5] ^= 1
     for _ in 0..<2 { _ = stage.handle(.received(damaged, from: Self.seed.address)) }
@@ -188,34 +144,17 @@ import Testing
     #expect(stage.status.counters.dropped(.corrupted) == 2)
   }
 
-  @Test func `seeds of several versions are asked once, not in turns for ever`() {
-    var stage = Stage { $0.seeds = ["one", "two"] }
-    let others = [Self.seed, Peer(2)]
-    for (number, peer) in others.enumerated() {
-      _ = stage.handle(.resolved(seed: number, [peer.address], failure: nil))
-    }
-    var asked = 0
-    for _ in 0..<3 {
-      for (number, peer) in others.enumerated() where stage.node.readinessState == .starting {
-        let bytes = Header(version: UInt8(8 + number), cluster: Stage.cluster).bytes
-        asked += stage.handle(.received(bytes, from: peer.address)).sent(.join).count
-      }
-    }
-    #expect(asked == 1)
-    #expect(stage.node.readinessState == .heldBack(Obstacle(.version(8), Self.seed.address)))
-  }
-
-  @Test func `one datagram delays a node by three seconds at most, and has its seed contacted once more`() {
+  @Test func `an obstacle counts for ten seconds, and its seed is asked every second meanwhile`() {
     var stage = Self.stage()
+    var member = Peer(2)
+    member.vouches = false
+    stage.join([member])
     stage.pass(.milliseconds(2_900))
-    let effects = stage.handle(.received(Self.otherVersion, from: Self.seed.address))
-    #expect(effects.sent(.join).map(\.to) == [Self.seed.address])
-    stage.pass(.milliseconds(2_999))
-    #expect(stage.node.readinessState == .starting)
-    #expect(stage.handle(.setRequested(1, RequestID(1))).answers.isEmpty)
-    let later = stage.pass(.milliseconds(1))
-    #expect(stage.node.readinessState == .ready(.alone))
-    #expect(later.answers.count == 1)
+    Self.receive(Self.otherVersion, on: &stage)
+    #expect(stage.pass(.milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
+    #expect(stage.node.readinessState == .heldBack(Obstacle(.version(9), Self.seed.address)))
+    stage.pass(.milliseconds(1))
+    #expect(stage.node.readinessState == .ready(.synchronised))
   }
 
   @Test func `an obstacle is reported at once, and then more and more rarely`() {
@@ -226,7 +165,7 @@ import Testing
       if !Self.reports(effects).isEmpty { times.append(Int64(second)) }
       stage.pass(.seconds(1))
     }
-    #expect(times == [1, 11, 31, 71, 151, 311])
+    #expect(times == [0, 10, 30, 70, 150, 310])
   }
 
   @Test func `a seed of another version is reported as silent only once it is gone`() {
@@ -280,7 +219,7 @@ import Testing
     }
   }
 
-  /// With the last of the old nodes the value is gone, and everybody says that it goes on alone.
+  /// With the last of the old nodes the value is gone.
   @Test func `when all nodes are replaced one by one, no new one is ready until the last old one is gone`() {
     var harness = Self.clusterBeforeItsUpgrade()
     for name in Self.names.prefix(2) {
@@ -292,8 +231,7 @@ import Testing
     #expect(Self.names.prefix(2).allSatisfy { !harness[$0].readinessState.isReadyInAnyWay })
     harness.crash("c")
     harness.start("c", seeds: Self.names)
-    let log = harness.run(.seconds(10))
-    #expect(log.map(\.effect).reports.contains(.ready(.alone)))
+    harness.run(.seconds(10))
     for name in Self.names {
       #expect(harness[name].readinessState.isReadyInAnyWay, "\(name)")
       #expect(harness[name].stamp == .initial)
@@ -307,12 +245,22 @@ import Testing
     var seeds = [Peer(1), Peer(2)]
     for index in seeds.indices { seeds[index].vouches = false }
     stage.join([seeds[0]])
-    stage.pass(.seconds(10))
+    stage.pass(.seconds(5))
     #expect(stage.node.readinessState == .heldBack(Obstacle(.version(9), Peer(2).address)))
     stage.join([seeds[1]])
     #expect(stage.node.readinessState == .starting)
     stage.pass(.seconds(3))
-    #expect(stage.node.readinessState == .ready(.alone))
+    #expect(stage.node.readinessState == .ready(.synchronised))
+  }
+
+  @Test func `an obstacle counts again when a later one is gone`() {
+    var stage = Stage { $0.seeds = ["one", "two"] }
+    for number in 0..<2 { _ = stage.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
+    for number in [2, 1, 2, 2] { _ = stage.handle(.received(Self.otherVersion, from: Peer(number).address)) }
+    var replaced = Peer(2)
+    replaced.vouches = false
+    stage.join([replaced])
+    #expect(stage.node.readinessState == .heldBack(Obstacle(.version(9), Peer(1).address)))
   }
 
   @Test func `a node that waits for a held-back member goes on when that member is no longer held back`() {
@@ -330,12 +278,12 @@ import Testing
     #expect(ack.map(\.message.sender.isHeldBack) == [false])
     stage.answering = [member]
     stage.pass(.seconds(3))
-    #expect(stage.node.readinessState == .ready(.alone))
+    #expect(stage.node.readinessState == .ready(.synchronised))
   }
 
   @Test func `a node that a seed holds back says so in its datagrams, and a forged flag is ignored`() {
     var held = Self.stage()
-    _ = Self.receiveTwice(Self.otherVersion, on: &held)
+    Self.receive(Self.otherVersion, on: &held)
     let ack = held.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isHeldBack) == [true])
     var forged = Peer(4).message(.gossip)
@@ -355,20 +303,11 @@ import Testing
     newcomer.isHeldBack = true
     first.join([newcomer])
     alone.join([newcomer])
-    #expect(first.node.readinessState == .ready(.first))
-    #expect(alone.node.readinessState == .ready(.alone))
+    #expect(first.node.readinessState == .ready(.synchronised))
+    #expect(alone.node.readinessState == .ready(.synchronised))
     first.pass(.seconds(2))
     let ack = first.receive(.ping(target: Peer(0).address), from: newcomer, nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.vouches) == [true])
-  }
-
-  @Test func `many seeds of one other cluster confirm each other`() {
-    var stage = Stage { $0.seeds = (1...12).map { "seed\($0)" } }
-    for number in 0..<12 { _ = stage.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
-    for number in 1...2 {
-      _ = stage.handle(.received(Header(cluster: 1).bytes, from: Peer(number).address))
-    }
-    #expect(stage.node.readinessState == .heldBack(Obstacle(.cluster, Peer(2).address)))
   }
 
   @Test func `two clusters that name each other as seeds exchange a few bytes a second and nothing else`() {
@@ -388,10 +327,6 @@ import Testing
   private static func datagrams(_ effects: [Effect], to address: Address) -> [[UInt8]] {
     effects.compactMap { if case .send(let bytes, address) = $0 { bytes } else { nil } }
   }
-}
-
-extension [Effect] {
-  fileprivate var isReadinessUnchanged: Bool { !contains { if case .readiness = $0 { true } else { false } } }
 }
 
 extension ReadinessState {

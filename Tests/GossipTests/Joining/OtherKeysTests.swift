@@ -21,17 +21,17 @@ import Testing
   ) {
     var stage = Self.stage()
     stage.pass(.seconds(1))
-    for _ in 0..<2 { _ = stage.handle(.dropped(reason, from: Self.seed.address)) }
+    _ = stage.handle(.dropped(reason, from: Self.seed.address))
     let obstacle = Obstacle(why, Self.seed.address)
     #expect(stage.node.readinessState == .heldBack(obstacle))
     #expect(stage.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.heldBack(obstacle))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
-      stage.pass(.seconds(30))
+      stage.pass(.seconds(9))
       _ = stage.handle(.dropped(reason, from: Self.seed.address))
     }
     #expect(stage.node.readinessState == .heldBack(obstacle))
-    #expect(stage.node.counters.dropped(reason) == 22)
+    #expect(stage.node.counters.dropped(reason) == 21)
   }
 
   @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
@@ -45,28 +45,19 @@ import Testing
   }
 
   /// As when one of many has a wrong key, or somebody forges the address of a seed that is down.
-  @Test func `a node that understands one member does not wait for seeds with another key`() {
+  @Test(arguments: [false, true])
+  func `a member ends the wait for a seed with another key only if it vouches`(vouches: Bool) {
     var stage = Self.stage()
-    for _ in 0..<2 { _ = stage.handle(.dropped(.sealed, from: Self.seed.address)) }
-    #expect(stage.node.readinessState == .heldBack(Obstacle(.otherKey, Self.seed.address)))
+    _ = stage.handle(.dropped(.sealed, from: Self.seed.address))
     var other = Peer(2)
-    other.vouches = false
+    other.vouches = vouches
     stage.join([other])
     for _ in 0..<20 {
       stage.pass(.seconds(1))
       _ = stage.handle(.dropped(.sealed, from: Self.seed.address))
     }
-    #expect(stage.node.readinessState == .ready(.alone))
-  }
-
-  @Test func `a node stops waiting once the unreadable datagrams stop`() {
-    var stage = Self.stage()
-    for _ in 0..<2 { _ = stage.handle(.dropped(.sealed, from: Self.seed.address)) }
-    for _ in 0..<90 {
-      stage.pass(.seconds(1))
-      _ = stage.handle(.resolved(seed: 0, [Self.seed.address], failure: nil))
-    }
-    #expect(stage.node.readinessState == .ready(.alone))
+    let heldBack = ReadinessState.heldBack(Obstacle(.otherKey, Self.seed.address))
+    #expect(stage.node.readinessState == (vouches ? .ready(.synchronised) : heldBack))
   }
 
   /// A join is longer than the datagram that caused it, and the address may be forged.

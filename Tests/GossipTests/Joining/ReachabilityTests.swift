@@ -60,8 +60,17 @@ import Testing
     #expect(stage.status.addressProblem == .unreachable)
     #expect(stage.node.readinessState == .unreachable(.unreachable, by: Peer(1).address))
     #expect(stage.status.counters.addressNotices > 100)
-    // It takes writes all the same.
-    #expect(stage.handle(.setRequested(5, RequestID(1))).published.count == 1)
+  }
+
+  /// Members that do not list a node take no stamp from its datagrams.
+  @Test func `a node that no member reaches refuses writes until one does`() {
+    var stage = Self.stage()
+    _ = Self.refused(&stage, for: .seconds(4))
+    let refused = stage.handle(.setRequested(5, RequestID(1)))
+    #expect(refused.answers == [.notReady(.unreachable(.unreachable, by: Peer(1).address))])
+    #expect(stage.node.stamp == .initial)
+    stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
+    #expect(stage.handle(.setRequested(6, RequestID(2))).answers == [.accepted(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `a member's ping clears the address problem at once, and the node reports that`() {
@@ -195,6 +204,7 @@ import Testing
       effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
     }
     #expect(stage.node.readinessState == .starting)
+    #expect(said(stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))) == [])
     #expect(said(stage.pass(.seconds(4))) == [.ready(.alone)])
     #expect(said(stage.pass(.seconds(4))) == [])
     #expect(said(stage.handle(.leaveRequested)) == [.leaving])

@@ -5,8 +5,30 @@ import Testing
 @Suite struct ReadinessGateTests {
   private static let seed = Peer(1)
 
-  /// A node whose only seed is peer 1, or that has none.
+  /// A node with so many seeds, none of which has been looked up.
   private static func stage(seeds: Int) -> Stage { Stage { $0.seeds = (0..<seeds).map { "seed\($0)" } } }
+
+  /// A node whose only seed has just been looked up, and is silent.
+  private static func lookedUp(restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }) -> Stage {
+    var stage = Stage(restored: restored) {
+      $0.seeds = ["seed"]
+      change(&$0)
+    }
+    _ = stage.handle(.resolved(seed: 0, [seed.address], failure: nil))
+    return stage
+  }
+
+  /// A peer that still waits itself.
+  private static func newcomer(_ number: Int) -> Peer {
+    var peer = Peer(number)
+    peer.vouches = false
+    return peer
+  }
+
+  private static func expectReady(_ stage: inout Stage, _ readiness: Readiness, after milliseconds: Int) {
+    #expect(Self.readiness(stage.pass(.milliseconds(milliseconds - 1))) == [])
+    #expect(Self.readiness(stage.pass(.milliseconds(1))) == [readiness])
+  }
 
   private static func readiness(_ effects: [Effect]) -> [Readiness] {
     effects.reports.compactMap { if case .ready(let readiness) = $0 { readiness } else { nil } }
@@ -35,22 +57,15 @@ import Testing
     #expect(told.map(\.message.sender.vouches) == [true])
   }
 
-  /// Two newcomers must not start each other with (0, 42) while the seed that knows the value is slow.
-  @Test func `a node with seeds vouches for its value after 2.4 s, or after 1.5 s once it has met all of them`() {
-    var newcomer = Peer(1)
-    newcomer.vouches = false
-    for hasMetSeeds in [false, true] {
-      var stage = Self.stage(seeds: 1)
-      _ = stage.handle(.resolved(seed: 0, [Peer(hasMetSeeds ? 1 : 2).address], failure: nil))
-      stage.join([newcomer])
-      var vouches: [Bool] = []
-      for wait in [1_499, 1, 899, 1] {
-        stage.pass(.milliseconds(wait))
-        let acks = stage.receive(.ping(target: Peer(0).address), from: newcomer, nonce: 1).sent(.ack)
-        vouches += acks.map(\.message.sender.vouches)
-      }
-      #expect(vouches == [false, hasMetSeeds, hasMetSeeds, true])
+  /// Two newcomers must not start each other with (0, 42) while a node that knows the value is slow.
+  @Test func `a node with seeds vouches for its value after 3 s, even if it has met all of them`() {
+    var stage = Self.lookedUp()
+    stage.join([Self.newcomer(1)])
+    let vouches = [2_999, 1].flatMap { wait in
+      stage.pass(.milliseconds(wait))
+      return stage.receive(.ping(target: Peer(0).address), from: Self.newcomer(1), nonce: 1).sent(.ack)
     }
+    #expect(vouches.map(\.message.sender.vouches) == [false, true])
   }
 
   @Test func `a seed and a joiner that start together write on top of the surviving member's stamp`() {
@@ -73,37 +88,14 @@ import Testing
     for name in ["a", "b", "c"] { #expect(harness[name].stamp == Stamp(generation: 6, value: 77)) }
   }
 
-  @Test func `a node that is its own only seed is ready as soon as it meets itself`() throws {
-    var stage = Self.stage(seeds: 2)
-    #expect(stage.status.readiness == nil)
-    let contact = try #require(stage.handle(.resolved(seed: 0, [Peer(0).address], failure: nil)).sent(.join).first)
-    #expect(contact.to == Peer(0).address)
-    // Another process may have had our address first, so only meeting ourselves there proves anything.
-    let early = stage.handle(.resolved(seed: 1, [Peer(0).address], failure: nil))
-    #expect(Self.readiness(early) == [])
-    let bytes = Wire.encode(contact.message, cluster: Stage.cluster)
-    #expect(Self.readiness(stage.handle(.received(bytes, from: Peer(0).address))) == [.first])
-    #expect(stage.handle(.resolved(seed: 1, [Peer(0).address], failure: nil)).sent(.join).isEmpty)
-    let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.vouches) == [false])
-    #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-  }
-
-  @Test func `a node that met itself at one seed is ready as soon as the other's name leads there, too`() throws {
-    var stage = Self.stage(seeds: 2)
-    let contact = try #require(stage.handle(.resolved(seed: 0, [Peer(0).address], failure: nil)).sent(.join).first)
-    let bytes = Wire.encode(contact.message, cluster: Stage.cluster)
-    #expect(Self.readiness(stage.handle(.received(bytes, from: Peer(0).address))) == [])
-    #expect(Self.readiness(stage.handle(.resolved(seed: 1, [Peer(0).address], failure: nil))) == [.first])
-  }
-
-  @Test func `a node that meets itself behind another address of its own is ready`() throws {
+  /// A balanced address may lead to this node now, and to the cluster next time.
+  @Test(arguments: [Peer(0).address, Peer(77).address])
+  func `a node that is its own only seed waits like any other, and is then the first`(address: Address) throws {
     var stage = Self.stage(seeds: 1)
-    let alias = Address(ipv4: 0x0A01_0001, port: 7946)
-    let contact = try #require(stage.handle(.resolved(seed: 0, [alias], failure: nil)).sent(.join).first)
-    let bytes = Wire.encode(contact.message, cluster: Stage.cluster)
-    #expect(Self.readiness(stage.handle(.received(bytes, from: Peer(0).address))) == [.first])
-    #expect(stage.status.members.count == 1)
+    let contact = try #require(stage.handle(.resolved(seed: 0, [address], failure: nil)).sent(.join).first)
+    _ = stage.handle(.received(Wire.encode(contact.message, cluster: Stage.cluster), from: Peer(0).address))
+    Self.expectReady(&stage, .first, after: 3_000)
+    #expect(!stage.pass(.seconds(10)).reports.contains { if case .noSeedAnswered = $0 { true } else { false } })
   }
 
   @Test func `a node with seeds is ready at the first stamp from a ready peer, but not from a new one`() throws {
@@ -121,11 +113,70 @@ import Testing
     #expect(stage.node.stamp == peer.stamp)
   }
 
-  @Test func `a node whose seeds do not answer is ready after three seconds, alone`() {
-    var stage = Self.stage(seeds: 1)
-    #expect(Self.readiness(stage.pass(.milliseconds(2_999))) == [])
-    #expect(Self.readiness(stage.pass(.milliseconds(1))) == [.alone])
+  @Test(arguments: [nil, "no such host"])
+  func `a node waits for three seconds from the end of the slowest first look-up`(failure: String?) {
+    var stage = Self.stage(seeds: 2)
+    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
     #expect(Self.readiness(stage.pass(.seconds(10))) == [])
+    _ = stage.handle(.resolved(seed: 1, failure == nil ? [Peer(2).address] : [], failure: failure))
+    stage.pass(.seconds(1))
+    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
+    Self.expectReady(&stage, .alone, after: 2_000)
+    #expect(Self.readiness(stage.pass(.seconds(10))) == [])
+  }
+
+  @Test(arguments: [false, true]) func `a node waits for 30 s at most`(isLookedUp: Bool) {
+    var stage = Self.stage(seeds: 1)
+    stage.pass(.seconds(29))
+    if isLookedUp { _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)) }
+    Self.expectReady(&stage, .alone, after: 1_000)
+  }
+
+  @Test(arguments: [[], ["seed"]])
+  func `a node that holds generation 0 waits until it has met a majority`(seeds: [String]) {
+    var stage = Self.lookedUp { ($0.size, $0.seeds) = (5, seeds) }
+    #expect(stage.node.readinessState == .starting)
+    #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
+    let waited = stage.pass(.seconds(60))
+    #expect(waited.reports.count { $0 == .withoutMajority(met: 1, needed: 3) } == 1)
+    #expect(waited.answers == [.notReady(.withoutMajority(met: 1, needed: 3))])
+    stage.join([Self.newcomer(2)])
+    #expect(stage.handle(.setRequested(7, RequestID(2))).answers == [.notReady(.withoutMajority(met: 2, needed: 3))])
+    #expect(Self.readiness(stage.join([Self.newcomer(3)])) == [.synchronised])
+    // Readiness is never taken back.
+    stage.answering = []
+    stage.pass(.seconds(30))
+    #expect(stage.node.readinessState == .ready(.alone))
+  }
+
+  @Test func `a majority does not shorten the wait, and a member that vouches needs none`() {
+    var stage = Self.lookedUp { $0.size = 3 }
+    stage.join([Self.newcomer(2)])
+    Self.expectReady(&stage, .synchronised, after: 3_000)
+    var told = Self.lookedUp { $0.size = 5 }
+    #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
+  }
+
+  @Test func `a node needs no majority with a value, with --alone, or in a cluster of one`() {
+    let stages = [
+      Self.lookedUp(restored: Stamp(generation: 1, value: 7)) { $0.size = 3 },
+      Self.lookedUp { ($0.size, $0.startsAlone) = (3, true) }, Self.lookedUp { $0.size = 1 },
+    ]
+    for var stage in stages { Self.expectReady(&stage, .alone, after: 3_000) }
+    var notified = Self.lookedUp { $0.size = 3 }
+    notified.pass(.seconds(5))
+    let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
+    #expect(Self.readiness(effects) == [.alone])
+  }
+
+  @Test func `a ready node says what its value is worth at present, and reports only the first time`() {
+    var stage = Stage()
+    var effects = stage.join([Peer(1)])
+    stage.answering = []
+    effects += stage.pass(.seconds(20))
+    let said = effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
+    #expect(said == [.ready(.synchronised), .ready(.alone)] && Self.readiness(effects) == [])
+    #expect(stage.status.readiness == .alone)
   }
 
   @Test(arguments: [0, 1])
@@ -146,12 +197,22 @@ import Testing
     #expect(effects.published == [peer.stamp] + stamps)
   }
 
-  @Test func `a write that waits is accepted after 2.4 s if no seed answers, and later ones never wait`() {
-    var stage = Self.stage(seeds: 1)
+  @Test func `a write that waits is accepted after 3 s if no seed answers, and later ones never wait`() {
+    var stage = Self.lookedUp()
     #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-    #expect(stage.pass(.milliseconds(2_399)).answers.isEmpty)
+    #expect(stage.pass(.milliseconds(2_999)).answers.isEmpty)
     #expect(stage.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 1, value: 7))])
     #expect(stage.handle(.setRequested(8, RequestID(2))).answers == [.accepted(Stamp(generation: 2, value: 8))])
+  }
+
+  @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
+    var stage = Self.stage(seeds: 1)
+    for request in 1...2 as ClosedRange<UInt64> {
+      _ = stage.handle(.setRequested(7, RequestID(request)))
+      #expect(stage.pass(.milliseconds(3_999)).answers.isEmpty)
+      #expect(stage.pass(.milliseconds(1)).answers == [.notReady(.starting)])
+    }
+    #expect(stage.join([Peer(1)]).answers.isEmpty && stage.node.stamp == .initial)
   }
 
   @Test func `a stamp from a peer that is not ready releases no waiting write`() {

@@ -91,12 +91,12 @@ import Testing
     }
     #expect(Set(tried).isSuperset(of: addresses(1...250)))
     // If a name server lists different addresses each time, the node still tries only as many in a row as there is room
-    // for.
+    // for. After that it tries four at each look-up, at each turn, and each second because they are missing.
     for round in 1...50 {
       let others = addresses(round * 1000...round * 1000 + 250)
       tried += contacts(stage.handle(.resolved(seed: 0, others, failure: nil)) + stage.pass(.seconds(2)))
     }
-    #expect(tried.count > 1000 && tried.count < 1024 + 16 + 50 * 3 * 4, "\(tried.count)")
+    #expect(tried.count > 1000 && tried.count < 1024 + 16 + 50 * 5 * 4, "\(tried.count)")
     #expect(contacts(stage.handle(.resolved(seed: 0, addresses(1...250), failure: nil))).count == 4)
   }
 
@@ -148,7 +148,8 @@ import Testing
           _ = stage.handle(.received(Wire.encode(contact.message, cluster: Stage.cluster), from: contact.to))
         }
       }
-      #expect(stage.status.readiness == (others == 0 ? .first : nil))
+      stage.pass(.seconds(3))
+      #expect(stage.status.readiness == (others == 0 ? .first : .alone))
     }
   }
 

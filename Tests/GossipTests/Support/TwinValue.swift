@@ -50,7 +50,7 @@ struct TwinValue {
 
   /// "Refused above the effective clock plus one day."
   mutating func notified(_ generation: Int, _ value: Int, clock: Int) -> Bool {
-    if generation > clock + TwinValue.day { return false }
+    if generation > clock + TwinValue.day, (generation, value) > (self.generation, self.value) { return false }
     merge(generation, value)
     return true
   }

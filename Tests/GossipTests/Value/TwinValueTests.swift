@@ -161,7 +161,7 @@ private struct Difference: Error {}
     let stamp = Stamp(generation: UInt64(generation), value: 2)
     let answer = notified.handle(.notified(stamp, by: "client", RequestID(1)), at: now).answers
     #expect((answer == [.accepted(stamp)]) == twins[0].notified(generation, 2, clock: clock))
-    #expect((notified.counters.dropped(.notify) == 1) == (generation > clock + TwinValue.day))
+    #expect((notified.counters.dropped(.notify) == 1) == (answer != [.accepted(stamp)]))
     #expect(notified.stamp.generation == twins[0].generation)
     let accepted = written.handle(.setRequested(3, RequestID(1)), at: now).answers
     #expect((accepted == [.accepted(written.stamp)]) == twins[1].set(3, clock: clock))

@@ -138,6 +138,10 @@ import Testing
         + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a000f040a0000011f0a"
         + "000000000000007100a5255984")
     #expect(try Wire.decode(written, cluster: Hash.of("unum")) == message)
+    message.sender.storedHash = 0x7273
+    let longer = Wire.encode(message, cluster: Hash.of("unum"))
+    #expect(Self.hex(longer).dropLast(8).hasSuffix("0011040a0000011f0a0000000000000071727300"))
+    #expect(try Wire.decode(longer, cluster: Hash.of("unum")) == message)
   }
 
   @Test func `the answer to another version encodes to its golden bytes`() {

@@ -17,7 +17,7 @@ import Testing
     var (storing, telling) = (message, message)
     storing.sender.durability = .storing
     telling.sender.durability = .storing
-    telling.sender.storedGeneration = 5
+    (telling.sender.storedGeneration, telling.sender.storedHash) = (5, 7)
     return [message, storing, telling]
   }
 
@@ -61,7 +61,7 @@ import Testing
         var news = message
         news.body = .gossip
         // Nobody knows where it stands there.
-        news.sender.storedGeneration = nil
+        (news.sender.storedGeneration, news.sender.storedHash) = (nil, nil)
         let read = Self.read(message) { $0[Wire.kindOffset] = kind }
         #expect(read == (kind < 128 ? .success(news) : .failure(DecodeError(.unsupported))), "\(kind)")
       }
