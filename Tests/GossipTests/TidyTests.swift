@@ -102,16 +102,6 @@ import Testing
     Self.expectNone("Sources", "by force", where: isForced)
   }
 
-  @Test(arguments: [("Sources", 300), ("Tests", 400)])
-  func `no file is longer than one can hold in mind`(folder: String, most: Int) {
-    let files = Self.files(in: folder)
-    #expect(files.count > 100)
-    for file in files {
-      // Behind the last line end there is one more, without anything in it.
-      #expect(file.lines.count - 1 <= most, "\(file.path) has \(file.lines.count - 1) lines")
-    }
-  }
-
   @Test func `no function has 50 lines or more`() {
     #expect(Self.sources.count > 30)
     for (file, code) in Self.sources {

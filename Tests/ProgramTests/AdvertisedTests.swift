@@ -30,11 +30,12 @@ import Testing
     #expect(try await metric("unum_advertised_address_refusals_total", of: lost) ?? 0 >= 2)
     #expect(try await metric("unum_ready", of: lost) == 0)
     #expect(try await one.members() == ["one": "alive"])
-    // It logs that again, and serves all the same.
+    // It logs that again, and refuses writes, which no member would take from it.
     _ = try await eventually("the line once more") {
       lost.process.standardError.matches(of: /cannot reach us at our advertised address/).count > 1 ? true : nil
     }
-    #expect(try await lost.get("/set/7") == "7")
+    #expect(try await lost.get("/set/7") != "7")
+    #expect(try await lost.get("/get") == "42")
     #expect(try await readiness(of: one).hasSuffix(" 200"))
   }
 

@@ -24,7 +24,7 @@ import Testing
     let alive = ["one": "alive", "two": "alive", "three": "alive"]
     try await expect(alive, on: [one, two, three])
     // It has peers now, so it must not say that there are none.
-    #expect(try await one.get("/readyz") == "ready: started as the first node, with no other to join")
+    #expect(try await one.get("/readyz") == "ready: has the cluster's value")
     #expect(try await one.get("/set/5") == "5")
     try await expect("5", on: [one, two, three])
 

@@ -131,7 +131,7 @@ enum DatagramPlants {
     Plant("only a ready peer makes a node ready, and there is none", .readyInTheEnd, onlyIt: true) { bug in
       bug.settings = { host, settings in
         var settings = settings
-        if host == Plant.place { settings.joinTimeout = .seconds(3600) }
+        if host == Plant.place { (settings.joinTimeout, settings.lookUpTimeout) = (.seconds(3600), .seconds(3600)) }
         return settings
       }
       bug.plant(hearing: { event in event.retold { $0.sender.vouches = false } })

@@ -20,7 +20,7 @@ import Testing
   /// The greatest median and the greatest 99 % in seconds.
   private static func bounds(_ cause: Cause) -> (median: Double, most: Double) {
     switch cause {
-    case .heal: (0.6, 1.4)
+    case .heal: (0.3, 1.2)
     case .vanish: (1.3, 2.2)
     }
   }

@@ -135,7 +135,7 @@ enum ValuePlants {
     },
     Plant("a node with a disk looks after a while", .writesAreOnTop, for: .seconds(20), onDisk: true) { $0.hearLate() },
     Plant(
-      "a node is deaf in its first two seconds", .writesAreOnTop, under: [.crash, .writes], for: .seconds(30)
+      "a node is deaf in its first four seconds", .writesAreOnTop, under: [.crash, .writes], for: .seconds(30)
     ) { bug in
       var now = Instant(microseconds: 0)
       var started: Instant?
@@ -150,7 +150,7 @@ enum ValuePlants {
         return clock
       }
       bug.plant(hearing: { event in
-        let isYoung = started.map { now - $0 < .seconds(2) } ?? true
+        let isYoung = started.map { now - $0 < .seconds(4) } ?? true
         return isYoung && event.isReceived ? nil : event
       })
     },

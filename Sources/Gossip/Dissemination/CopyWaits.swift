@@ -35,6 +35,10 @@ struct CopyWaits: Equatable, Sendable {
   private var list: [Wait] = []
   /// What members have on their disks; only while somebody waits.
   private var disks = Disks()
+  /// When a member last became active. Only what members have said since then counts, so all that count were running
+  /// at the same time. Otherwise a node that restarts at a new address would count twice, until we notice that the old
+  /// one is dead.
+  private var joined = Instant(microseconds: 0)
   /// When the first wait times out.
   private var firstEnd = Instant.distantFuture
   /// When to check whether somebody has waited long enough: at once after news of a copy.
@@ -74,6 +78,9 @@ struct CopyWaits: Equatable, Sendable {
     firstEnd = now
   }
 
+  /// A member became active.
+  mutating func memberJoined(at now: Instant) { joined = now }
+
   /// A member answered a ping of ours.
   mutating func answered(at now: Instant) { budget.giveBack(at: now) }
 
@@ -102,7 +109,7 @@ struct CopyWaits: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     lookAt = .distantFuture
-    let copies = Copies(context, ancestry, disks, onOwnDisk: onOwnDisk)
+    let copies = Copies(context, ancestry, disks, onOwnDisk: onOwnDisk, since: joined)
     list = list.compactMap { wait in
       var wait = wait
       let isSuperseded = wait.isSuperseded(ancestry)
@@ -209,16 +216,14 @@ private struct Copies {
   private let majority: Int
   private let ancestry: Ancestry
   private let disks: Disks
-  /// When a member last joined or changed. Only what members have said since then counts, so all that count were
-  /// running at the same time. Otherwise a node that restarts at a new address would count twice, until we notice that
-  /// the old one is dead.
-  private var changed = Instant(microseconds: .min)
+  /// What members said before this time does not count (see `CopyWaits.joined`).
+  private let joined: Instant
   /// The stamps that members hold safely, greatest first, ours among them.
   private var held: [Stamp] = []
   private var stored: [Stamp] = []
 
-  init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?) {
-    (self.ancestry, self.disks) = (ancestry, disks)
+  init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?, since joined: Instant) {
+    (self.ancestry, self.disks, self.joined) = (ancestry, disks, joined)
     active = context.members.activeCount
     majority = context.majority ?? .max
     // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
@@ -226,9 +231,6 @@ private struct Copies {
       if ancestry.contains(onOwnDisk) == true { (held, stored) = ([onOwnDisk], [onOwnDisk]) }
     } else {
       held = [Stamp(generation: .max, value: .max)]
-    }
-    for index in 0..<context.members.count where context.members[index].isActive {
-      changed = max(changed, context.members[index].since)
     }
     for index in 0..<context.members.count {
       let member = context.members[index]
@@ -243,7 +245,7 @@ private struct Copies {
   /// What a member would still have after a power cut, if it has a disk; and what it holds, if not. Nil if that is a
   /// rival of our stamp, or unknown.
   private func safe(_ member: Member) -> Stamp? {
-    guard let heard = member.heard, heard >= changed else { return nil }
+    guard let heard = member.heard, heard >= joined else { return nil }
     guard member.durability != .inMemory else {
       return member.stamp.flatMap { ancestry.contains($0) == true ? $0 : nil }
     }

@@ -137,7 +137,7 @@ struct AddressBook: Equatable, Sendable {
 
   /// Our list is out of date: we contact everybody, as at the start.
   mutating func restart(at now: Instant) {
-    entryAt = now
+    (entryAt, reportAt, attempts) = (now, now + AddressBook.firstReport, 0)
     isJoining = !seeds.isEmpty
   }
 

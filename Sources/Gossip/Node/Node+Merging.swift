@@ -149,6 +149,7 @@ extension Node {
     probe.added(address, using: &generator)
     book.stopJoining()
     ticker.memberReturned()
+    copies.memberJoined(at: context.time)
     if let size = context.settings.size, context.members.activeCount == size + 1 {
       emit(.report(.sizeTooSmall(size: size)))
     }

@@ -116,9 +116,7 @@ extension Cluster {
       end(host)
     case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
     case .move(let host): move(host)
-    case .renumber(let host):
-      move(host)
-      hosts[host].isRenumbered = true
+    case .renumber(let host): renumber(host)
     case .detect(let host): bring(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
     case .pause(let host): pause(host)
     case .resume(let host): resume(host)
@@ -143,10 +141,7 @@ extension Cluster {
     case .upgrade(let host, let isUpgraded): hosts[host].speaksLaterVersion = isUpgraded
     case .impair(let id, let impairments): network.impair(id, impairments)
     case .worsen(let id, let conditions): network.worsen(id, conditions)
-    case .name(let naming): nameServer.naming = naming
-    case .loseNames(let id): nameServer.fallSilent(id)
-    case .slowNames(let id, let delay): nameServer.slowDown(id, to: delay)
-    case .misname(let id, let lie): nameServer.lie(id, lie)
+    case .name, .loseNames, .slowNames, .misname: disturbNames(action)
     case .end(let id): end(id)
     case .flood(let id, let host, let flood):
       floods.begin(id, of: host, flood)
@@ -245,6 +240,11 @@ extension Cluster {
     owners[hosts[host].slot] = nil
     hosts[host].slot = owners.count
     owners.append(host)
+  }
+
+  private mutating func renumber(_ host: Int) {
+    move(host)
+    hosts[host].isRenumbered = true
   }
 
   private mutating func pause(_ host: Int) {

@@ -178,6 +178,17 @@ extension Cluster {
 
   // MARK: Names
 
+  /// Whatever happens to the name server.
+  mutating func disturbNames(_ action: Action) {
+    switch action {
+    case .name(let naming): nameServer.naming = naming
+    case .loseNames(let id): nameServer.fallSilent(id)
+    case .slowNames(let id, let delay): nameServer.slowDown(id, to: delay)
+    case .misname(let id, let lie): nameServer.lie(id, lie)
+    default: break
+    }
+  }
+
   private mutating func lookUp(_ seed: Int, for host: Int) {
     let peers = hosts[host].seeds.indices.contains(seed) ? hosts[host].seeds[seed] : []
     let listed = nameServer.resolve(peers.map { hosts[$0].address })

@@ -122,7 +122,7 @@ package enum Setting: String, CaseIterable, Sendable {
     case .size: "How many nodes the cluster should have; a majority is more than half."
     case .notify: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."
     case .data: "Keep the value in this directory, so that it survives power cuts."
-    case .alone: "Start with 42 even without a majority, or if a seed is not understood."
+    case .alone: "Start even without a majority, or if a seed is not understood."
     case .allowedHost: "Host names that browsers may use for this node, besides its own."
     case .tokenFile: "Tokens that clients need, a scope and a token on each line."
     case .openNotify: "Accept /notify from anyone, even if there are tokens or keys."
