@@ -106,9 +106,9 @@ import Testing
         .memberForgotten(name: "n2", two),
         .init(.info, "Member: n2 10.0.0.2:7946 is forgotten: it was gone long enough")
       ),
-      (.ready(.synchronised), .init(.info, "Ready: a member told us the value")),
+      (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), .init(.info, "Ready: this is the first node")),
-      (.ready(.alone), .init(.warning, "Ready, alone: no ready member answered in time; still trying its seeds")),
+      (.ready(.alone), .init(.warning, "Ready, alone: no other member is active; still trying to reach them")),
       (
         .stalled(.milliseconds(1240)),
         .init(.warning, "This process did not run for 1.2 s; no member is suspected because of it")

@@ -310,13 +310,6 @@ class JudgeTest(unittest.TestCase):
         self.write(26.2, client.Refused())
         self.assertEqual(self.found, ["unready", "refused"])
 
-    def test_an_overwritten_write_is_neither_refused_nor_owed(self):
-        self.ask(1.0)
-        with mock.patch.object(client, "ask", return_value=(409, {}, "{}")), self.assertRaises(client.Overwritten) as caught:
-            client.write(None, 5)
-        self.write(20.0, caught.exception)
-        self.assertEqual((self.found, self.truth.acknowledged), ([], []))
-
 
 class FilesEngine(Engine):
     """Nodes that only read their files of keys. After each change it checks that all open what all others seal."""

@@ -24,10 +24,6 @@ class Refused(Unanswered):
     """There was an answer, but not to what was asked: another status, or something that makes no sense."""
 
 
-class Overwritten(Unanswered):
-    """The node took the write, and knows that another one has replaced it."""
-
-
 class Contradiction(Unanswered):
     """The answer says two things at once, so one of them is invented."""
 
@@ -99,9 +95,6 @@ def watch(address, seen, stays):
 def write(address, value):
     """Writes a value and returns the stamp that it was given."""
     status, _, text = ask(address, f"/set/{value}?format=json", method="POST", timeout=WRITE_TIMEOUT)
-    # No request of ours names a cluster, which is the other cause of this status.
-    if status == 409:
-        raise Overwritten(f"/set answered 409: {text[:80]!r}")
     if status != 200:
         raise Refused(f"/set answered {status}: {text[:80]!r}")
     try:

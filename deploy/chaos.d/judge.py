@@ -119,9 +119,6 @@ class Judge:
     def wrote(self, node, before, owed, value, answer, asked, now):
         """A write was answered with a stamp, or with an error. `before` is the node's state when it was asked."""
         is_settled = self.truth.view()[node].epoch == before.epoch
-        if isinstance(answer, client.Overwritten):
-            # Writers collide all the time. Nobody owes such a write, and `written` knows that it may be seen.
-            return
         if isinstance(answer, client.Unanswered):
             # Once a majority is within its reach, the node needs a moment to meet it.
             if self._is_outnumbered(node, self.truth.view(), owed, now) or (

@@ -143,9 +143,9 @@ package struct LogLines: Sendable {
 
   private func readyLine(_ readiness: Readiness) -> LogLine {
     switch readiness {
-    case .synchronised: LogLine(.info, "Ready: a member told us the value")
+    case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")
-    case .alone: LogLine(.warning, "Ready, alone: no ready member answered in time; still trying its seeds")
+    case .alone: LogLine(.warning, "Ready, alone: no other member is active; still trying to reach them")
     }
   }
 
@@ -182,7 +182,7 @@ package struct LogLines: Sendable {
   private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
     LogLine(
       .warning,
-      "Not ready: this node holds no written value, and has met \(met) of the \(needed) nodes that are a majority; start "
+      "Not ready: this node started without a value, and has met \(met) of the \(needed) nodes that are a majority; start "
         + "more nodes, or check --join, UDP and --size (--alone starts without a majority)")
   }
 

@@ -239,7 +239,7 @@ extension Notifier {
       case .success(let status):
         conclude(key, status == 200 ? .delivered : .rejected, connection)
         // A member that wants a token is as alive as one that takes the value.
-        if status == 401, case .member(let member) = key { report(.notifyDelivered(member)) }
+        if status == 401, case .member(let member) = key { report(.notifyDelivered(member, isTaken: false)) }
       case .failure(let error):
         connection.close()
         // After a timeout, we closed the connection ourselves.

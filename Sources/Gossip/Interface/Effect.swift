@@ -140,7 +140,7 @@ package enum ReadinessState: Equatable, Sendable {
   /// The value may be where we cannot read it, and nobody that we understand has vouched for a stamp. Can move to: any
   /// other.
   case heldBack(Obstacle)
-  /// It holds generation 0, and has met too few nodes to believe that nobody has written. Can move to: any other.
+  /// It started without a value, and has met too few nodes to believe that nobody has written. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
   /// Its disk failed, for this reason: it takes no writes until somebody restarts it, but keeps gossiping. Can move to:
   /// leaving.

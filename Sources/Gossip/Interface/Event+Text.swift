@@ -15,7 +15,7 @@ extension Event {
       failure.map { "seed \(seed): \($0)" }
         ?? "seed \(seed) is at \(addresses.map(\.description).joined(separator: " "))"
     case .connectionRefused(let member): "\(member) refuses connections"
-    case .notifyDelivered(let member): "\(member) answered the notify"
+    case .notifyDelivered(let member, _): "\(member) answered the notify"
     case .connectionEnded(let member): "the connection to \(member) ended"
     case .portAnswered(let member, let isOpen): "\(member) \(isOpen ? "accepts" : "refuses") a connection"
     case .copiesWanted(let stamp, _, _, let request): "request \(request.number): copies of \(stamp.inWords)"

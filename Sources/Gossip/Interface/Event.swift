@@ -18,8 +18,9 @@ package enum Event: Equatable, Sendable {
   case resolved(seed: Int, [Address], failure: String?)
   /// The member's HTTP port refused a connection: nothing listens there, so the process is most likely gone.
   case connectionRefused(Address)
-  /// The member answered our notify over HTTP, so its process runs. That excuses a suspect's silence once.
-  case notifyDelivered(Address)
+  /// The member answered our notify over HTTP, so its process runs. That excuses a suspect's silence once. It has
+  /// not taken the stamp if it wants a token or another signature.
+  case notifyDelivered(Address, isTaken: Bool = true)
   /// The connection to a member that we watch ended, and we did not close it.
   case connectionEnded(Address)
   /// The member's HTTP port accepted the connection that `Effect.dial` asked for, or refused it. If it does neither,

@@ -2,9 +2,9 @@
 // generation 1 and lose every one of them. So it waits, by one rule:
 //
 //   The wait ends when a member that has finished waiting itself (that vouches) tells us the value. Otherwise it ends
-//   three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that holds generation
-//   0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a way that we cannot
-//   understand, and, if the cluster has a size, until we have met a majority.
+//   three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that started with
+//   generation 0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a way
+//   that we cannot understand, and, if the cluster has a size, until we have met a majority.
 //
 // Otherwise an upgrade to another version of the protocol, a mistyped name or a dead name server would make the new
 // nodes ready with 42, one after the other, until the value is gone. A node without seeds has nobody to ask, so it
@@ -23,6 +23,9 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// Whether the wait is over. From then on the node takes writes, and newcomers may start from its stamp.
   private(set) var vouches = false
+  /// Whether the node started without a value. A notify does not change that: members post to the address of a dead
+  /// one, also if the new process there cannot understand them, and its writes would never get out.
+  private let knowsNothing: Bool
   /// When the wait ends if nothing holds us back; nil once that time has come.
   private var until: Instant?
   /// One for each node, the latest last: an upgrade replaces one seed after the other, and the value is gone only with
@@ -31,7 +34,9 @@ struct ReadinessGate: Equatable, Sendable {
   private var reportAt: Instant
   private var silence = ReadinessGate.usualSilence
 
-  init(at now: Instant, _ settings: Settings) {
+  /// - Parameter restored: the stamp that the node starts with.
+  init(restored: Stamp, at now: Instant, _ settings: Settings) {
+    knowsNothing = restored.generation == 0 && !settings.startsAlone
     until = now + (settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
     reportAt = now
   }
@@ -43,9 +48,9 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// Why the node is not ready; nil if it is.
-  func hindrance(holding stamp: Stamp, _ context: Context) -> ReadinessState? {
+  func hindrance(_ context: Context) -> ReadinessState? {
     guard !vouches else { return nil }
-    if knowsNothing(stamp, context) {
+    if knowsNothing {
       if let last = sightings.last, context.time < last.until { return .heldBack(last.obstacle) }
       if let needed = missingMajority(context) {
         return until == nil ? .withoutMajority(met: context.members.activeCount, needed: needed) : .starting
@@ -57,24 +62,20 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// When the wait is over, or its time is up.
-  func deadline(holding stamp: Stamp, _ context: Context) -> Instant {
+  func deadline(_ context: Context) -> Instant {
     guard !vouches else { return .distantFuture }
     if let until { return until }
-    guard knowsNothing(stamp, context) else { return context.time }
+    guard knowsNothing else { return context.time }
     return missingMajority(context) == nil ? sightings.last?.until ?? context.time : .distantFuture
   }
 
   /// The deadline has come.
-  mutating func advance(holding stamp: Stamp, _ context: Context, into outbox: inout Outbox) {
+  mutating func advance(_ context: Context, into outbox: inout Outbox) {
     until = nil
-    if deadline(holding: stamp, context) <= context.time { return endWait() }
-    if case .withoutMajority(let met, let needed) = hindrance(holding: stamp, context) {
+    if deadline(context) <= context.time { return endWait() }
+    if case .withoutMajority(let met, let needed) = hindrance(context) {
       outbox.report(.withoutMajority(met: met, needed: needed))
     }
-  }
-
-  private func knowsNothing(_ stamp: Stamp, _ context: Context) -> Bool {
-    stamp.generation == 0 && !context.settings.startsAlone
   }
 
   private func missingMajority(_ context: Context) -> Int? {
@@ -92,8 +93,8 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// We cannot learn the value from this node, which may know it.
-  mutating func met(_ obstacle: Obstacle, holding stamp: Stamp, _ context: Context, into outbox: inout Outbox) {
-    let waits = !vouches && knowsNothing(stamp, context) && !context.settings.seeds.isEmpty
+  mutating func met(_ obstacle: Obstacle, _ context: Context, into outbox: inout Outbox) {
+    let waits = !vouches && knowsNothing && !context.settings.seeds.isEmpty
     if waits {
       sightings.removeAll { $0.obstacle.node == obstacle.node }
       if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }

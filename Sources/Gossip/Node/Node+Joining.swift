@@ -110,7 +110,7 @@ extension Node {
   }
 
   private mutating func met(_ obstacle: Obstacle) {
-    readiness.met(obstacle, holding: register.stamp, context, into: &outbox)
+    readiness.met(obstacle, context, into: &outbox)
     flush()
   }
 
@@ -127,7 +127,7 @@ extension Node {
 
   /// What the value of a ready node is worth now; nil while the node waits for it.
   var presentReadiness: Readiness? {
-    guard readiness.hindrance(holding: register.stamp, context) == nil else { return nil }
+    guard readiness.hindrance(context) == nil else { return nil }
     return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
   }
 
@@ -136,7 +136,7 @@ extension Node {
     if leaving.isUnderWay { return .leaving }
     if let failure = writes.failure { return .notStoring(failure) }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
-    return presentReadiness.map { .ready($0) } ?? readiness.hindrance(holding: register.stamp, context) ?? .starting
+    return presentReadiness.map { .ready($0) } ?? readiness.hindrance(context) ?? .starting
   }
 
   /// Announces the readiness if it changed, and tells the writes that wait for it.

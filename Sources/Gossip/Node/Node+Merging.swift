@@ -247,7 +247,9 @@ extension Node {
   }
 
   /// A member answered our notify, so its process is running.
-  mutating func noteDeliveredNotify(to address: Address) {
+  mutating func noteDeliveredNotify(to address: Address, isTaken: Bool) {
+    // Anybody may have a dead member's address by now, and ask for a token there.
+    guard isTaken || context.isActive(address) else { return }
     ticker.delivered(to: address, context, into: &outbox)
     flush()
     suspicions.answeredNotify(address)

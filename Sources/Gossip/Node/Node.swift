@@ -101,7 +101,7 @@ package struct Node: Equatable, Sendable {
     admission = AdmissionControl(key: key.derived(for: 0), at: start, settings)
     antiEntropy = AntiEntropy(at: start, settings)
     book = AddressBook(seeds: settings.seeds.count, at: start)
-    readiness = ReadinessGate(at: start, settings)
+    readiness = ReadinessGate(restored: restored.stamp, at: start, settings)
     summaries = Summaries(at: start, settings)
     reachability = Reachability(at: start)
     skew = SkewWatch(at: start)
@@ -136,7 +136,7 @@ package struct Node: Equatable, Sendable {
       if book.hasLookedUpAll { readiness.lookedUp(at: context.time, context.settings) }
       announceReadiness()
     case .connectionRefused(let address): noteRefusedConnection(by: address)
-    case .notifyDelivered(let address): noteDeliveredNotify(to: address)
+    case .notifyDelivered(let address, let isTaken): noteDeliveredNotify(to: address, isTaken: isTaken)
     case .connectionEnded(let address): noteLostConnection(to: address)
     case .portAnswered(let address, let isOpen): notePort(at: address, isOpen: isOpen)
     case .copiesWanted(let stamp, let goal, let time, let request):
@@ -197,7 +197,7 @@ extension Node {
   @inline(__always)
   private func deadline(of timer: Timer) -> Instant {
     switch timer {
-    case .readiness: readiness.vouches ? .distantFuture : readiness.deadline(holding: register.stamp, context)
+    case .readiness: readiness.vouches ? .distantFuture : readiness.deadline(context)
     case .earlyWrites: writes.earlyDeadline
     case .disk: writes.diskDeadline
     case .leaving: leaving.deadline(context)
@@ -222,7 +222,7 @@ extension Node {
   private mutating func run(_ timer: Timer) {
     switch timer {
     case .readiness:
-      readiness.advance(holding: register.stamp, context, into: &outbox)
+      readiness.advance(context, into: &outbox)
       announceReadiness()
     case .earlyWrites: refuseEarlyWrites()
     case .disk: stopStoring("no answer for \(PendingWrites.diskTimeout.microseconds / 1_000_000) s")

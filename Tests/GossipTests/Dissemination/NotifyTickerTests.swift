@@ -82,6 +82,8 @@ import Testing
   @Test func `a dead member that answers notifies is reported more and more rarely, and stays listed`() {
     var stage = Self.bereaved(peers: 2)
     let report = Report.answersOnlyHTTP(name: "p1", Peer(1).address)
+    // Whoever asks for a token there may be anybody.
+    for _ in 0..<4 { #expect(stage.handle(.notifyDelivered(Peer(1).address, isTaken: false)).reports.isEmpty) }
     let reported = (1...9).filter { _ in
       stage.pass(.seconds(20))
       #expect(stage.handle(.notifyDelivered(Peer(2).address)).reports.isEmpty)

@@ -81,19 +81,20 @@ import Testing
     #expect(stage.node.readinessState == .ready(.alone))
   }
 
-  @Test func `a node with a value from its disk or from a notify goes on beside seeds of another version`() {
+  @Test
+  func `a node with a value from its disk goes on beside seeds of another version, and one from a notify does not`() {
     let kept = Stamp(generation: 7, value: 5)
     var restored = Stage(restored: kept) { $0.seeds = ["seed"] }
     _ = restored.handle(.resolved(seed: 0, [Self.seed.address], failure: nil))
     var notified = Self.stage()
     Self.receive(Self.otherVersion, on: &notified)
     _ = notified.handle(.notified(kept, by: "client", RequestID(1)))
-    for var stage in [restored, notified] {
-      Self.receive(Self.otherVersion, on: &stage, seconds: 2)
-      #expect(stage.node.readinessState == .starting)
-      Self.receive(Self.otherVersion, on: &stage, seconds: 1)
-      #expect(stage.node.readinessState == .ready(.alone) && stage.node.stamp == kept)
-    }
+    Self.receive(Self.otherVersion, on: &restored, seconds: 2)
+    #expect(restored.node.readinessState == .starting)
+    Self.receive(Self.otherVersion, on: &restored, seconds: 1)
+    #expect(restored.node.readinessState == .ready(.alone) && restored.node.stamp == kept)
+    Self.receive(Self.otherVersion, on: &notified, seconds: 5)
+    #expect(notified.node.readinessState.refusesWrites && notified.node.stamp == kept)
   }
 
   @Test func `only seeds hold a node back, and the operator can turn that off`() {

@@ -166,7 +166,8 @@ import Testing
     var notified = Self.lookedUp { $0.size = 3 }
     notified.pass(.seconds(5))
     let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
-    #expect(Self.readiness(effects) == [.alone])
+    // A notify is no substitute: whoever posts it may be out of reach for our writes.
+    #expect(Self.readiness(effects) == [] && notified.node.readinessState == .withoutMajority(met: 1, needed: 2))
   }
 
   @Test func `a ready node says what its value is worth at present, and reports only the first time`() {

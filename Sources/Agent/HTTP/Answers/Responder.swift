@@ -179,7 +179,10 @@ enum Responder {
       (false, "member \(member) finds another process at this node's advertised address (ADVERTISE_ADDR)")
     case .heldBack(let obstacle): (false, obstacle.inWords)
     case .withoutMajority(let met, let needed):
-      (false, "it holds no written value, and has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)")
+      (
+        false,
+        "it started without a value, and has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)"
+      )
     case .notStoring(let reason):
       (false, "its disk failed (\(reason)), so it takes no writes until it is restarted")
     case .leaving: (false, "leaving the cluster")
