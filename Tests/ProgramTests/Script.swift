@@ -110,10 +110,12 @@ struct Script {
       writeOnBothSides(one, other)
       if isNoticed { steps.append(.agree) }
     case 8:
-      // Nodes that hear but are not heard, or that have only HTTP, must end like those that have nothing. Until then,
-      // they may or may not hear of a write.
+      // Nodes that hear but are not heard, or that have only HTTP, are no members, but writes still get there. Notifies
+      // take seconds, so there the second writer waits for the first.
       steps.append(.agree)
-      writeOnBothSides(one, other)
+      write(one, times: 1 + generator.below(2))
+      if !isOneWay { steps.append(.agree) }
+      write(other, times: 1 + generator.below(2))
       if generator.chance(0.5) { steps.append(.agree) }
     default:
       // Kill and restart it behind the cut, where it knows only its own side, or nobody.
@@ -203,7 +205,7 @@ struct ScriptModel {
       nodes[node].generation += ahead
       nodes[node].value = value
     // A node that does not answer, or answers only notifies, is not a member, so every cut ends like a complete one.
-    // But its datagrams still bring the value where they arrive.
+    // But its datagrams and notifies still bring the value where they arrive.
     case .cut(let cut): apart = cut
     case .heal: apart = Cut(side: [])
     case .agree:
@@ -217,8 +219,10 @@ struct ScriptModel {
     }
   }
 
-  /// Datagrams that pass a cut in one direction carry the value of members that are known there.
+  /// Datagrams that pass a cut in one direction carry the value of members that are known there. So do notifies, in
+  /// both directions.
   private mutating func bringAcrossTheCut() {
+    if apart.sparesHTTP { for giver in answering { for other in answering { give(nodes[giver], to: other) } } }
     guard apart.isOneWay else { return }
     for giver in answering where !apart.side.contains(giver) {
       for other in answering where apart.side.contains(other) && nodes[other].met.contains(giver) {

@@ -128,7 +128,14 @@ enum DatagramPlants {
     Plant("the node stops without being asked", .lifeIsOrdered) { bug in
       bug.plant { event, effects in event == .timePassed ? effects + [.left(confirmed: 0)] : effects }
     },
-    Plant("only a ready peer makes a node ready, and there is none", .readyInTheEnd, onlyIt: true) { bug in
+    Plant("a node that works never says that it is ready", .readyInTheEnd, onlyIt: true) { bug in
+      bug.status = { host, status in
+        var status = status
+        if host == Plant.place { status.readiness = nil }
+        return status
+      }
+    },
+    Plant("only a ready peer makes a node ready, and there is none", .readyInTheEnd) { bug in
       bug.settings = { host, settings in
         var settings = settings
         if host == Plant.place { (settings.joinTimeout, settings.lookUpTimeout) = (.seconds(3600), .seconds(3600)) }
