@@ -87,7 +87,7 @@ enum Clients {
     (settings.reportSpacing, settings.mismatchGrace) = (.seconds(3600), .seconds(3600))
     let loopback = Address(ipv4: 0x7F00_0001, port: 0)
     let configuration = AgentConfiguration(
-      bind: loopback, http: loopback, advertise: loopback, name: "node", settings: settings)
+      bind: loopback, http: loopback, advertise: .literal(loopback), name: "node", settings: settings)
     return try await Agent.start(
       configuration: configuration, version: "0", udp: MultiThreadedEventLoopGroup(numberOfThreads: 1),
       http: MultiThreadedEventLoopGroup(numberOfThreads: 1),

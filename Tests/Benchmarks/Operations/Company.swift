@@ -20,7 +20,8 @@ enum Company {
     for number in 0..<count {
       let seeds = agents.first.map { ["127.0.0.1:\($0.datagramAddress.port)"] } ?? []
       let configuration = AgentConfiguration(
-        bind: loopback, http: loopback, advertise: loopback, name: "c\(number)", seeds: seeds, settings: slow())
+        bind: loopback, http: loopback, advertise: .literal(loopback), name: "c\(number)", seeds: seeds,
+        settings: slow())
       agents.append(
         try await Agent.start(
           configuration: configuration, version: "0", udp: udp, http: http,
