@@ -181,6 +181,21 @@ import Testing
     #expect(try #require(receipts(late).first).onDisk == 1)
   }
 
+  @Test func `a disk that returns at a new address does not count twice`() throws {
+    var stage = waiting(.count(3), within: .milliseconds(100))
+    var effects: [Effect] = []
+    for var peer in [Peer(1), Peer(9)] {
+      if stage.member(peer) == nil { effects += stage.join([peer], answering: false) }
+      peer.stamp = stamp(1, 5)
+      var message = peer.message(.gossip)
+      message.sender.durability = .stored
+      effects += stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+      effects += stage.pass(.milliseconds(50))
+    }
+    let receipt = try #require(receipts(effects).first)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.onDisk == 1)
+  }
+
   /// A client may wait for five minutes.
   @Test func `a member whose disk does not work is asked ten times a second, not a thousand times`() {
     var stage = waiting(.all)

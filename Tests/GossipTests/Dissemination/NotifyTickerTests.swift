@@ -69,6 +69,13 @@ import Testing
     #expect(Self.posts(to: Peer(1), stage.pass(.seconds(16))) == posts)
   }
 
+  @Test func `a dead member whose port refused is left alone for ten seconds`() {
+    var stage = Self.bereaved(peers: 2)
+    _ = stage.handle(.connectionRefused(Peer(1).address))
+    #expect(Self.posts(to: Peer(1), stage.pass(.milliseconds(9_999))) == 0)
+    #expect(Self.posts(to: Peer(1), stage.pass(.seconds(2))) == 1)
+  }
+
   @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
     var stage = Self.bereaved(peers: 2)
     var restarted = Peer(7)

@@ -73,6 +73,16 @@ import Testing
     #expect(effects.outcomes == [.copied] && effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
   }
 
+  @Test func `our own disk is no copy while it holds a greater rival`() {
+    var stage = Stage.settled(1) { $0.hasDisk = true }
+    stage.write(1)
+    stage.hear(Self.rival)
+    _ = stage.handle(.stored)
+    stage.hear(Self.ours.next(5))
+    #expect(stage.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).outcomes == [])
+    #expect((stage.handle(.stored) + stage.pass(.milliseconds(100))).outcomes == [.copied])
+  }
+
   /// What a node with a disk says while it stores the second write, when the disk has the first.
   private static func says(stored: Write, storing: Write) throws -> Message {
     var stage = Stage.settled(1) { $0.hasDisk = true }

@@ -133,6 +133,16 @@ import Testing
     for _ in 0..<20 { #expect(stage.pass(.seconds(1)).sent(.join, to: Peer(1).address).count == 1) }
   }
 
+  @Test func `an address that a seed's name no longer has is no missing seed`() {
+    var stage = Stage { $0.seeds = ["service"] }
+    stage.join([Peer(2)])
+    for (listed, isMissing) in [([Peer(1), Peer(2)], true), ([Peer(2)], false)] {
+      _ = stage.handle(.resolved(seed: 0, listed.map(\.address), failure: nil))
+      stage.pass(.seconds(1))
+      #expect(stage.node.book.knowsOthers(stage.node.context) == isMissing)
+    }
+  }
+
   @Test func `another address of an active member is no missing seed, until that member dies`() throws {
     let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
     var stage = Stage(lastSeen: lost) { $0.seeds = ["service"] }

@@ -18,6 +18,20 @@ import Testing
     #expect(Self.accusations(stage.pass(.seconds(20))) == [])
   }
 
+  /// A join may come through a seed's address, while the one that we advertise leads nowhere.
+  @Test func `a node that hears only joins accuses no other member`() {
+    var stage = Stage.settled(3)
+    stage.pass(.milliseconds(10))
+    stage.answering = []
+    var effects: [Effect] = []
+    for _ in 0..<50 {
+      effects += stage.receive(.join, from: Peer(1), nonce: 1, padded: Wire.introductionSize)
+      effects += stage.pass(.milliseconds(200))
+    }
+    #expect(effects.changes(of: Peer(2)).contains(.suspect))
+    #expect(Self.accusations(effects).allSatisfy { $0.address == Peer(1).address })
+  }
+
   @Test func `a node that hears again does not spread what it thought while it was deaf`() {
     var stage = Stage.settled(3)
     stage.pass(.milliseconds(10))

@@ -98,6 +98,15 @@ import Testing
     #expect(!again.isEmpty)
   }
 
+  @Test func `a node that moves leaves its address problem behind`() {
+    var stage = Self.stage()
+    _ = Self.refused(&stage, for: .seconds(4))
+    #expect(stage.status.addressProblem == .unreachable)
+    _ = stage.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
+    #expect(stage.status.addressProblem == nil)
+    #expect(stage.handle(.setRequested(6, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 6))])
+  }
+
   @Test func `an address problem ends half a minute after the last notice`() {
     var stage = Self.stage()
     _ = Self.refused(&stage, for: .seconds(4))

@@ -157,6 +157,13 @@ import Testing
     #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
   }
 
+  /// It may lose the majority again, and readiness is never taken back.
+  @Test func `a node without seeds that has met a majority is not ready before its wait is over`() {
+    var stage = Stage { $0.size = 3 }
+    #expect(Self.readiness(stage.join([Self.newcomer(2)])) == [])
+    Self.expectReady(&stage, .synchronised, after: 1_500)
+  }
+
   @Test func `a node needs no majority with a value, with --alone, or in a cluster of one`() {
     let stages = [
       Self.lookedUp(restored: Stamp(generation: 1, value: 7)) { $0.size = 3 },
