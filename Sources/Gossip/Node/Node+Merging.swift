@@ -212,7 +212,8 @@ extension Node {
   private mutating func beginSuspicion(
     of claim: Record, _ accusation: Suspicions.Accusation, because reason: Reason
   ) {
-    guard let index = context.members.index(of: claim.address) else { return }
+    // After a move, our address may be that of a member which a probe or a sentinel still has in mind.
+    guard claim.address != context.ourselves, let index = context.members.index(of: claim.address) else { return }
     suspicions.begin(
       of: context.members[index], incarnation: claim.incarnation, accusation, context, using: &generator)
     counters.count(.suspicion)

@@ -89,6 +89,15 @@ import Testing
     #expect(!log.map(\.effect).reports.contains { if case .refuted = $0 { true } else { false } })
   }
 
+  @Test(arguments: 1...5)
+  func `a node that moves to the address of a former member does not suspect itself`(member: Int) {
+    var stage = Stage.settled(5)
+    stage.answering = []
+    _ = stage.handle(.moved(to: Identity(address: Peer(member).address, name: "self", httpPort: 8080)))
+    #expect(stage.pass(.seconds(20)).changes(of: Peer(member)).isEmpty)
+    #expect(stage.own.state == .alive)
+  }
+
   @Test func `a node does not move to its own address, to an unusable one, or while it leaves`() {
     var stage = Stage.settled(2)
     for address in [Peer(0).address, Address(ipv4: 0, port: 7946)] {
