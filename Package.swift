@@ -25,9 +25,9 @@ let isFuzzing = Context.environment["UNUM_FUZZ"] != nil
 /// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
 /// library.
 let fuzzed: [Target.Dependency] = [
-  "Agent",
-  "Gossip",
-  "unum",
+  "Unum",
+  "UnumCore",
+  "UnumCLI",
   .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
   .product(name: "NIOCore", package: "swift-nio"),
   .product(name: "NIOEmbedded", package: "swift-nio"),
@@ -47,7 +47,7 @@ let package = Package(
   name: "unum",
   // Only macOS has versions to name. This one has `Span`; nobody has tried Unum there yet.
   platforms: [.macOS("26.0")],
-  products: [.executable(name: "unum", targets: ["unum"])],
+  products: [.executable(name: "unum", targets: ["UnumCLI"])],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
@@ -56,20 +56,27 @@ let package = Package(
     // the next. To move on, raise this and run `.ci/run tests counters`. If nodes cannot send, the tests fail; if they
     // have to send another way, the counters fail.
     .package(url: "https://github.com/apple/swift-nio", .upToNextMinor(from: "2.101.2")),
+    .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
+    .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
+    .package(url: "https://github.com/apple/swift-nio-extras", from: "1.20.0"),
+    .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
+    .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
   ],
   targets: [
-    .target(name: "Gossip", exclude: ["README.md"], swiftSettings: strict + optimised),
+    .target(name: "UnumCore", exclude: ["README.md"], swiftSettings: strict + optimised),
     .target(
-      name: "Simulation", dependencies: ["Gossip"], exclude: ["README.md"], swiftSettings: strict + optimised),
+      name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
     .systemLibrary(name: "CMalloc"),
-    .target(name: "Platform", dependencies: ["CMalloc", "Gossip"], swiftSettings: strict),
     .target(
-      name: "Agent",
+      name: "Unum",
       dependencies: [
-        "Gossip",
-        "Platform",
+        "UnumCore",
+        "CMalloc",
         .product(name: "Crypto", package: "swift-crypto"),
+        .product(name: "Hummingbird", package: "hummingbird"),
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
+        .product(name: "SystemPackage", package: "swift-system"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
         .product(name: "NIOCore", package: "swift-nio"),
@@ -85,12 +92,11 @@ let package = Package(
       swiftSettings: strict
     ),
     .executableTarget(
-      name: "unum",
+      name: "UnumCLI",
       dependencies: [
-        "Agent",
-        "Gossip",
-        "Platform",
-        "Simulation",
+        "Unum",
+        "UnumCore",
+        "UnumSimulation",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOCore", package: "swift-nio"),
@@ -100,19 +106,18 @@ let package = Package(
       ],
       swiftSettings: strict
     ),
-    .testTarget(name: "GossipTests", dependencies: ["Gossip"], exclude: ["Scenarios"], swiftSettings: strict),
+    .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
-      name: "SimulationTests",
+      name: "UnumSimulationTests",
       dependencies: [
-        "Agent", "Gossip", "Simulation", .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
+        "Unum", "UnumCore", "UnumSimulation", .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
       ],
       exclude: ["LEDGER.md"], swiftSettings: strict),
     .testTarget(
-      name: "AgentTests",
+      name: "UnumTests",
       dependencies: [
-        "Agent",
-        "Gossip",
-        "Platform",
+        "Unum",
+        "UnumCore",
         .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
         .product(name: "NIOCore", package: "swift-nio"),
@@ -125,9 +130,9 @@ let package = Package(
       swiftSettings: strict
     ),
     .testTarget(
-      name: "ProgramTests",
+      name: "UnumCLITests",
       dependencies: [
-        "unum", "Agent", "Gossip", "Platform", "Simulation",
+        "UnumCLI", "Unum", "UnumCore", "UnumSimulation",
         .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
         .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
       ],
@@ -145,11 +150,11 @@ if isFuzzing {
   // A program cannot be linked into another, so the fuzzer takes only the part of `unum` that reads options, as a
   // library.
   package.products = [.executable(name: "fuzz", targets: ["fuzz"])]
-  package.targets.removeAll { $0.name == "unum" || $0.type == .test }
+  package.targets.removeAll { $0.name == "UnumCLI" || $0.type == .test }
   package.targets += [
     .target(
-      name: "unum",
-      dependencies: ["Agent", "Gossip", "Platform", .product(name: "Logging", package: "swift-log")],
+      name: "UnumCLI",
+      dependencies: ["Unum", "UnumCore", .product(name: "Logging", package: "swift-log")],
       sources: ["Configuration"], swiftSettings: strict),
     .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(
@@ -166,8 +171,8 @@ if isCounting {
     .executableTarget(
       name: "operations",
       dependencies: [
-        "Agent",
-        "Gossip",
+        "Unum",
+        "UnumCore",
         .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOPosix", package: "swift-nio"),
       ],
@@ -175,8 +180,8 @@ if isCounting {
 }
 
 if isSanitized {
-  package.targets.removeAll { ["GossipTests", "SimulationTests"].contains($0.name) }
-  package.targets.first { $0.name == "ProgramTests" }?.sources = [
+  package.targets.removeAll { ["UnumCoreTests", "UnumSimulationTests"].contains($0.name) }
+  package.targets.first { $0.name == "UnumCLITests" }?.sources = [
     "AdvertisedTests", "ClusterTests", "CommandTests", "HealthTests", "OpenFilesTests", "SignalTests",
     "SimulateTrialsTests",
     // What these use.

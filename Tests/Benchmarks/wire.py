@@ -1,4 +1,4 @@
-"""Enough of version 2 of the wire format to lie in it. `Sources/Gossip/Wire/Wire.swift` describes all of it."""
+"""Enough of version 2 of the wire format to lie in it. `Sources/UnumCore/Wire/Wire.swift` describes all of it."""
 
 import os
 import random

@@ -95,11 +95,11 @@ def quickest(file):
     second, and all tests a minute. `Detection/Sentinels.swift` has `SentinelTests`. They must hold without a mutant when they run
     alone (`run`)."""
     part = file.rsplit("/", 1)[-1].removesuffix(".swift").removesuffix("s")
-    return rf"GossipTests\.({part}\w*|Transcript)Tests"
+    return rf"UnumCoreTests\.({part}\w*|Transcript)Tests"
 
 
 def judge(number, tests, trials, count, file=None):
-    for chosen in [quickest(file), "GossipTests"] if file else ["GossipTests"]:
+    for chosen in [quickest(file), "UnumCoreTests"] if file else ["UnumCoreTests"]:
         if why := by_tests(tests, number, chosen):
             return Verdict("tests", why)
     why, came_to = by_trials(trials, count, number)

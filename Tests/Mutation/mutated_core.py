@@ -13,8 +13,8 @@ from schemata import Copy
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / ".build-mutation"
 INVALID = BUILD / "invalid.txt"
-GOSSIP = ROOT / "Sources" / "Gossip"
-CORE = BUILD / "Gossip"
+GOSSIP = ROOT / "Sources" / "UnumCore"
+CORE = BUILD / "UnumCore"
 NUMBER = BUILD / "MutantNumber"
 
 # Read once, before anything else runs: each trial asks for it thousands of times, so it must be a word of memory.
@@ -50,7 +50,7 @@ def write_core(copy):
 
 def compiler(folder, *options):
     """The command that compiles a copy of the core, with the language features that the package turns on."""
-    command = ["swiftc", "-wmo", "-module-name", "Gossip", "-parse-as-library", "-suppress-warnings", "-swift-version", "6"]
+    command = ["swiftc", "-wmo", "-module-name", "UnumCore", "-parse-as-library", "-suppress-warnings", "-swift-version", "6"]
     command += ["-package-name", "unum", "-I", str(NUMBER)]
     for feature in re.findall(r'enableUpcomingFeature\("(\w+)"\)', (ROOT / "Package.swift").read_text()):
         command += ["-enable-upcoming-feature", feature]
@@ -128,7 +128,7 @@ def build(say):
 def link(products, name, objects, output):
     """Links a product as the package manager has linked it, but with the core that is compiled in the folder `objects`."""
     listed = (products / f"{name}.product" / "Objects.LinkFileList").read_text().split("\n")
-    others = [path for path in listed if path and "/Gossip.build/" not in path]
+    others = [path for path in listed if path and "/UnumCore.build/" not in path]
     if not 0 < len(others) < len(listed) - 1:
         raise SystemExit(f"{name} is not linked from the core's objects and others")
     files = objects / f"{name}.objects"

@@ -1,5 +1,5 @@
 """Opens sealed datagrams, in another language and with another library than the program. The format is described in
-Sources/Gossip/Seal/SealedDatagram.swift, and what keys are derived for in Sources/Agent/Seal/ClusterKey.swift.
+Sources/UnumCore/Seal/SealedDatagram.swift, and what keys are derived for in Sources/Unum/Seal/ClusterKey.swift.
 """
 
 import struct

@@ -24,7 +24,7 @@ from proxy import enter, expect, network
 from replays import ATTACKER, HOPS, check_replays
 from waiting import eventually
 
-SWIFT_TESTS = pathlib.Path(__file__).resolve().parents[1] / "AgentTests" / "SealTests.swift"
+SWIFT_TESTS = pathlib.Path(__file__).resolve().parents[1] / "UnumTests" / "SealTests.swift"
 # Long numbers, so that random bytes do not contain them.
 VALUES = [0x5EA1_0000_DA7A_0001, -0x5EA1_0000_DA7A_0002, 0x5EA1_0000_DA7A_0003]
 # Numbers of Linux that Python has no names for.

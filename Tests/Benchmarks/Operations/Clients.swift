@@ -5,11 +5,11 @@
 // include the client itself, a few hundred instructions around two system calls. Rejected: an embedded channel, which
 // leaves out the event loop and the socket, half of the work.
 
-import Agent
 import Glibc
-import Gossip
 import Logging
 import NIOPosix
+import Unum
+import UnumCore
 
 /// Runs a node and sends it requests.
 enum Clients {

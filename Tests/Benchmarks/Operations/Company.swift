@@ -4,11 +4,11 @@
 // tickers: they answer everything at once, but seldom ask. Rejected: sockets that only repeat acks, which would have to
 // fake a list of members for the measured node to learn.
 
-import Agent
 import Glibc
-import Gossip
 import Logging
 import NIOPosix
+import Unum
+import UnumCore
 
 enum Company {
   /// Starts this many nodes, prints the address of the first one, and runs until standard input ends.

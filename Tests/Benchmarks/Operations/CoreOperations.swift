@@ -4,7 +4,7 @@
 // The node's own tickers are set to an hour, so that the counts do not include probes that happen to fall between two
 // operations. Each operation must have its effects, or the cheapest node would be one that does nothing.
 
-import Gossip
+import UnumCore
 
 /// A node among members that say what this code makes them say.
 struct CoreOperations {

@@ -1,7 +1,7 @@
 // What a seal costs: a datagram as two members exchange it, with real cryptography.
 
-import Agent
-import Gossip
+import Unum
+import UnumCore
 
 /// Seals and opens datagrams.
 enum Seals {

@@ -4,7 +4,7 @@
 // beyond the end read as zero, so any prefix of an input is an input. Values that the code compares against (a clock, a
 // ceiling, a power of two) are choices, because eight random bytes would never hit them.
 
-@testable import Gossip
+@testable import UnumCore
 
 struct FuzzInput {
   private var bytes: ArraySlice<UInt8>

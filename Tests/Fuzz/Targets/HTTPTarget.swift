@@ -8,8 +8,8 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
 
-@testable import Agent
-@testable import Gossip
+@testable import Unum
+@testable import UnumCore
 
 /// The fuzz target `http`.
 enum HTTPTarget {

@@ -1,6 +1,6 @@
 // What must hold for one node after each event, whoever lies to it.
 
-@testable import Gossip
+@testable import UnumCore
 
 /// The rules, and what they remember of a node's past.
 struct NodeRules {

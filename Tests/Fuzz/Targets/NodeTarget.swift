@@ -4,7 +4,7 @@
 // Checksums and the cluster's hash are correct, and answers carry the nonces of requests, or no input would ever get
 // in. The simulation checks a cluster of honest nodes on a bad network; this is one node among liars.
 
-@testable import Gossip
+@testable import UnumCore
 
 /// The fuzz target `node`.
 enum NodeTarget {

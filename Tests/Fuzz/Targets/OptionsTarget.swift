@@ -1,10 +1,10 @@
 // Options and addresses: lines of `option=value` or `VARIABLE=value`, as people write them, and every way in which the
 // program reads an address from text.
 
-import Agent
-import Gossip
+import Unum
+import UnumCore
 
-@testable import unum
+@testable import UnumCLI
 
 /// The fuzz target `options`.
 enum OptionsTarget {

@@ -1,6 +1,6 @@
 // Lists of members that travel in pages, and claims that wait to be relayed.
 
-@testable import Gossip
+@testable import UnumCore
 
 /// The fuzz target `pages`.
 enum PagesTarget {

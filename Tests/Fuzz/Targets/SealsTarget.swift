@@ -1,8 +1,8 @@
 // Secrets: sealed datagrams that are right, changed or invented, and the fields in which clients send tokens.
 
-import Gossip
+import UnumCore
 
-@testable import Agent
+@testable import Unum
 
 private typealias Node = Seal<ClusterKey>
 

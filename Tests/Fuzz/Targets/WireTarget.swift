@@ -1,6 +1,6 @@
 // The datagram's decoder and encoder alone.
 
-@testable import Gossip
+@testable import UnumCore
 
 /// The fuzz targets `decoder` and `roundtrip`.
 enum WireTarget {

@@ -1,0 +1,74 @@
+// The node, and the state that shares its lock.
+
+import UnumCore
+
+/// Everything that the node's lock guards.
+struct AgentCore {
+  /// What is left to do after the lock is released.
+  struct Outcome {
+    var effects: [Effect] = []
+    /// `Node.retractions` at that time.
+    var retractions: UInt64 = 0
+    /// Whether the member list changed.
+    var changedMembers = false
+    /// Whether the event was an answer to a request of this node.
+    var heardAnswer = false
+    /// Whether the timer would fire too late for the new deadline.
+    var mustArm = false
+
+    /// Removes the answer to this request from the effects, if it is among them.
+    mutating func takeAnswer(to request: RequestID) -> Answer? {
+      for index in effects.indices {
+        guard case .answer(request, let answer) = effects[index] else { continue }
+        effects.remove(at: index)
+        return answer
+      }
+      return nil
+    }
+  }
+
+  /// A client that waits for an answer.
+  struct Client: Sendable {
+    let answer: @Sendable (Answer) -> Void
+    /// Whether the log shows an accepted stamp as written here.
+    let isWrite: Bool
+  }
+
+  /// The node; nil before the start.
+  var node: Node?
+  /// Whether the node has ended. It then handles no more events, but can still be queried.
+  var isOver = false
+  /// When the timer fires, or will fire once it is set.
+  var armed = Instant.distantFuture
+  var lastRequest: UInt64 = 0
+  var recorder: Recorder
+  /// Requests that are not answered yet.
+  var waiting: [RequestID: Client] = [:]
+
+  /// The node and its recent past, for a replay beside it. Nil before the node exists, or if nothing is recorded.
+  mutating func copy(at now: Instant) -> (node: Node, past: Recorder)? {
+    guard recorder.isOn, let node else { return nil }
+    let past = recorder
+    recorder.begin(node, at: now)
+    return (node, past)
+  }
+
+  /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
+  /// lock, so that the node never sees it go backwards.
+  mutating func handle(_ event: Event, _ clocks: Clocks, moreFollow: Bool = false) -> Outcome? {
+    // Do not compare the node with nil here: that copies it, at each event.
+    guard !isOver else { return nil }
+    let now = clocks.now()
+    if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
+    recorder.note(event, at: now, moreFollow: moreFollow)
+    guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
+    var outcome = Outcome(
+      effects: effects, retractions: node?.retractions ?? 0, changedMembers: node?.changedMembers ?? false,
+      heardAnswer: node?.heardAnswer ?? false)
+    if !moreFollow, let deadline = node?.nextDeadline, deadline < armed {
+      armed = deadline
+      outcome.mustArm = true
+    }
+    return outcome
+  }
+}

@@ -1,0 +1,60 @@
+// What clients see without asking the node.
+//
+// It has its own lock, which is held only for nanoseconds, so that `/get` never waits for the protocol. The price is
+// that two threads may carry out effects in a different order than the node decided. Each rule here deals with that.
+
+import Logging
+import UnumCore
+
+/// The value and the readiness as last published.
+struct PublishedState {
+  private(set) var stamp = Stamp.initial
+  private(set) var readiness = ReadinessState.starting
+  /// `Node.retractions` when the last retraction was published.
+  private var retractions: UInt64 = 0
+  /// The last lines of the log, oldest first.
+  private(set) var lines: [LoggedLine] = []
+  /// Listeners that are each called once, at the next change.
+  private var listeners: [@Sendable () -> Void] = []
+
+  /// Publishes a stamp that the node held after this number of retractions. This merges, because an older stamp may
+  /// come later; a stamp from before a published retraction comes too late.
+  /// - Returns: whether that changed anything.
+  @discardableResult
+  mutating func publish(_ stamp: Stamp, retractions: UInt64) -> Bool {
+    guard self.stamp < stamp, self.retractions <= retractions else { return false }
+    self.stamp = stamp
+    return true
+  }
+
+  /// Publishes what the node holds now, even though it is less than what was published.
+  mutating func retract(to stamp: Stamp, retractions: UInt64) {
+    self.stamp = stamp
+    self.retractions = retractions
+  }
+
+  /// Publishes the node's readiness. A stop shows at once, before the node hears of it, and is final.
+  mutating func show(_ readiness: ReadinessState) {
+    if self.readiness != .leaving { self.readiness = readiness }
+  }
+
+  /// Keeps a line of the log for a while.
+  mutating func add(_ line: LogLine, at wall: UInt64) {
+    let number = (lines.last?.number ?? 0) + 1
+    if lines.count == PublishedState.keptLines { lines.removeFirst() }
+    lines.append(LoggedLine(number: number, time: wall, level: line.level.rawValue, message: line.message))
+  }
+
+  /// As many lines as a page shows. That is enough for a whole partition of a typical cluster; more would only take
+  /// memory.
+  private static let keptLines = 100
+
+  mutating func atNextChange(_ wake: @escaping @Sendable () -> Void) { listeners.append(wake) }
+
+  /// Removes and returns the listeners that waited for a change.
+  mutating func takeListeners() -> [@Sendable () -> Void] {
+    guard !listeners.isEmpty else { return [] }
+    defer { listeners = [] }
+    return listeners
+  }
+}

@@ -1,0 +1,99 @@
+// Short-lived sockets from which a node contacts its seeds.
+//
+// A seed's address may be balanced over many nodes, as a Kubernetes service is. Connection tracking draws a backend for
+// the first datagram from a port, and keeps it for as long as more follow. If every join left from the node's own port,
+// all would reach one backend, often the node itself. So most joins leave from a new port, and get a new draw.
+// Rejected: a new port for all of them, because a firewall without state lets answers in only at the node's own port.
+
+import NIOCore
+import NIOPosix
+import UnumCore
+
+/// Sends some of the joins to seeds from new ports. All its work is on the loop of the usual socket.
+final class JoinPorts: Sendable {
+  typealias Batch = [(bytes: [UInt8], to: Address)]
+
+  private let usual: Datagrams
+  private let lifetime: TimeAmount
+  private let state: NIOLoopBoundBox<State>
+
+  private struct State {
+    /// Where each seed's address is in its cycle. Up to 0, the usual socket is next.
+    var turns: [Address: Int] = [:]
+    var open: [any Channel] = []
+    var opening = 0
+    var isClosed = false
+  }
+
+  /// Of this many joins to one address, the first leaves from the usual socket. With a longer cycle, a node behind a
+  /// firewall without state would wait longer after a lost join.
+  private static let cycle = 3
+  /// Enough for a few seeds that are all contacted every second. Each socket takes a file from the clients.
+  static let mostOpen = 8
+  /// Twice the addresses that one name can have. Only seeds that keep moving fill the table, and then it starts over.
+  private static let mostTurns = 8192
+
+  /// - Parameter lifetime: how long a socket waits for answers. The last one is a seed's notice that it cannot reach
+  ///   our advertised address, after a second or two.
+  init(beside usual: Datagrams, lifetime: TimeAmount = .seconds(3)) {
+    (self.usual, self.lifetime) = (usual, lifetime)
+    state = .makeBoxSendingValue(State(), eventLoop: usual.loop)
+  }
+
+  /// Takes out the joins whose turn it is to leave from a new port. The datagrams must not be sealed yet.
+  /// - Parameter seeds: the addresses that may be balanced.
+  func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
+    guard batch.contains(where: { Peek($0.bytes)?.kind == .join }) else { return (batch, []) }
+    if state.value.turns.count > JoinPorts.mostTurns { state.value.turns = [:] }
+    let seeds = seeds()
+    var parts: (usual: Batch, joins: Batch) = ([], [])
+    for datagram in batch {
+      let isToSeed = Peek(datagram.bytes)?.kind == .join && seeds.contains(datagram.to)
+      if isToSeed, takeTurn(of: datagram.to) > 0 { parts.joins.append(datagram) } else { parts.usual.append(datagram) }
+    }
+    return parts
+  }
+
+  /// A datagram from this address could not be opened. Nodes with different keys know each other only by the source of
+  /// their joins, and need a few of them to stay unready. So the next ones leave from the usual socket.
+  func keepUsualPort(for source: Address) {
+    if state.value.turns[source] != nil { state.value.turns[source] = 1 - JoinPorts.cycle }
+  }
+
+  private func takeTurn(of seed: Address) -> Int {
+    let turn = state.value.turns[seed] ?? 0
+    state.value.turns[seed] = (turn + 1) % JoinPorts.cycle
+    return turn
+  }
+
+  /// Sends datagrams from one new port, or from the usual socket if there is none to be had.
+  func send(_ batch: Batch) {
+    guard !state.value.isClosed, state.value.open.count + state.value.opening < JoinPorts.mostOpen,
+      let anyPort = try? SocketAddress(usual.localAddress.with(port: 0))
+    else { return usual.send(batch) }
+    state.value.opening += 1
+    Datagrams.bootstrap(for: usual.localAddress, loop: usual.loop).bind(to: anyPort).whenComplete { [self] result in
+      state.value.opening -= 1
+      guard case .success(let channel) = result else { return usual.send(batch) }
+      guard !state.value.isClosed else { return channel.close(promise: nil) }
+      state.value.open.append(channel)
+      let end = usual.loop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
+      usual.readDatagrams(from: channel) { [self] in
+        end.cancel()
+        state.value.open.removeAll { $0 === channel }
+      }
+      usual.transmit(batch, on: SocketTransport(channel))
+    }
+  }
+
+  /// Closes all sockets, and opens no more.
+  func close() async {
+    let closing = usual.loop.flatSubmit { [self] in
+      state.value.isClosed = true
+      let open = state.value.open
+      return EventLoopFuture.andAllComplete(open.map { $0.close() }, on: usual.loop)
+    }
+    // This fails only if the loop is gone.
+    _ = try? await closing.get()
+  }
+}

@@ -1,0 +1,282 @@
+// A node's stamp on its disk.
+//
+// One thread writes and syncs, so no loop ever waits for the disk. The node asks for one stamp at a time
+// (`PendingWrites`), so the thread has nothing to decide. Rejected: NIO's file system module (a task and two hops for
+// each write), and io_uring, which many containers forbid.
+//
+// An open file takes writes and syncs even after somebody has removed or replaced it, but the next start would not find
+// them. So around each write we check that the path still leads to our file, and that the file holds what we wrote.
+// Both come from the kernel's memory. Rejected: putting the file back (whoever restored a backup would lose it), and
+// inotify, which reports too late for the write that is under way.
+
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import UnumCore
+
+/// The store of one node: the file `value` in a directory that no other process uses.
+package final class Disk: Sendable {
+  private struct State {
+    var store: StoreFile
+    /// What the file must hold.
+    var content: [UInt8]
+    /// How long it took to put stamps there.
+    var syncs = TimeHistogram()
+    var members: [LastSeen] = []
+    /// Why the disk failed, if it did. We then stop writing, because the state of the file is unknown.
+    var failure: String?
+  }
+
+  /// What the file held at the start.
+  let restored: Write
+  /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
+  let wasTorn: Bool
+  /// The members that the previous process knew.
+  let lastSeen: [LastSeen]
+  /// How many such members were forgotten instead.
+  let forgotten: Int
+  let path: String
+  private let directory: String
+  private let lock: StoredFile
+  private let file: StoredFile
+  private let state: NIOLockedValueBox<State>
+  private let thread = NIOThreadPool(numberOfThreads: 1)
+
+  /// Opens the store in this directory, and creates both if they do not exist.
+  /// - Parameter forgetsMembers: whether to remove the list of members.
+  package init(_ directory: String, cluster: String, forgetsMembers: Bool = false) throws(DiskError) {
+    self.directory = directory
+    path = directory + "/value"
+    lock = try Disk.lock(directory)
+    let members = Disk.members(in: directory)
+    (lastSeen, forgotten) = forgetsMembers ? ([], members.count) : (members, 0)
+    do throws(DiskError) {
+      let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster))
+      (self.file, self.wasTorn) = (file, wasTorn)
+      restored = Write(found.store.last.stamp, found.store.last.lineage)
+      state = NIOLockedValueBox(found)
+      if forgotten > 0 { try Disk.forgetMembers(in: directory) }
+    } catch {
+      lock.shut()
+      throw error
+    }
+    thread.start()
+  }
+
+  private static func lock(_ directory: String) throws(DiskError) -> StoredFile {
+    try refusing(directory) { () throws(SystemError) in
+      let isNew = try Directory.create(directory)
+      // Sync it even if it is not new: the process that made it may have been killed before it did this.
+      do throws(SystemError) { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
+    }
+    let path = directory + "/lock"
+    let lock = try refusing(path) { () throws(SystemError) in try StoredFile(path, isNew: true) }
+    do {
+      try lock.lock()
+      return lock
+    } catch {
+      lock.shut()
+      throw error == .wouldBlock ? .inUse(directory) : .failed(path, error)
+    }
+  }
+
+  /// Opens the file, and writes its newest record again: a killed process's last write may not be on the disk yet, and
+  /// others are about to see it.
+  private static func open(
+    _ path: String, in directory: String, cluster: UInt64
+  ) throws(DiskError) -> (StoredFile, State, wasTorn: Bool) {
+    let file: StoredFile
+    do {
+      file = try StoredFile(path, isNew: false)
+    } catch {
+      guard error == .noFile else { throw .failed(path, error) }
+      let (file, store) = try refusing(path) { () throws(SystemError) in
+        try create(path, in: directory, cluster: cluster)
+      }
+      return (file, State(store: store, content: store.image), false)
+    }
+    var bytes = try refusing(path) { () throws(SystemError) in try content(of: file) }
+    var (store, wasTorn): (StoreFile, Bool)
+    do {
+      (store, wasTorn) = try StoreFile.reading(bytes, cluster: cluster)
+    } catch {
+      file.shut()
+      throw .damaged(path, error)
+    }
+    let (offset, slot) = store.again()
+    try refusing(path) { () throws(SystemError) in
+      try file.write(slot, at: offset)
+      try file.sync()
+      // Sync the name too: the process that made the file may have been killed before it did this.
+      try Directory.sync(directory)
+    }
+    bytes.replaceSubrange(offset..<offset + slot.count, with: slot)
+    return (file, State(store: store, content: bytes), wasTorn)
+  }
+
+  /// Reads one byte more than a store has, so that a longer file shows.
+  private static func content(of file: StoredFile) throws(SystemError) -> [UInt8] {
+    try file.content(limit: StoreFile.size + 1, page: StoreFile.slotSize)
+  }
+
+  /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
+  private static func create(
+    _ path: String, in directory: String, cluster: UInt64
+  ) throws(SystemError) -> (StoredFile, StoreFile) {
+    var system = SystemRandomNumberGenerator()
+    let store = StoreFile(cluster: cluster, identityLow: system.next(), identityHigh: system.next())
+    let file = try StoredFile(path + ".new", isNew: true)
+    try file.write(store.image, at: 0)
+    try file.sync()
+    try Directory.rename(path + ".new", to: path)
+    try Directory.sync(directory)
+    return (file, store)
+  }
+
+  private static func refusing<Result>(
+    _ path: String, _ body: () throws(SystemError) -> Result
+  ) throws(DiskError) -> Result {
+    do { return try body() } catch { throw .failed(path, error) }
+  }
+}
+
+// MARK: While the node runs
+
+extension Disk {
+  /// Puts a stamp on the disk in place of the last one. Calls back from the disk's thread, with the reason if the disk
+  /// has failed.
+  func store(_ stamp: Stamp, _ lineage: Lineage, completion: @escaping @Sendable (String?) -> Void) {
+    // At shutdown, other threads run the remaining work items while this thread may still be busy.
+    thread.submit { [self] work in if work == .active { completion(put(stamp, lineage)) } }
+  }
+
+  /// Checks that the next start would find the last stamp. If not, it calls back from the disk's thread, with the reason.
+  func check(onFailure: @escaping @Sendable (String) -> Void) {
+    thread.submit { [self] work in if work == .active, let reason = failure() { onFailure(reason) } }
+  }
+
+  /// Writes and syncs a stamp. Runs on the disk's thread.
+  /// - Returns: the reason, if the disk has failed.
+  private func put(_ stamp: Stamp, _ lineage: Lineage) -> String? {
+    // The first check keeps us from writing into somebody's backup; the last one makes the confirmation true.
+    if let reason = failure() { return reason }
+    let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage) }
+    let start = SystemClock.sinceBoot
+    do {
+      try file.write(slot, at: offset)
+      try file.sync()
+    } catch {
+      return fail(error.words)
+    }
+    state.withLockedValue { state in
+      state.syncs.add(.microseconds(SystemClock.sinceBoot - start))
+      state.content.replaceSubrange(offset..<offset + slot.count, with: slot)
+    }
+    return failure()
+  }
+
+  /// Why the disk has failed, now or before; nil if the file is as we left it. Runs on the disk's thread.
+  private func failure() -> String? {
+    let (content, failure) = state.withLockedValue { ($0.content, $0.failure) }
+    if let failure { return failure }
+    // Clients see these reasons too, so they name no path.
+    do {
+      guard try file.isAt(path) else { return fail("the data directory or its file 'value' was replaced") }
+      let found = try Disk.content(of: file)
+      return Memory.isEqual(found, content) ? nil : fail("the file 'value' no longer holds what this node wrote")
+    } catch {
+      return fail(error == .noFile ? "the data directory or its file 'value' was removed or renamed" : error.words)
+    }
+  }
+
+  private func fail(_ reason: String) -> String {
+    state.withLockedValue { $0.failure = reason }
+    return reason
+  }
+
+  /// Counters for `/metrics`.
+  var metrics: [ShellMetric] {
+    let (syncs, hasFailed) = state.withLockedValue { ($0.syncs, $0.failure != nil) }
+    return [
+      ShellMetric(name: "unum_disk_sync_seconds", help: "How long it took to put a stamp on the disk.", syncs),
+      ShellMetric(
+        name: "unum_disk_failed", help: "Whether the disk failed, so that this node takes no writes.", isCounter: false,
+        value: hasFailed ? 1 : 0),
+    ]
+  }
+
+  /// Puts this stamp on the disk, if it is not there yet, and releases the directory.
+  ///
+  /// - Parameters:
+  ///   - time: how long to wait for a disk that hangs.
+  ///   - loop: for the timer.
+  func close(with latest: Write?, within time: Duration, on loop: any EventLoop) async {
+    let isDone = Latch()
+    let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = isDone.open() }
+    thread.submit { [self] work in
+      guard work == .active else { return }
+      let held = state.withLockedValue { $0.store.last.stamp }
+      if let latest, held != latest.stamp { _ = put(latest.stamp, latest.lineage) }
+      file.shut()
+      lock.shut()
+      _ = isDone.open()
+    }
+    await isDone.wait()
+    timer.cancel()
+    thread.shutdownGracefully { _ in }
+  }
+
+  // MARK: Members last seen
+
+  /// Stores the members' addresses, so that a node whose seeds are gone can find the others. A failure does not matter.
+  func keep(_ members: [LastSeen]) {
+    let minute: UInt64 = 60_000_000
+    // Rounded, because clocks differ by some microseconds each time.
+    let members = members.prefix(Disk.mostMembers).map { member in
+      LastSeen(address: member.address, lost: member.lost.map { $0 / minute * minute })
+    }
+    // A process that knows no members must not overwrite the previous process's list.
+    let isNew = state.withLockedValue { state in
+      defer { state.members = members }
+      return state.members != members && !members.isEmpty
+    }
+    guard isNew else { return }
+    let text = members.map { member in "\(member.address)\(member.lost.map { " \($0)" } ?? "")\n" }.joined()
+    thread.submit { [self] work in
+      // A directory that was replaced may be another node's.
+      guard work == .active, (try? self.file.isAt(self.path)) == true else { return }
+      let path = directory + "/members"
+      guard let file = try? StoredFile(path + ".new", isNew: true) else { return }
+      defer { file.shut() }
+      guard (try? file.write(Array(text.utf8), at: 0)) != nil else { return }
+      try? Directory.rename(path + ".new", to: path)
+    }
+  }
+
+  /// Reads the stored members, one per line: its address, and when it was lost, if it was.
+  private static func members(in directory: String) -> [LastSeen] {
+    guard let file = try? StoredFile(directory + "/members", isNew: false) else { return [] }
+    defer { file.shut() }
+    let bytes = (try? file.content(limit: mostMembers * 96)) ?? []
+    return String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap { line in
+      let words = line.split(separator: " ")
+      guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
+        let address = Address(ip: parts.host, port: parts.port), address.isReachable
+      else { return nil }
+      return LastSeen(address: address, lost: words.count > 1 ? UInt64(words[1]) : nil)
+    }
+  }
+
+  /// Removes the list for good. If we only ignored it, one later start without `--join none` would lead a copy of the
+  /// directory back to the original cluster, with everything that was written to the copy meanwhile.
+  private static func forgetMembers(in directory: String) throws(DiskError) {
+    let path = directory + "/members"
+    try refusing(path) { () throws(SystemError) in
+      try Directory.remove(path)
+      try Directory.sync(directory)
+    }
+  }
+
+  /// As many as the address book holds.
+  private static let mostMembers = 64
+}

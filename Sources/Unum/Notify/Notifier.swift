@@ -1,0 +1,304 @@
+// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`,
+// with `&lineage=<hashes>` if it is known.
+//
+// This is the slow safety net beside the datagrams, and all that the original program understands. Each peer has at
+// most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it. Rejected:
+// a client library, which would bring ten megabytes and minutes of building for one kind of request.
+
+import NIOConcurrencyHelpers
+package import NIOCore
+package import UnumCore
+
+/// Posts stamps. All its work is on one loop.
+package final class Notifier: Sendable {
+  /// The outcome of one post.
+  package enum Outcome: String, CaseIterable, Sendable {
+    /// The answer was 200.
+    case delivered = "delivered"
+    /// The answer was something else.
+    case rejected = "rejected"
+    /// Nothing listens there.
+    case refused = "refused"
+    /// There was no connection, no answer in time, or nonsense.
+    case failed = "failed"
+    /// The post was not tried, because too many were in flight.
+    case dropped = "dropped"
+  }
+
+  /// How long each step of a post may take. Tests change these, so that they do not fail when the machine is busy.
+  package struct Times: Sendable {
+    /// A peer in the same network accepts a connection in milliseconds; a lost SYN is sent again after a second.
+    package var connect: TimeAmount = .milliseconds(1500)
+    /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
+    package var answer: TimeAmount = .seconds(2)
+    /// A kept connection is closed after this time, before the 60 s after which servers close idle ones themselves.
+    package var idle: TimeAmount = .seconds(10)
+
+    package init() {}
+  }
+
+  private let loop: any EventLoop
+  private let peers: [HostPort?]
+  private let name: String
+  /// Says who posts. It names the cluster, because a member's address may have gone to a node of another one.
+  private let query: String
+  private let times: Times
+  private let report: @Sendable (Event) -> Void
+  private let state: NIOLoopBoundBox<State>
+  private let counts = NIOLockedValueBox([Outcome: UInt64]())
+
+  private struct State {
+    var signatures: NotifySignatures?
+    var peers: [Key: Peer] = [:]
+    /// Members whose connections are kept for as long as they last (see `Effect.watch`).
+    var watched: [Key] = []
+    var isClosed = false
+  }
+
+  /// A peer. We know a member by its UDP address, whatever its HTTP port is now.
+  private enum Key: Hashable {
+    case member(Address)
+    case peer(Int)
+  }
+
+  /// What we tell a peer.
+  private struct Notify {
+    var stamp: Stamp
+    var lineage: Lineage
+  }
+
+  private struct Peer {
+    /// The peer's current address or host.
+    var place: Place
+    /// Whether a request is in flight.
+    var isBusy = false
+    /// Whether the place has changed since that request began.
+    var hasMoved = false
+    /// What to send next.
+    var next: Notify?
+    var connection: NotifyConnection?
+    /// Closes the connection once it has been idle for a while.
+    var idle: Scheduled<Void>?
+  }
+
+  private enum Place: Equatable {
+    case address(Address)
+    case host(HostPort)
+  }
+
+  /// How many idle connections to keep. In a small cluster, the two random members of each round soon repeat. In a
+  /// large one a kept connection is seldom used, and a hundred nodes in one process must stay within the usual limit of
+  /// 1,024 open files.
+  private static let keptConnections = 4
+  /// The most posts to members in flight. Two start every two seconds, and each takes four seconds at most, so far more
+  /// than that would be a bug of ours.
+  private static let maximumBusy = 64
+
+  /// - Parameters:
+  ///   - peers: the extra peers as configured.
+  ///   - name: this node's name, for `notifier`.
+  ///   - cluster: the name of its cluster.
+  ///   - times: how long each step may take.
+  ///   - signatures: show that the posts are ours; nil for a node without keys.
+  ///   - report: called when a member's port refuses, and when a member answers.
+  package init(
+    peers: [String], name: String, cluster: String, loop: any EventLoop, times: Times = Times(),
+    signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
+  ) {
+    self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
+    self.name = name
+    query = "notifier=\(PercentEncoding.encode(name))&cluster=\(PercentEncoding.encode(cluster))"
+    self.loop = loop
+    self.times = times
+    self.report = report
+    state = .makeBoxSendingValue(State(signatures: signatures), eventLoop: loop)
+  }
+
+  /// Posts the stamp, now or after the peer's current request. Any thread may call it.
+  package func post(_ stamp: Stamp, _ lineage: Lineage = .unknown, to target: NotifyTarget) {
+    let notify = Notify(stamp: stamp, lineage: lineage)
+    loop.execute { [self] in
+      switch target {
+      case .member(let member, let http): post(notify, .member(member), .address(http))
+      case .peer(let index):
+        guard peers.indices.contains(index), let host = peers[index] else { return count(.failed) }
+        post(notify, .peer(index), .host(host))
+      }
+    }
+  }
+
+  /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
+  package func keepConnections(to members: [Address]) {
+    loop.execute { [self] in
+      let others = state.value.watched
+      state.value.watched = members.map { .member($0) }
+      for key in state.value.watched { state.value.peers[key]?.idle?.cancel() }
+      for key in others where state.value.peers[key]?.isBusy == false { keepIdle(key) }
+    }
+  }
+
+  /// Signs all further posts with these keys.
+  func sign(with signatures: NotifySignatures?) { loop.execute { [self] in state.value.signatures = signatures } }
+  /// The number of posts with this outcome.
+  package func count(of outcome: Outcome) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
+
+  package func metrics() -> [ShellMetric] {
+    Outcome.allCases.map { outcome in
+      ShellMetric(
+        name: "unum_notifies_sent_total", help: "Notifies posted to peers over HTTP, by outcome.",
+        labels: [("outcome", outcome.rawValue)], value: Double(count(of: outcome)))
+    }
+  }
+
+  /// Closes all connections for good. A connection in the middle of a request closes after the answer, or its timeout.
+  package func close() async {
+    let closing = loop.submit { [self] in
+      state.value.isClosed = true
+      for peer in state.value.peers.values {
+        peer.idle?.cancel()
+        peer.connection?.close()
+      }
+      state.value.peers = [:]
+    }
+    _ = try? await closing.get()
+  }
+
+  private func count(_ outcome: Outcome) { counts.withLockedValue { $0[outcome, default: 0] += 1 } }
+}
+
+// MARK: One post, step by step; all on the loop
+
+extension Notifier {
+  private func post(_ notify: Notify, _ key: Key, _ place: Place) {
+    guard !state.value.isClosed else { return }
+    var peer = state.value.peers[key] ?? Peer(place: place)
+    if peer.isBusy {
+      peer.hasMoved = peer.hasMoved || peer.place != place
+      peer.place = place
+      if peer.next.map({ $0.stamp < notify.stamp }) ?? true { peer.next = notify }
+      state.value.peers[key] = peer
+      return
+    }
+    guard mayBegin(key) else { return count(.dropped) }
+    if peer.place != place {
+      // The member restarted with another HTTP port.
+      peer.connection?.close()
+      peer.connection = nil
+      peer.place = place
+    }
+    peer.isBusy = true
+    peer.idle?.cancel()
+    peer.idle = nil
+    let kept = peer.connection.flatMap { $0.isOpen ? $0 : nil }
+    let hasEnded = peer.connection != nil && kept == nil
+    peer.connection = nil
+    state.value.peers[key] = peer
+    if hasEnded { reportEnd(key) }
+    if let kept { deliver(kept, notify, key, isFresh: false) } else { connect(notify, key, place) }
+  }
+
+  /// Only members count towards the limit, so extra peers never delay them: a hung name server keeps a peer busy for
+  /// half a minute. The configuration bounds the number of extra peers.
+  private func mayBegin(_ key: Key) -> Bool {
+    guard case .member = key else { return true }
+    let busy = state.value.peers.count { key, peer in
+      if case .member = key { peer.isBusy } else { false }
+    }
+    return busy < Notifier.maximumBusy
+  }
+
+  private func connect(_ notify: Notify, _ key: Key, _ place: Place) {
+    let addresses =
+      switch place {
+      case .address(let address): loop.makeSucceededFuture([address])
+      case .host(let host): NameResolver.lookUp(host, on: loop)
+      }
+    let loop = self.loop
+    let times = self.times
+    addresses
+      .flatMap { NotifyConnection.open($0, on: loop, times: times) }
+      .assumeIsolated()
+      .whenComplete { [self] result in
+        switch result {
+        case .success(let connection):
+          guard !state.value.isClosed else { return connection.close() }
+          // Register once per connection, because it keeps every callback until it closes.
+          connection.whenClosed { [weak self] in self?.forgetIfGone(key) }
+          deliver(connection, notify, key, isFresh: true)
+        case .failure(let error): conclude(key, NotifyConnection.isRefusal(error) ? .refused : .failed, nil)
+        }
+      }
+  }
+
+  private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
+    let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
+    let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)"
+    let signature = state.value.signatures?.signature(of: notify.stamp, notify.lineage, by: name)
+    connection.post(uri, signature: signature).assumeIsolated().whenComplete { [self] result in
+      switch result {
+      case .success(let status):
+        conclude(key, status == 200 ? .delivered : .rejected, connection)
+        // A member that wants a token is as alive as one that takes the value.
+        if status == 401, case .member(let member) = key { report(.notifyDelivered(member, isTaken: false)) }
+      case .failure(let error):
+        connection.close()
+        // After a timeout, we closed the connection ourselves.
+        if !isFresh, (error as? NotifyFailure) != .tooLate { reportEnd(key) }
+        // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
+        // notify twice does no harm, so try a new connection.
+        guard !isFresh, !state.value.isClosed, let place = state.value.peers[key]?.place else {
+          return conclude(key, .failed, nil)
+        }
+        connect(notify, key, place)
+      }
+    }
+  }
+
+  private func conclude(_ key: Key, _ outcome: Outcome, _ connection: NotifyConnection?) {
+    count(outcome)
+    guard !state.value.isClosed, var peer = state.value.peers[key] else {
+      connection?.close()
+      return
+    }
+    peer.isBusy = false
+    let next = peer.next
+    peer.next = nil
+    // A connection to the member's old address leads nowhere, or to somebody else.
+    if peer.hasMoved { connection?.close() }
+    peer.connection = connection.flatMap { $0.isOpen && !peer.hasMoved ? $0 : nil }
+    peer.hasMoved = false
+    state.value.peers[key] = peer
+    if let next { post(next, key, peer.place) } else { keepIdle(key) }
+    guard case .member(let member) = key else { return }
+    if outcome == .delivered { report(.notifyDelivered(member)) }
+    if outcome == .refused { report(.connectionRefused(member)) }
+  }
+
+  /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.
+  private func keepIdle(_ key: Key) {
+    if state.value.watched.contains(key), state.value.peers[key]?.connection != nil { return }
+    let kept = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
+    guard state.value.peers[key]?.connection != nil, kept <= Notifier.keptConnections else { return forget(key) }
+    state.value.peers[key]?.idle = loop.assumeIsolated().scheduleTask(in: times.idle) { [weak self] in
+      self?.forget(key)
+    }
+  }
+
+  /// The peer closed a connection. If it was the kept one, there is nothing left to keep.
+  private func forgetIfGone(_ key: Key) {
+    guard let peer = state.value.peers[key], !peer.isBusy, peer.connection?.isOpen == false else { return }
+    forget(key)
+    reportEnd(key)
+  }
+
+  /// A peer ended its connection. If we watch it, that may mean that its process ended.
+  private func reportEnd(_ key: Key) {
+    if case .member(let member) = key, state.value.watched.contains(key) { report(.connectionEnded(member)) }
+  }
+
+  private func forget(_ key: Key) {
+    let peer = state.value.peers.removeValue(forKey: key)
+    peer?.idle?.cancel()
+    peer?.connection?.close()
+  }
+}

@@ -1,0 +1,76 @@
+// The cluster's keys, with real cryptography: AES-256-GCM, and HKDF with SHA-256 (RFC 5869), from swift-crypto.
+
+import Crypto
+package import UnumCore
+
+/// A secret of 32 bytes that all members share.
+package struct ClusterKey: SealKey {
+  /// The size of a key in bytes, as AES-256 and HMAC-SHA-256 need it.
+  package static let size = 32
+
+  private let secret: SymmetricKey
+  package let id: KeyID
+
+  /// Nil for any other number of bytes.
+  package init?(_ bytes: [UInt8]) {
+    guard bytes.count == ClusterKey.size else { return nil }
+    secret = SymmetricKey(data: bytes)
+    let name = ClusterKey.derive(from: secret, for: "unum key id")
+    id = unsafe KeyID(name.withUnsafeBytes { unsafe $0.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } })
+  }
+
+  /// The bytes of a new key, from the system's random generator.
+  package static func random() -> [UInt8] {
+    var system = SystemRandomNumberGenerator()
+    return (0..<size).map { _ in UInt8.random(in: 0...255, using: &system) }
+  }
+
+  /// A key for one purpose. Nobody can find the cluster's key from it, or the key for another purpose.
+  func derived(for purpose: String, cluster: UInt64, salt: [UInt8] = []) -> SymmetricKey {
+    ClusterKey.derive(from: secret, for: "\(purpose) \(cluster)", salt: salt)
+  }
+
+  private static func derive(from secret: SymmetricKey, for purpose: String, salt: [UInt8] = []) -> SymmetricKey {
+    HKDF<SHA256>.deriveKey(inputKeyMaterial: secret, salt: salt, info: Array(purpose.utf8), outputByteCount: size)
+  }
+}
+
+extension ClusterKey {
+  /// The purpose string does not include the version of the wire format, because nodes of two versions can share a
+  /// cluster.
+  package func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey {
+    let salt = boot.high.bigEndianBytes + boot.low.bigEndianBytes
+    return GCMKey(key: derived(for: "unum datagram 1", cluster: cluster, salt: salt))
+  }
+}
+
+/// The key of one process.
+///
+/// Rejected: calling the BoringSSL inside swift-crypto, which would save another microsecond or more for each datagram.
+/// It is not part of the package's interface, and is missing on macOS.
+private struct GCMKey: ProcessKey {
+  let key: SymmetricKey
+
+  func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
+    guard let nonce = try? AES.GCM.Nonce(data: datagram.suffix(SealedDatagram.nonceSize)),
+      let combined = try? AES.GCM.seal(body, using: key, nonce: nonce, authenticating: datagram).combined
+    else { return false }
+    // `combined` begins with the nonce.
+    datagram.removeLast(SealedDatagram.nonceSize)
+    datagram += combined
+    return true
+  }
+
+  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+    let start = SealedDatagram.bodyOffset
+    guard let box = try? AES.GCM.SealedBox(combined: datagram[(start - SealedDatagram.nonceSize)...]),
+      let body = try? AES.GCM.open(box, using: key, authenticating: datagram[..<start])
+    else { return false }
+    plain += body
+    return true
+  }
+}
+
+extension UInt64 {
+  var bigEndianBytes: [UInt8] { (0..<8).map { UInt8(truncatingIfNeeded: self >> (56 - 8 * $0)) } }
+}

@@ -1,0 +1,78 @@
+// Non-blocking sends and peeks on a socket's descriptor, for the places where NIO costs too much or closes the channel
+// on an error; and questions to the routing table.
+
+package import UnumCore
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+package enum Sockets {
+  /// Sends bytes on a connected socket.
+  /// - Returns: how many bytes the socket took; none on an error.
+  package static func transmit(_ bytes: UnsafeRawBufferPointer, on socket: CInt) -> Int {
+    let sent = unsafe send(socket, bytes.baseAddress, bytes.count, withoutWaiting)
+    return max(0, sent)
+  }
+
+  /// Up to `count` unread bytes that have arrived on a connected socket. They stay in the socket.
+  /// - Returns: nil if none have arrived yet.
+  package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
+    var isNone = false
+    let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, used in
+      let found = unsafe recv(socket, buffer.baseAddress, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
+      isNone = found < 0
+      used = max(0, found)
+    }
+    return isNone ? nil : bytes
+  }
+
+  /// Sends one datagram.
+  /// - Parameter isV6: whether this is an IPv6 socket, which takes IPv4 addresses only in their mapped form.
+  /// - Returns: why it failed; nil if the system took it.
+  package static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> SystemError? {
+    unsafe target.withSocketAddress(isV6: isV6 || !target.isIPv4) { address, size in
+      unsafe bytes.withUnsafeBytes { buffer in
+        let sent = unsafe sendto(socket, buffer.baseAddress, buffer.count, withoutWaiting, address, size)
+        return sent < 0 ? SystemError.last : nil
+      }
+    }
+  }
+
+  /// The address from which a datagram to `target` would be sent, with port 0; nil if there is no route. Connecting a
+  /// UDP socket asks the routing table, and sends nothing.
+  package static func source(towards target: Address) -> Address? {
+    #if canImport(Glibc)
+      let kind = Int32(SOCK_DGRAM.rawValue)
+    #else
+      let kind = Int32(SOCK_DGRAM)
+    #endif
+    let probe = socket(target.isIPv4 ? AF_INET : AF_INET6, kind, 0)
+    guard probe >= 0 else { return nil }
+    defer { _ = close(probe) }
+    let status = unsafe target.withSocketAddress(isV6: !target.isIPv4) { unsafe connect(probe, $0, $1) }
+    guard status == 0 else { return nil }
+    var storage = sockaddr_storage()
+    var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
+    return unsafe withUnsafeMutablePointer(to: &storage) { pointer in
+      unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { name in
+        guard unsafe getsockname(probe, name, &size) == 0 else { return nil }
+        return unsafe Address(socketAddress: name, size: Int(size))?.with(port: 0)
+      }
+    }
+  }
+
+  /// If the reader went away, the call fails and there is no signal. On Darwin that is a socket option, which NIO sets
+  /// on all its sockets.
+  private static let withoutWaiting: Int32 = {
+    #if canImport(Darwin)
+      Int32(MSG_DONTWAIT)
+    #else
+      Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
+    #endif
+  }()
+}

@@ -1,0 +1,209 @@
+// What a node knows of its cluster, as lines for a terminal of any size.
+//
+// It is a value that takes answers and events and gives lines, so tests need no terminal. Even the smallest terminal
+// shows what people look for first: the value, unhealthy members, and the end of the log. Rejected: the table of
+// /members, cut at the edge, which loses the very columns that change.
+
+import Unum
+import UnumCore
+
+/// What `unum top` shows.
+struct ClusterPicture: Sendable {
+  /// A member, as events and `/members` describe it.
+  private struct Row {
+    var address: String
+    var status: String
+    var copy: String
+    var roundTrip: Double?
+    /// The cells of its line.
+    var cells: [String]
+
+    init?(_ data: String) {
+      func text(_ name: String) -> String? { JSONText.string(name, in: data) }
+      guard let address = text("address"), let status = text("status") else { return nil }
+      (self.address, self.status) = (address, status)
+      copy = data.contains("\"self\":true") ? "this node" : text("convergence") ?? "-"
+      roundTrip = JSONText.number("rtt_ms", in: data)
+      cells = [
+        text("name").map { ForeignText.name($0) } ?? "-", address, status, text("text") ?? "-",
+        JSONText.number("generation", in: data).map(Figures.whole) ?? "-", roundTrip.map(Figures.inMilliseconds) ?? "-",
+        copy,
+      ]
+    }
+
+    /// Whether it counts among the members that may hold the value.
+    var isActive: Bool { status == "alive" || status == "suspect" }
+    var isNoteworthy: Bool { status != "alive" || copy == "behind" }
+  }
+
+  private static let titles = ["NAME", "ADDRESS", "STATUS", "VALUE", "GENERATION", "RTT", "COPY"]
+  /// The columns that a narrow terminal drops, in this order. The rest show a member's health.
+  private static let dispensable = ["GENERATION", "ADDRESS", "VALUE"]
+  /// The number of log lines that always get room.
+  private static let leastLog = 5
+
+  /// Where the node serves HTTP.
+  let node: String
+  private var figures = Figures()
+  private var stamp: Stamp?
+  private var members: [Row] = []
+  /// The log's last lines, newest first.
+  private var log: [(time: String, message: String)] = []
+  /// When the last value came.
+  private var changed: ContinuousClock.Instant?
+  /// When the node last answered.
+  private var answered: ContinuousClock.Instant
+
+  init(of node: String, at now: ContinuousClock.Instant) { (self.node, answered) = (node, now) }
+
+  /// How long to wait before `/members` is asked again: hardly at all while a value spreads, so that the user can
+  /// watch; otherwise a second, or more for a long answer.
+  func pause(at now: ContinuousClock.Instant) -> Duration {
+    if let changed, holders < active, now - changed < .seconds(5) { return .zero }
+    return .milliseconds(max(1000, members.count * 5))
+  }
+
+  /// Takes an event of `/watch?members&log`.
+  mutating func take(_ event: ServerEvent, at now: ContinuousClock.Instant) {
+    answered = now
+    switch event.name {
+    case "value": take(event.stamp, at: now)
+    case "member":
+      guard let row = Row(event.data) else { return }
+      let place = members.firstIndex { $0.address == row.address }
+      if row.status == "forgotten" {
+        if let place { members.remove(at: place) }
+      } else if let place {
+        members[place] = row
+      } else {
+        members.append(row)
+      }
+    case "log":
+      guard let time = JSONText.string("time", in: event.data), let text = JSONText.string("message", in: event.data)
+      else {
+        return
+      }
+      log = [(String(time.dropFirst(11).prefix(8)), text)] + log.prefix(99)
+    default: break
+    }
+  }
+
+  /// Takes the answer to `/members?format=json`.
+  mutating func take(members text: String, at now: ContinuousClock.Instant) {
+    // Quotes inside a member's strings are escaped, so these delimiters cannot occur there.
+    guard let end = text.firstRange(of: "],\"stamp\":") else { return }
+    let rest = String(text[end.upperBound...])
+    answered = now
+    take(
+      JSONText.string("text", in: rest).flatMap { Int64($0) }.flatMap { value in
+        JSONText.number("generation", in: rest).flatMap { UInt64(exactly: $0) }.map {
+          Stamp(generation: $0, value: value)
+        }
+      }, at: now)
+    members = text[..<end.lowerBound].split(separator: "{\"name\":").dropFirst().compactMap { Row("{\"name\":" + $0) }
+    figures.take(members: rest, roundTrips: members.filter(\.isActive).compactMap(\.roundTrip))
+  }
+
+  /// Takes the answer to `/metrics`.
+  mutating func take(metrics text: String, at now: ContinuousClock.Instant) { figures.take(metrics: text, at: now) }
+
+  private mutating func take(_ stamp: Stamp?, at now: ContinuousClock.Instant) {
+    // An answer may be older than the last event.
+    guard let stamp, self.stamp.map({ $0 < stamp }) ?? true else { return }
+    (self.stamp, changed) = (stamp, now)
+  }
+
+  // MARK: Lines
+
+  /// The lines, one fewer than the terminal has.
+  func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
+    let head = [title(at: now), valueLine, holdersLine, ""] + figures.lines + [""]
+    let room = max(rows - 1 - head.count, 0)
+    let table = table(rows: max(room - 1 - ClusterPicture.leastLog, 2), columns: columns)
+    let entries = log.flatMap { ClusterPicture.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
+    return (head + table + [""] + entries).prefix(max(rows - 1, 1)).map { line in
+      // A node that we do not know could send anything.
+      let line = ForeignText.isVisible(line) ? line : ForeignText.visible(line, limit: .max)
+      return ClusterPicture.cut(line, to: columns)
+    }
+  }
+
+  private func title(at now: ContinuousClock.Instant) -> String {
+    let silence = (now - answered).components.seconds
+    let state = silence < ClusterPicture.longestSilence ? "live" : "OUT OF DATE: no answer for \(silence) s"
+    return "Unum at \(node), \(state); q quits"
+  }
+
+  /// Seconds of silence after which the picture is out of date. We ask the node once a second.
+  private static let longestSilence = 3
+
+  private var valueLine: String {
+    guard let stamp else { return "" }
+    return "Value \(stamp.value), generation \(stamp.generation)\(origin(of: stamp))"
+  }
+
+  /// Where the value came from, according to the log.
+  private func origin(of stamp: Stamp) -> String {
+    let start = "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: "
+    guard let line = log.first(where: { $0.message.hasPrefix(start) })?.message.dropFirst(start.count) else {
+      return ""
+    }
+    // `(and 12 more before it)` may follow.
+    let notifier = line.firstRange(of: " (and ").map { line[..<$0.lowerBound] } ?? line
+    return notifier == "self" ? ", written here" : ", brought by \(notifier)"
+  }
+
+  private var active: Int { members.count { $0.isActive } }
+  private var holders: Int { members.count { $0.isActive && ($0.copy == "current" || $0.copy == "this node") } }
+
+  private var holdersLine: String {
+    guard active > 1 else { return "No other active member is known" }
+    return "\(holders) of \(active) active members hold it"
+  }
+
+  /// The members, in as many lines as there is room for. If they do not all fit, the unhealthy ones come first.
+  private func table(rows: Int, columns: Int) -> [String] {
+    var shown = members
+    var rest: [String] = []
+    if members.count + 1 > rows {
+      shown = Array((members.filter(\.isNoteworthy) + members.filter { !$0.isNoteworthy }).prefix(max(rows - 2, 0)))
+      let isWell = members.count { $0.isNoteworthy } <= shown.count
+      rest = ["and \(members.count - shown.count) more\(isWell ? ", all alive" : "")"]
+    }
+    var cells = [ClusterPicture.titles] + shown.map(\.cells)
+    for title in ClusterPicture.dispensable where ClusterPicture.width(of: cells) > columns {
+      guard let column = cells[0].firstIndex(of: title) else { continue }
+      for row in cells.indices { cells[row].remove(at: column) }
+    }
+    // If the table is still too wide, a name is to blame.
+    let excess = ClusterPicture.width(of: cells) - columns
+    if excess > 0 {
+      let room = max((cells.map { $0[0].count }.max() ?? 0) - excess, 8)
+      for row in cells.indices { cells[row][0] = ClusterPicture.cut(cells[row][0], to: room) }
+    }
+    return MembersText.aligned(cells).split(separator: "\n").map(String.init) + rest
+  }
+
+  private static func width(of cells: [[String]]) -> Int {
+    MembersText.widths(cells).reduce(0) { $0 + $1 + 2 } - 2
+  }
+
+  private static func cut(_ text: String, to columns: Int) -> String {
+    text.count <= columns ? text : text.prefix(max(columns - 1, 0)) + "…"
+  }
+
+  /// Breaks a line between words. We do not truncate, because the reasons are at the end, and people want to read them.
+  static func wrapped(_ text: String, columns: Int, indent: Int) -> [String] {
+    var lines: [String] = []
+    var line = ""
+    for word in text.split(separator: " ", omittingEmptySubsequences: false) {
+      if !line.isEmpty, line.count + 1 + word.count > columns {
+        lines.append(line)
+        line = String(repeating: " ", count: indent) + word
+      } else {
+        line += (line.isEmpty ? "" : " ") + word
+      }
+    }
+    return lines + [line]
+  }
+}

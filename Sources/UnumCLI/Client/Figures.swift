@@ -1,0 +1,101 @@
+// A node's own figures, as the page shows them: how well it hears the others, and how much it sends.
+
+import UnumCore
+
+/// What `/members` and `/metrics` say about the node that answers.
+struct Figures: Sendable {
+  /// Counters at one time.
+  private struct Sample {
+    var time: ContinuousClock.Instant
+    var sent = 0.0
+    var received = 0.0
+    var pings = 0.0
+    var acks = 0.0
+  }
+
+  /// The samples of the last minute, one every five seconds.
+  private var samples: [Sample] = []
+  private static let kept = 13
+  private var roundTrips: [Double] = []
+  private var health = 0.0
+  private var writes = 0.0
+  /// How many writes are lost; a range if some are in doubt.
+  private var lost = "0"
+
+  /// - Parameter rest: what follows the members in the answer.
+  mutating func take(members rest: String, roundTrips: [Double]) {
+    func number(_ name: String) -> Double { JSONText.number(name, in: rest) ?? 0 }
+    self.roundTrips = roundTrips.sorted()
+    (health, writes) = (number("local_health"), number("sets"))
+    let least = max(number("lost_writes") - number("restored_writes"), 0)
+    let most = least + number("contested_writes") + number("unknown_writes")
+    lost = Figures.whole(least) + (most > least ? " to \(Figures.whole(most))" : "")
+  }
+
+  mutating func take(metrics text: String, at now: ContinuousClock.Instant) {
+    var sample = Sample(time: now)
+    for line in text.split(separator: "\n") where line.hasPrefix("unum_datagrams_total{") {
+      guard let count = line.split(separator: " ").last.flatMap({ Double($0) }) else { continue }
+      let isSent = line.contains("direction=\"sent\"")
+      if isSent { sample.sent += count } else { sample.received += count }
+      if isSent, line.contains("kind=\"ping\"") { sample.pings += count }
+      if !isSent, line.contains("kind=\"ack\"") { sample.acks += count }
+    }
+    // A restarted node counts from zero.
+    if let last = samples.last, last.sent > sample.sent { samples = [] }
+    samples = (samples + [sample]).suffix(Figures.kept)
+  }
+
+  /// Three lines, in two columns.
+  var lines: [String] {
+    let trips =
+      roundTrips.last.map { longest in
+        "\(Figures.inMilliseconds(roundTrips[roundTrips.count / 2])), longest \(Figures.inMilliseconds(longest))"
+      } ?? "-"
+    return [
+      Figures.line("Round trips", trips, "Local health", "\(Figures.whole(health)) (0 is healthy)"),
+      Figures.line(
+        "Pings unanswered", unanswered, "Writes here", "\(Figures.whole(writes)), \(lost) lost"
+      ),
+      Figures.line("Datagrams a second", rates, "", ""),
+    ]
+  }
+
+  private static func line(_ name: String, _ figure: String, _ second: String, _ other: String) -> String {
+    let left = padded(name, 20) + figure
+    return second.isEmpty ? left : padded(left, 48) + padded(second, 14) + other
+  }
+
+  private static func padded(_ text: String, _ width: Int) -> String {
+    text + String(repeating: " ", count: max(width - text.count, 1))
+  }
+
+  private var unanswered: String {
+    guard let first = samples.first, let last = samples.last, last.pings > first.pings else { return "-" }
+    let pings = last.pings - first.pings
+    let missing = max(pings - (last.acks - first.acks), 0)
+    return "\(Figures.tenths(missing / pings * 100)) % in the last minute"
+  }
+
+  private var rates: String {
+    guard samples.count > 1, let last = samples.last else { return "-" }
+    let before = samples[samples.count - 2]
+    let seconds = Double((last.time - before.time).microseconds) / 1_000_000
+    guard seconds > 0 else { return "-" }
+    return "\(Figures.tenths((last.sent - before.sent) / seconds)) sent, "
+      + "\(Figures.tenths((last.received - before.received) / seconds)) received"
+  }
+
+  /// `0.4 ms`, `120 ms`.
+  static func inMilliseconds(_ time: Double) -> String { "\(time < 10 ? tenths(time) : whole(time)) ms" }
+
+  static func tenths(_ number: Double) -> String {
+    let tenths = rounded(number * 10)
+    return "\(tenths / 10).\(tenths % 10)"
+  }
+
+  static func whole(_ number: Double) -> String { "\(rounded(number))" }
+
+  /// None of these figures is negative.
+  private static func rounded(_ number: Double) -> UInt64 { UInt64(exactly: number.rounded()) ?? 0 }
+}

@@ -1,0 +1,131 @@
+// `unum top`: the cluster in a terminal, kept up to date.
+//
+// It shows what the page shows (`ClusterPicture`), and learns it in the same way: `/watch` says when the value or a
+// member changes, and sends the log. Round trips, copies and this node's figures change all the time, so nobody sends
+// events about them, and we ask for them once a second. Without a terminal it prints the members once.
+
+import ArgumentParser
+import NIOConcurrencyHelpers
+import UnixSignals
+import Unum
+import UnumCore
+
+/// Fills the terminal with what a node knows.
+struct TopCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "top", abstract: "Show a cluster in the terminal, live, until q.", discussion: ClientOptions.statuses
+  )
+
+  @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
+  var addresses: [String] = []
+
+  func run() async throws {
+    let client = try NodeClient(addresses)
+    // If nobody answers, exit before we take over the terminal.
+    let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
+      try await client.ask("GET", "/members", within: TopCommand.answerTimeout)
+    }
+    let text = String(body.dropLast())
+    guard head.status == 200 else {
+      Terminal.complain(text)
+      throw ExitCode(1)
+    }
+    guard let screen = Screen() else {
+      try Terminal.answer(text)
+      return
+    }
+    // Trap the signals first: one that ended the process later would leave the terminal without a cursor.
+    let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
+    screen.take()
+    await show(client, on: screen, until: signals)
+  }
+
+  /// Draws until somebody types q, or a signal comes.
+  private func show(_ client: NodeClient, on screen: Screen, until signals: UnixSignalsSequence) async {
+    let picture = Shared(ClusterPicture(of: client.nodes[0].text, at: .now))
+    let isOver = NIOLockedValueBox(false)
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { await TopCommand.follow(client, picture) }
+      tasks.addTask { await TopCommand.look(client, picture) }
+      tasks.addTask {
+        for await _ in signals {
+          isOver.withLockedValue { $0 = true }
+          // Let the drawing task end first, or a last picture would land on the normal screen. But it may hang in a
+          // write.
+          try? await Task.sleep(for: .seconds(1))
+          return
+        }
+      }
+      tasks.addTask { await TopCommand.draw(picture, on: screen, until: isOver) }
+      // Only the last two return.
+      await tasks.next()
+      screen.giveBack()
+      // An attempt to connect cannot be cancelled, and a user who typed q does not want to wait for it.
+      CurrentProcess.end(0)
+    }
+  }
+
+  private typealias Shared = NIOLockedValueBox<ClusterPicture>
+
+  /// Follows the events of one node; if they end, those of the next one.
+  private static func follow(_ client: NodeClient, _ picture: Shared) async {
+    while !Task.isCancelled {
+      for node in client.nodes {
+        var isFirst = true
+        _ = try? await client.follow("/watch?members&log", of: node, after: nil) { event in
+          picture.withLockedValue {
+            // Until another node says something, the old picture is better than none.
+            if isFirst { $0 = ClusterPicture(of: node.text, at: .now) }
+            $0.take(event, at: .now)
+          }
+          isFirst = false
+        }
+      }
+      try? await Task.sleep(for: .seconds(1))
+    }
+  }
+
+  /// Polls the displayed node for the data that no event carries.
+  private static func look(_ client: NodeClient, _ picture: Shared) async {
+    var measured: ContinuousClock.Instant?
+    while !Task.isCancelled {
+      let (name, asked) = (picture.withLockedValue(\.node), ContinuousClock.now)
+      let client = client.nodes.first { $0.text == name }.map(client.alone) ?? client
+      if let text = await answer(client, "/members?format=json") {
+        // The picture may have switched to another node meanwhile.
+        picture.withLockedValue { if $0.node == name { $0.take(members: text, at: .now) } }
+      }
+      if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = await answer(client, "/metrics") {
+        picture.withLockedValue { if $0.node == name { $0.take(metrics: text, at: .now) } }
+        measured = asked
+      }
+      // A new value may come meanwhile, and shorten the pause.
+      repeat { try? await Task.sleep(for: tick) } while .now - asked < picture.withLockedValue { $0.pause(at: .now) }
+    }
+  }
+
+  private static func answer(_ client: NodeClient, _ target: String) async -> String? {
+    guard let (head, body) = try? await client.ask("GET", target, within: answerTimeout), head.status == 200 else {
+      return nil
+    }
+    return body
+  }
+
+  private static func draw(_ picture: Shared, on screen: Screen, until isOver: NIOLockedValueBox<Bool>) async {
+    var drawn: [String] = []
+    while !screen.isLeft, !isOver.withLockedValue({ $0 }) {
+      let (rows, columns) = screen.size
+      let lines = picture.withLockedValue { $0 }.lines(rows: rows, columns: columns, at: .now)
+      if lines != drawn { screen.draw(lines) }
+      drawn = lines
+      try? await Task.sleep(for: tick)
+    }
+  }
+
+  /// Keys and news wait this long at most. Redrawing more often would look like flicker.
+  private static let tick: Duration = .milliseconds(100)
+  /// The page measures rates over the same time.
+  private static let timeBetweenFigures: Duration = .seconds(5)
+  /// How long a node may be silent.
+  private static let answerTimeout: Duration = .seconds(5)
+}

@@ -1,0 +1,41 @@
+// Files that the user names for results.
+
+import Unum
+
+/// A file that is opened before it is needed, and keeps its old content until it is written.
+struct OutputFile: ~Copyable {
+  private let descriptor: Descriptor
+  private let path: String
+  private let option: String
+
+  init(_ path: String, option: String) throws(OutputFailure) {
+    self.path = path
+    self.option = option
+    do throws(SystemError) {
+      descriptor = try Descriptor.opened(path)
+    } catch {
+      throw OutputFailure(output: "\(option) \(path)", error: error)
+    }
+  }
+
+  deinit { descriptor.shut() }
+
+  /// Replaces the content of the file.
+  func write(_ text: String) throws(OutputFailure) {
+    descriptor.truncate()
+    do throws(SystemError) {
+      try descriptor.put(text)
+    } catch {
+      throw OutputFailure(output: "\(option) \(path)", error: error)
+    }
+  }
+}
+
+/// An output that cannot be written, and the reason.
+struct OutputFailure: Error, CustomStringConvertible {
+  /// The file with the option that named it, or "standard output".
+  var output: String
+  var error: SystemError
+
+  var description: String { "\(output): cannot be written: \(error.words)" }
+}

@@ -1,0 +1,46 @@
+// What the program itself prints for people: help on standard output, one-line errors on standard error.
+
+import Logging
+import Unum
+
+/// The two output streams that people read.
+enum Terminal {
+  /// Writes to standard output. If the reader went away, there is nobody to complain to.
+  static func say(_ text: String) { try? Descriptor.standardOutput.put(text + "\n") }
+
+  /// Writes a result to standard output. A full disk must not look like success, but a reader that went away has seen
+  /// enough.
+  /// - Returns: whether somebody still reads.
+  @discardableResult
+  static func answer(_ text: String) throws(OutputFailure) -> Bool {
+    do throws(SystemError) {
+      try Descriptor.standardOutput.put(text + "\n")
+      return true
+    } catch .brokenPipe {
+      return false
+    } catch {
+      throw OutputFailure(output: "standard output", error: error)
+    }
+  }
+
+  /// Writes exactly one line to standard error, whatever the text contains, after everything that was logged.
+  ///
+  /// This is often the last output of a process that has to exit. The log's thread writes it, because a write to a pipe
+  /// that nobody reads may never return.
+  static func complain(_ text: String) {
+    let log = LogWriter.standardError
+    log.write(log.mark(.error) + "unum: " + ForeignText.visible(text, limit: .max) + "\n")
+    flushLog()
+  }
+
+  /// Writes to standard error as it is and without a newline, for lines that are redrawn in place. If there is no room,
+  /// it does not wait.
+  static func show(_ text: String) { try? Descriptor.standardError.put(text, mayBlock: false) }
+}
+
+/// Waits until the last lines of the log are out, but not for a reader that is stuck. If there is no room, a fifth of a
+/// second is an age for a pipe that somebody reads, and short for anyone waiting for the process to end. If there is
+/// room, only a busy machine can hold up the lines, and they are worth two seconds.
+func flushLog() {
+  LogWriter.standardError.flush(within: Descriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200))
+}

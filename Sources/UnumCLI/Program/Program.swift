@@ -1,0 +1,93 @@
+// Where the process starts and how it ends.
+//
+// ArgumentParser's own entry point reports a wrong option in three or four lines. Here every error is one line that
+// says what is wrong, with which value, and what to do. So people who start a node from a unit file or a manifest see
+// all of it in a log that shows one line per event.
+
+import ArgumentParser
+import Unum
+
+@main
+enum Program {
+  /// The start failed for a reason other than the options, such as a port in use.
+  private static let failure: Int32 = 1
+  /// `EX_USAGE` of sysexits: the options are wrong, and starting again will not help.
+  private static let usage: Int32 = 64
+  /// `EX_DATAERR`: the file with the value cannot be used.
+  private static let data: Int32 = 65
+
+  static func main() async {
+    CurrentProcess.occupyStandardDescriptors()
+    CurrentProcess.ignoreBrokenPipes()
+    do {
+      var command = try RootCommand.parseAsRoot()
+      try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
+      if var command = command as? any AsyncParsableCommand {
+        try await command.run()
+      } else {
+        try command.run()
+      }
+      flushLog()
+    } catch {
+      // The log comes out before the error that ended the process, because it happened first.
+      flushLog()
+      CurrentProcess.end(status(after: error))
+    }
+  }
+
+  /// Prints what happened, and returns the status to end with.
+  private static func status(after error: any Error) -> Int32 {
+    switch error {
+    case let error as ConfigurationError:
+      Terminal.complain(error.description)
+      return usage
+    case let error as DiskError:
+      Terminal.complain(error.description)
+      return error.isDamage ? data : failure
+    case is StartError, is LocalPortInUse, is OutputFailure:
+      Terminal.complain(String(describing: error))
+      return failure
+    case let code as ExitCode:
+      // Code that throws a bare status has already printed the reason.
+      return code.rawValue
+    default:
+      return status(afterParsing: error)
+    }
+  }
+
+  /// Help and version arrive as errors too, but the user asked for them: they go to standard output.
+  private static func status(afterParsing error: any Error) -> Int32 {
+    let code = RootCommand.exitCode(for: error)
+    let message = RootCommand.message(for: error)
+    if code == .success {
+      Terminal.say(Completions.completed(message))
+    } else {
+      let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
+      let line = UnknownOption.explanation(for: first, command: CommandLine.arguments.dropFirst().first) ?? first
+      Terminal.complain(code == .validationFailure ? "\(line) (see unum --help)" : line)
+    }
+    return code.rawValue
+  }
+}
+
+/// The root of all subcommands.
+struct RootCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "unum",
+    abstract: "Many nodes, one value: a database that holds one integer and gossips it.",
+    discussion: """
+      `unum` alone means `unum serve`. These are its options, their environment
+      variables and their defaults. An option wins over its variable; an empty
+      variable counts as unset. Lists add up; other options may be given once.
+
+      \(Setting.table)
+
+      Try it: unum local --nodes 5
+      """,
+    version: Version.current,
+    subcommands: [
+      Serve.self, Local.self, GetCommand.self, SetCommand.self, WatchCommand.self, MembersCommand.self,
+      TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self, Simulate.self, Health.self,
+    ],
+    defaultSubcommand: Serve.self)
+}

@@ -1,0 +1,100 @@
+// Tells systemd that the node has started, that it still works, what its status is, and that it is stopping.
+//
+// These are lines of text in datagrams to a socket that systemd names in the environment (see `man sd_notify`).
+//
+// A node has started once it has found out whether it knows the cluster's value: then units that are ordered after it
+// can read that value. This takes milliseconds in a running cluster, and three seconds at most even if no other node is
+// there, so the first start of a cluster waits for nobody. Rejected: waiting until `/readyz` says yes. A node that
+// cannot understand its seeds may wait for days, and systemd would kill it after a minute and a half, again and again.
+
+import Logging
+import NIOCore
+import Unum
+import UnumCore
+
+/// The service manager that started this process and wants to hear from it.
+package struct ServiceManager: Equatable, Sendable {
+  /// A path, or `@` and an abstract name.
+  package let socket: String
+  /// The time between two watchdog pings; nil if the service manager wants none.
+  package let pulse: Duration?
+
+  /// - Parameters:
+  ///   - socket: `NOTIFY_SOCKET`; nil or empty if nobody wants to hear anything.
+  ///   - interval: `WATCHDOG_USEC`, the microseconds after which the manager ends a silent process.
+  ///   - watched: `WATCHDOG_PID`, the process that this is about; a child of it inherits the variables.
+  ///   - process: this process.
+  package init?(socket: String?, interval: String?, watched: String?, process: Int) {
+    guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@") else { return nil }
+    self.socket = socket
+    let isOurs = watched.map { $0.isEmpty || $0 == "\(process)" } ?? true
+    // Half the interval, as systemd advises, so that one late ping does no harm.
+    let microseconds = (interval.flatMap { Int64($0) } ?? 0) / 2
+    pulse = isOurs && microseconds > 0 ? .microseconds(microseconds) : nil
+  }
+
+  /// The service manager of this process; nil if there is none.
+  static var current: ServiceManager? {
+    ServiceManager(
+      socket: CurrentProcess.variable("NOTIFY_SOCKET"), interval: CurrentProcess.variable("WATCHDOG_USEC"),
+      watched: CurrentProcess.variable("WATCHDOG_PID"), process: CurrentProcess.identifier)
+  }
+
+  /// What to say when the node stops. If the node keeps serving for a while, the manager must wait longer than it is
+  /// configured to.
+  package static func farewell(serving: Duration) -> String {
+    // Otherwise `systemctl status` would show the last state of a stopped node as if it still held.
+    let farewell = "STOPPING=1\nSTATUS="
+    guard serving > .zero else { return farewell }
+    // The rest of a stop may take five seconds, and a busy machine gets five more.
+    return farewell + "\nEXTEND_TIMEOUT_USEC=\((serving + .seconds(10)).components.seconds * 1_000_000)"
+  }
+}
+
+extension ServiceManager {
+  /// Reports on a node until it stops or the task is cancelled.
+  /// - Parameter http: the loop that serves the node's clients.
+  func report(on agent: Agent, http: any EventLoop, logger: Logger) async {
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask {
+        await agent.settled.wait()
+        if !agent.stopRequested.isOpen { await tell("READY=1" + ServiceManager.state(of: agent), logger) }
+        await agent.stopRequested.wait()
+        await tell(ServiceManager.farewell(serving: agent.configuration.stopTimes.lameDuck), logger)
+      }
+      if let pulse { tasks.addTask { await beat(every: pulse, agent, http, logger) } }
+    }
+  }
+
+  /// What `systemctl status` shows, as another line of a message; nothing for a node that stops.
+  private static func state(of agent: Agent) -> String {
+    guard !agent.stopRequested.isOpen else { return "" }
+    let status = agent.status()
+    let members = status.members.map(\.status).filter { $0 != .left && $0 != .replaced }
+    let active = members.count { $0 != .dead }
+    return "\nSTATUS=\(agent.readiness.isReady ? "" : "Not ready, see /readyz. ")Value \(status.stamp.value), "
+      + "generation \(status.stamp.generation); \(active) of \(members.count) members active"
+  }
+
+  /// Sends watchdog pings, each only after the node has shown that it still responds.
+  private func beat(every pulse: Duration, _ agent: Agent, _ http: any EventLoop, _ logger: Logger) async {
+    while !Task.isCancelled, (try? await agent.beat(http: http)) != nil {
+      await tell("WATCHDOG=1" + ServiceManager.state(of: agent), logger)
+      try? await Task.sleep(for: pulse)
+    }
+  }
+
+  /// Sends one message, and repeats it while the manager is too busy to take it, because one lost `READY=1` would end
+  /// the node.
+  private func tell(_ message: String, _ logger: Logger) async {
+    while true {
+      do throws(SystemError) {
+        return try UnixDatagram.send(message, to: socket)
+      } catch .wouldBlock where !Task.isCancelled {
+        try? await Task.sleep(for: .milliseconds(50))
+      } catch {
+        return logger.warning("Cannot tell the service manager at \(ForeignText.visible(socket)): \(error.words)")
+      }
+    }
+  }
+}

@@ -1,0 +1,99 @@
+// From a signal to an orderly stop, for every subcommand that runs nodes.
+//
+// The first SIGTERM or SIGINT asks all services to stop: they drain their connections, announce that they are leaving
+// and return. The second ends the process at once, and so does a stop that takes too long. Docker sends SIGKILL after
+// 10 s, and a clear line of our own beats that. Rejected: the service group's own signal handling, which ignores a
+// second signal.
+
+import Logging
+import ServiceLifecycle
+import UnixSignals
+import Unum
+
+/// How long an orderly stop may take, once nodes no longer serve. A node needs 4 s at worst (2 s to drain HTTP, 1 s to
+/// announce that it is leaving, 1 s for the disk), and we promise five.
+private let timeLimit: Duration = .milliseconds(4500)
+
+/// The signals that ask for a stop, trapped as soon as this exists.
+struct StopSignals: Sendable {
+  fileprivate let all: UnixSignalsSequence
+  /// Whether SIGHUP is one of them. It is if the process ends with its terminal; otherwise SIGHUP asks the service to
+  /// reload its files, and must not end it.
+  fileprivate let includeHangUp: Bool
+
+  init() async {
+    // A closed terminal no longer looks like one, so we check at the start.
+    includeHangUp = CurrentProcess.endsWithItsTerminal
+    all = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
+  }
+}
+
+/// Runs a service until it fails, or until a signal has asked it to stop and it has stopped.
+///
+/// - Parameters:
+///   - signals: the caller traps them before it binds or starts anything.
+///   - serving: how long the service's nodes keep serving after the first signal.
+///   - reload: reads files again on SIGHUP; nil if there are none.
+func supervise(
+  _ service: any Service, until signals: StopSignals, serving: Duration = .zero, logger: Logger,
+  reload: (@Sendable () -> Void)? = nil
+) async throws {
+  // Without a name, the library would describe the whole service by reflection at each start.
+  let named = ServiceGroupConfiguration.ServiceConfiguration(service: service, serviceName: "unum")
+  let group = ServiceGroup(
+    configuration: ServiceGroupConfiguration(services: [named], gracefulShutdownSignals: [], logger: quiet))
+  try await withThrowingTaskGroup(of: Void.self) { tasks in
+    tasks.addTask { try await group.run() }
+    tasks.addTask { await obey(signals, stopping: group, within: serving + timeLimit, logger: logger, reload) }
+    // Only the services return by themselves. After that there is nothing left for signals to stop.
+    defer { tasks.cancelAll() }
+    try await tasks.next()
+  }
+}
+
+/// The group logs its own workings, which matter to nobody unless they fail; and failures are thrown as well.
+private let quiet = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
+
+/// Waits for the first signal and stops the group. Ends the process at the second signal, or when the time limit is
+/// over.
+private func obey(
+  _ signals: StopSignals, stopping group: ServiceGroup, within limit: Duration, logger: Logger,
+  _ reload: (@Sendable () -> Void)?
+) async {
+  var iterator = signals.all.makeAsyncIterator()
+  var next = await iterator.next()
+  while next == .sighup, !signals.includeHangUp {
+    if let reload { reload() } else { logger.info("SIGHUP: ignored, because there is nothing to reload") }
+    next = await iterator.next()
+  }
+  guard let first = next else { return }
+  let asked = ContinuousClock.now
+  logger.notice("Stopping: \(first.name)")
+  await group.triggerGracefulShutdown()
+  await withTaskGroup(of: Void.self) { tasks in
+    tasks.addTask {
+      guard (try? await Task.sleep(for: limit)) != nil else { return }
+      Terminal.complain("not stopped \(limit) after \(first.name); ending now")
+      CurrentProcess.endAtOnce(1)
+    }
+    // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal
+    // to the process and then to its group. Neither means that somebody is impatient.
+    repeat { next = await iterator.next() } while next == .sighup || next == first && .now - asked < sameSignal
+    if let second = next {
+      Terminal.complain("\(second.name) again: ending at once")
+      CurrentProcess.endAtOnce(128 + second.number)
+    }
+    tasks.cancelAll()
+  }
+}
+
+/// A repeat of the same signal within this time does not count. Nobody presses Ctrl-C twice that fast.
+private let sameSignal: Duration = .milliseconds(100)
+
+extension UnixSignal {
+  /// The name that people use.
+  fileprivate var name: String { self == .sigint ? "SIGINT" : self == .sighup ? "SIGHUP" : "SIGTERM" }
+
+  /// If a signal ended a process, shells report status 128 plus this number.
+  fileprivate var number: Int32 { self == .sigint ? 2 : 15 }
+}

@@ -1,0 +1,105 @@
+// What `unum simulate --trials` prints: a summary, and for each broken trial the command that replays it.
+
+import Unum
+import UnumCore
+import UnumSimulation
+
+/// The result of trials, for people and for programs.
+struct TrialReport {
+  var plan: TrialPlan
+  var sweep: Sweep
+  /// How long the trials took in real time.
+  var elapsed: Duration
+
+  /// For people, in eighty columns.
+  var text: String {
+    let seeds = plan.count == 1 ? "seed \(plan.first)" : "seeds \(plan.first) to \(plan.first + UInt64(plan.count) - 1)"
+    let nodes = plan.nodes.map(String.init) ?? "\(Sweep.sizes.lowerBound) to \(Sweep.sizes.upperBound)"
+    let trials = plan.count == 1 ? "1 trial" : "\(plan.count) trials"
+    var lines = ["\(trials) of \(nodes) nodes, \(Quantity.text(plan.faults)) of faults, \(seeds)", ""]
+    lines.append(row("Held", "\(sweep.trials - sweep.broken.count) of \(sweep.trials)"))
+    if sweep.settling.count > 0 {
+      lines.append(
+        row(
+          "Settled",
+          "\(Quantity.short(sweep.settling.median)) s after the faults (median), "
+            + "\(Quantity.short(sweep.settling.percentile(99))) (99 %), "
+            + "\(Quantity.short(sweep.settling.greatest)) (worst)"))
+    }
+    if let slowness { lines.append(row("TOO SLOW", slowness)) }
+    lines.append(
+      row("Simulated", "\(Quantity.short(nodeHours)) node-hours, \(sweep.steps) steps, rules checked after each"))
+    lines.append(row("Hash", "\(String(sweep.hash, radix: 16)) of everything that happened"))
+    lines.append(row("Speed", "\(Quantity.short(speed)) simulated seconds per second"))
+    lines += faultLines
+    for broken in sweep.broken.prefix(TrialReport.mostBroken) {
+      lines += ["", "BROKEN seed \(broken.seed): \(broken.violation)", "  \(plan.replay(of: broken.seed))"]
+    }
+    let more = sweep.broken.count - TrialReport.mostBroken
+    if more > 0 { lines += ["", "and \(more) more"] }
+    return lines.joined(separator: "\n")
+  }
+
+  /// A description of how the trials exceeded their settling limits; nil if they did not. We know no limits for
+  /// clusters of a chosen size.
+  var slowness: String? { plan.nodes == nil ? sweep.slowness(after: plan.faults) : nil }
+
+  /// How many broken trials to list. Further ones usually show the same bug again.
+  private static let mostBroken = 10
+
+  private var nodeHours: Double { sweep.nodeTime.inSeconds / 3600 }
+  private var speed: Double { sweep.time.inSeconds / max(elapsed.inSeconds, 0.000_001) }
+
+  /// `12 loss, 3 crash, …` over several lines.
+  private var faultLines: [String] {
+    let words = zip(FaultKind.allCases, sweep.faults).map { "\($1) \($0.rawValue)" }
+    var lines: [String] = []
+    var line = ""
+    for word in words {
+      if !line.isEmpty, line.count + word.count + 2 > TrialReport.width {
+        lines.append(line + ",")
+        line = ""
+      }
+      line += line.isEmpty ? word : ", \(word)"
+    }
+    return (lines + [line]).enumerated().map { row($0.offset == 0 ? "Faults" : "", $0.element) }
+  }
+
+  /// The width of the text to the right of the names.
+  private static let width = 63
+
+  private func row(_ name: String, _ text: String) -> String {
+    name + String(repeating: " ", count: max(1, 15 - name.count)) + text
+  }
+
+  /// For programs: one object.
+  var json: String {
+    JSON.object([
+      ("trials", JSON.integer(sweep.trials)), ("first_seed", JSON.integer(plan.first)),
+      ("nodes", JSON.integer(plan.nodes)), ("fault_seconds", number(plan.faults.inSeconds)),
+      ("held", JSON.integer(sweep.trials - sweep.broken.count)),
+      (
+        "broken",
+        JSON.array(
+          sweep.broken.map { broken in
+            JSON.object([
+              ("seed", JSON.integer(broken.seed)), ("rule", JSON.string(broken.violation.rule.rawValue)),
+              ("detail", JSON.string(broken.violation.description)),
+              ("replay", JSON.string(plan.replay(of: broken.seed))),
+            ])
+          })
+      ),
+      ("faults", JSON.object(zip(FaultKind.allCases, sweep.faults).map { ($0.rawValue, JSON.integer($1)) })),
+      ("node_hours", number(nodeHours)), ("steps", JSON.integer(sweep.steps)),
+      ("hash", JSON.string(String(sweep.hash, radix: 16))),
+      ("settling_median_ms", settling(sweep.settling.median)),
+      ("settling_99_ms", settling(sweep.settling.percentile(99))),
+      ("settling_worst_ms", settling(sweep.settling.greatest)), ("too_slow", slowness.map(JSON.string) ?? "null"),
+      ("simulated_seconds", number(sweep.time.inSeconds)), ("seconds", number(elapsed.inSeconds)),
+    ])
+  }
+
+  private func settling(_ seconds: Double) -> String { sweep.settling.count > 0 ? number(seconds * 1000) : "null" }
+
+  private func number(_ value: Double) -> String { Quantity.decimal(value, places: 6, isTrimmed: true) }
+}

@@ -1,0 +1,172 @@
+// The members that we suspect: we ping them, count their accusers, and declare them dead unless they refute in time.
+//
+// Members that hear of a suspicion ping the suspect themselves, some at once and the others an interval later, so that
+// the accused learns of it within a round trip, and a death rests on a node's own pings. Rejected: leaving the pings to
+// the accuser (then hearsay decides).
+
+/// All suspicions of this node.
+struct Suspicions: Equatable, Sendable {
+  /// The result of a round of pings.
+  struct Verdicts: Equatable, Sendable {
+    /// Members that have just missed as many of our pings as a death takes: we now accuse them ourselves.
+    var unresponsive: [Address] = []
+    /// Members whose time to refute is over.
+    var expired: [Address] = []
+  }
+
+  /// The cause of a suspicion.
+  struct Accusation: Equatable, Sendable {
+    var accuser: Address?
+    /// Another member declared it dead, which counts as all confirmations.
+    var isConfirmed = false
+    /// How many pings of our failed probe stayed unanswered; 0 when others accuse.
+    var unanswered = 0
+    /// Our own probe failed.
+    var isOurs = false
+    /// The accuser's connection to it ended, and its port refuses another one.
+    var hasEvidence = false
+
+    /// What we know of the evidence when the suspicion begins. We do not look for it at an address that never answered
+    /// us, which may belong to an uninvolved third party.
+    fileprivate func evidence(against member: MemberEntry) -> Suspicion.Evidence {
+      if isOurs { return hasEvidence ? .seen : .none }
+      return hasEvidence && member.mayBeDialled ? .told : .none
+    }
+  }
+
+  private var list: [Suspicion] = []
+  /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
+  /// once, and a liar makes us try no more than ten a second.
+  private var dials: TokenBucket
+
+  init(at now: Instant) { dials = TokenBucket(perSecond: 10, burst: 64, at: now) }
+
+  var count: Int { list.count }
+  var isEmpty: Bool { list.isEmpty }
+
+  /// When the next ping is due.
+  var deadline: Instant { list.reduce(.distantFuture) { min($0, $1.nextPing) } }
+
+  subscript(address: Address) -> Suspicion? { list.first { $0.address == address } }
+
+  /// A record as we send it: with its first accuser, if the member is suspect.
+  func withAccuser(_ record: Record) -> Record {
+    guard record.state == .suspect else { return record }
+    var record = record
+    let suspicion = self[record.address]
+    record.accuser = suspicion?.accusers.first
+    record.hasEvidence = suspicion?.hasEvidence ?? false
+    return record
+  }
+
+  /// Marks a member as suspect, or as suspect at a higher incarnation.
+  mutating func begin(
+    of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
+    using generator: inout Generator
+  ) {
+    // Our own probe has just pinged it; of the members that hear of the suspicion, a few ping at once, or all if there
+    // is evidence.
+    let waits =
+      !accusation.hasEvidence
+      && (accusation.isOurs
+        || !generator.chance(Double(context.settings.suspectPingers) / Double(context.members.activeCount)))
+    remove(member.address)
+    list.append(
+      Suspicion(
+        of: member.address, incarnation: incarnation, accuser: accusation.accuser,
+        isConfirmed: accusation.isConfirmed, unanswered: accusation.unanswered,
+        timeoutMultiplier: context.timeoutMultiplier(for: member),
+        firstPing: waits ? context.settings.suspectPingInterval : .zero,
+        evidence: accusation.evidence(against: member), evidenceInterval: context.evidenceInterval(for: member),
+        at: context.time))
+  }
+
+  /// The member is no longer suspect.
+  mutating func remove(_ address: Address) { list.removeAll { $0.address == address } }
+
+  mutating func removeAll() { list = [] }
+
+  /// One more member accuses a suspect.
+  /// - Returns: the claim to pass on, for the first few accusers. It is explicit, because the order of claims would
+  ///   drop it as known.
+  mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumours.Claim? {
+    guard let index = list.firstIndex(where: { $0.address == address }),
+      list[index].confirm(by: accuser, wanted: Suspicions.wanted(context))
+    else { return nil }
+    return Rumours.Claim(
+      address: address, incarnation: list[index].incarnation, state: .suspect, accuser: accuser)
+  }
+
+  /// Another member declared a suspect dead.
+  mutating func confirmFully(_ address: Address) {
+    if let index = list.firstIndex(where: { $0.address == address }) { list[index].confirmFully() }
+  }
+
+  /// Notes the evidence against a suspect, if the accuser in this record has any.
+  mutating func heardOfEvidence(in record: Record, _ context: Context) {
+    guard record.hasEvidence, self[record.address]?.incarnation == record.incarnation else { return }
+    heardOfEvidence(against: record.address, context)
+  }
+
+  /// There is evidence against a suspect.
+  mutating func heardOfEvidence(against address: Address, _ context: Context) {
+    guard let index = list.firstIndex(where: { $0.address == address }),
+      let member = context.members.index(of: address), context.members[member].mayBeDialled
+    else { return }
+    list[index].heardOfEvidence(at: context.time)
+  }
+
+  /// A suspect's port accepted our connection, or refused it.
+  mutating func portAnswered(_ address: Address, isOpen: Bool, at now: Instant) {
+    if let index = list.firstIndex(where: { $0.address == address }) {
+      list[index].portAnswered(isOpen: isOpen, at: now)
+    }
+  }
+
+  /// Pings the suspects whose next ping is due.
+  /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
+  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Verdicts {
+    let wanted = Suspicions.wanted(context)
+    var verdicts = Verdicts()
+    for index in list.indices where list[index].nextPing <= context.time {
+      let address = list[index].address
+      list[index].pingWentUnanswered()
+      let unanswered = list[index].unanswered
+      if unanswered == context.settings.pingsBeforeDeath { verdicts.unresponsive.append(address) }
+      let isOver = list[index].expiry(wanted: wanted, context.settings) <= context.time
+      if isOver && unanswered >= context.settings.pingsBeforeDeath || list[index].isProven(by: pingsNeeded) {
+        verdicts.expired.append(address)
+      } else {
+        if list[index].evidence == .told, let member = context.members.index(of: address), dials.take(at: context.time)
+        {
+          list[index].seek()
+          outbox.emit(.dial(address, http: context.members[member].http))
+        }
+        let usual = context.settings.suspectPingInterval
+        let interval = context.isUnreached(address) ? Suspicions.unreachedInterval : usual
+        list[index].pinged(interval: interval, at: context.time)
+        outbox.ask(.ping(target: address), address, for: .suspicion)
+      }
+    }
+    return verdicts
+  }
+
+  /// A suspect answered a request of ours.
+  mutating func answered(_ address: Address) {
+    if let index = list.firstIndex(where: { $0.address == address }) { list[index].answered() }
+  }
+
+  /// A member answered our notify.
+  mutating func answeredNotify(_ address: Address) {
+    if let index = list.firstIndex(where: { $0.address == address }) { list[index].answeredNotify() }
+  }
+
+  /// The time between two pings to a member that has never answered us. A liar may have said that it reaches this
+  /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
+  private static let unreachedInterval: Duration = .seconds(1)
+
+  /// How many confirmations shrink a suspicion to its minimum: fewer if there are not enough members to give them.
+  private static func wanted(_ context: Context) -> Int {
+    min(context.settings.confirmations, max(context.members.activeCount - 2, 0))
+  }
+}

@@ -1,0 +1,289 @@
+// Clients that wait until other members hold their writes.
+//
+// Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one look at
+// what members sent last answers all waiting clients. Members that are behind get a ping. It carries our stamp, as
+// every datagram does, and its answer carries theirs: one round for all clients that wait at the same time. A new write
+// starts a round as soon as the rate limit allows, without waiting for answers to the last one. So a client that writes
+// one value after another hardly waits.
+//
+// A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
+// from the size that the operator states. This is not agreement: a greater stamp may still win later. And it trusts
+// members: one that lies about itself counts as a copy.
+//
+// Rejected: a majority of the members that we know (a restarted node knows too few, and one that remembers old
+// addresses too many), and acknowledged pushes, which would double the packets of every write for the few writes that
+// somebody waits for.
+
+/// The clients that wait.
+struct CopyWaits: Equatable, Sendable {
+  struct Wait: Equatable, Sendable {
+    var request: RequestID
+    var stamp: Stamp
+    /// The latest stamp that is known to be this write or on top of it. A long wait outlasts what `Ancestry` keeps.
+    var heir: Stamp
+    var goal: CopyGoal
+    var since: Instant
+    var until: Instant
+
+    /// Whether a concurrent write has taken this one's place; nil if we cannot tell.
+    fileprivate func isSuperseded(_ ancestry: Ancestry) -> Bool? {
+      if let isKept = ancestry.contains(stamp) { return !isKept }
+      return ancestry.contains(heir) == true ? false : nil
+    }
+  }
+
+  private var list: [Wait] = []
+  /// What members have on their disks; only while somebody waits.
+  private var disks = Disks()
+  /// When a member last became active. Only what members have said since then counts, so all that count were running
+  /// at the same time. Otherwise a node that restarts at a new address would count twice, until we notice that the old
+  /// one is dead.
+  private var joined = Instant(microseconds: 0)
+  /// When the first wait times out.
+  private var firstEnd = Instant.distantFuture
+  /// When to check whether somebody has waited long enough: at once after news of a copy.
+  private var lookAt = Instant.distantFuture
+  /// When the next round of pings is due.
+  private var roundAt = Instant(microseconds: 0)
+  /// When the rate limit allows the next round.
+  private var allowedAt = Instant(microseconds: 0)
+  /// The stamp that the last round asked for, and how many rounds have asked for it.
+  private var asked = Stamp.initial
+  private var rounds = 0
+  /// Whether a round for this stamp was brought forward, for disks that will be done in a moment.
+  private var isEarly = false
+  private var budget = TokenBucket(
+    perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
+
+  var isEmpty: Bool { list.isEmpty }
+  var deadline: Instant { list.isEmpty ? .distantFuture : min(firstEnd, lookAt, roundAt) }
+
+  /// A client wants to know when enough members hold this stamp.
+  /// - Returns: whether there was room.
+  mutating func add(
+    _ request: RequestID, for stamp: Stamp, _ goal: CopyGoal, within time: Duration, at now: Instant, limit: Int
+  ) -> Bool {
+    guard list.count < limit else { return false }
+    list.append(Wait(request: request, stamp: stamp, heir: stamp, goal: goal, since: now, until: now + time))
+    firstEnd = min(firstEnd, now + time)
+    lookAt = now
+    if stamp != asked { roundAt = min(roundAt, allowedAt) }
+    return true
+  }
+
+  /// Ends this client's wait: it gets its answer now, if it is still there.
+  mutating func end(_ request: RequestID, at now: Instant) {
+    guard let index = list.firstIndex(where: { $0.request == request }) else { return }
+    list[index].until = now
+    firstEnd = now
+  }
+
+  /// A member became active.
+  mutating func memberJoined(at now: Instant) { joined = now }
+
+  /// A member answered a ping of ours.
+  mutating func answered(at now: Instant) { budget.giveBack(at: now) }
+
+  /// A member's own datagram says what it holds.
+  mutating func heard(_ message: Message, at now: Instant) {
+    guard !list.isEmpty else { return }
+    lookAt = now
+    switch message.sender.durability {
+    case .inMemory: break
+    case .stored: disks.keep(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
+    case .storing:
+      // The disk may have another value of that generation.
+      if let generation = message.sender.storedGeneration, let hash = message.sender.storedHash {
+        disks.keep(Stamp(generation: generation, value: .min), hash: hash, of: message.sender)
+      }
+      let early = max(now + CopyWaits.usualSync, allowedAt)
+      if !isEarly, roundAt > early { (roundAt, isEarly) = (early, true) }
+    }
+  }
+
+  /// Answers the clients whose writes are copied or overwritten, or who have waited long enough; for the others, pings
+  /// the members that are behind.
+  /// - Parameter onOwnDisk: what our own disk has; nil without one.
+  mutating func advance(
+    _ ancestry: Ancestry, of latest: Stamp, onOwnDisk: Stamp?, _ context: Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    lookAt = .distantFuture
+    let copies = Copies(context, ancestry, disks, onOwnDisk: onOwnDisk, since: joined)
+    list = list.compactMap { wait in
+      var wait = wait
+      let isSuperseded = wait.isSuperseded(ancestry)
+      let isOver: Bool
+      switch isSuperseded {
+      case false?:
+        wait.heir = latest
+        isOver = copies.holding(wait.stamp) >= copies.needed(for: wait.goal)
+      case true?: isOver = true
+      // A notify may have brought our stamp before the datagram with its lineage.
+      case nil: isOver = latest.generation > wait.stamp.generation + Lineage.reach
+      }
+      guard isOver || wait.until <= context.time else { return wait }
+      outbox.emit(.answer(wait.request, .copied(copies.receipt(for: wait, isSuperseded: isSuperseded, context))))
+      return nil
+    }
+    firstEnd = list.map(\.until).min() ?? .distantFuture
+    guard let wanted = list.map(\.stamp).max() else { return disks = Disks() }
+    if roundAt <= context.time { ask(copies, wanted, context, using: &generator, into: &outbox) }
+  }
+
+  /// Pings members that are behind.
+  private mutating func ask(
+    _ copies: Copies, _ wanted: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    let ourselves = context.ourselves
+    let targets = context.members.random(CopyWaits.perRound, using: &generator) {
+      // Suspects are pinged anyway, and must not use up the pings that others need.
+      $0.state == .alive && $0.isReached && $0.address != ourselves && !copies.hasCopy($0, wanted)
+    }
+    for target in targets where budget.take(at: context.time) { outbox.ask(.ping(target: target), target, for: .copy) }
+    // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).
+    if wanted != asked { (asked, rounds, isEarly) = (wanted, 0, false) }
+    rounds += 1
+    let quickRounds = CopyWaits.quickRounds + context.members.activeCount / CopyWaits.perRound
+    let interval = rounds < quickRounds ? CopyWaits.interval : CopyWaits.longInterval
+    // We need not ask again for an answer that is still on its way.
+    let answered = context.time + max(interval, .microseconds(context.members.roundTrip.bound))
+    allowedAt = context.time + CopyWaits.spacing * max(targets.count, CopyWaits.leastPings)
+    roundAt = max(answered, allowedAt)
+  }
+
+  /// The time between two rounds of pings for the same stamp. With less, busy members would get a second ping before
+  /// they could answer the first.
+  private static let interval: Duration = .milliseconds(8)
+  /// A member that has no copy after this many rounds has a slow disk, or a broken one. At 20 % packet loss, one member
+  /// in twenty thousand misses that many rounds. In a large cluster, a round asks only some members.
+  private static let quickRounds = 10
+  private static let longInterval: Duration = .milliseconds(100)
+  /// For each ping of a round, the next round waits this long: 1 ms in a cluster of five, 12 ms in one of fifty. So a
+  /// node sends at most four thousand pings a second, which, with their answers, cost it a tenth of a core.
+  private static let spacing: Duration = .microseconds(250)
+  /// Smaller rounds count as this many pings, because the write's own push may have to wait for a millisecond, and goes
+  /// first.
+  private static let leastPings = 4
+  /// Most disks sync in less than this. For each stamp, one round may be brought forward to this time.
+  private static let usualSync: Duration = .milliseconds(2)
+  /// The most members that a round asks: all members of a usual cluster.
+  private static let perRound = 64
+  /// The rate limit for unanswered pings, per second. We remember requests for five seconds, and these pings must leave
+  /// room for the probes' requests.
+  private static let pingRate = 400
+  private static let pingBurst = 256
+}
+
+/// The stamps that members are known to have on their disks.
+private struct Disks: Equatable, Sendable {
+  struct Copy: Equatable, Sendable {
+    fileprivate var address: Address
+    /// Another process may have another disk.
+    fileprivate var incarnation: UInt64
+    var stored: Stamp
+    /// The hash of the stamp on its disk, which tells an ancestor of ours from a rival.
+    var hash: UInt16
+  }
+
+  /// In address order: each datagram from one of a thousand members needs a search among all of them.
+  private var list: [Copy] = []
+
+  mutating func keep(_ stored: Stamp, hash: UInt16, of sender: Message.Sender) {
+    let copy = Copy(address: sender.address, incarnation: sender.incarnation, stored: stored, hash: hash)
+    let index = position(of: sender.address)
+    if index == list.count || list[index].address != sender.address {
+      list.insert(copy, at: index)
+    } else if list[index].incarnation != sender.incarnation || list[index].stored < stored {
+      // Datagrams may overtake each other, so the greatest counts.
+      list[index] = copy
+    }
+  }
+
+  /// What is on this member's disk; nil if nothing is known of its present process.
+  func copy(of member: MemberEntry) -> Copy? {
+    let index = position(of: member.address)
+    guard index < list.count, list[index].address == member.address else { return nil }
+    return list[index].incarnation == member.incarnation ? list[index] : nil
+  }
+
+  private func position(of address: Address) -> Int { Search.first(below: list.count) { list[$0].address >= address } }
+}
+
+/// Which members hold which of our ancestors, at one moment.
+private struct Copies {
+  private let active: Int
+  private let majority: Int
+  private let ancestry: Ancestry
+  private let disks: Disks
+  /// What members said before this time does not count (see `CopyWaits.joined`).
+  private let joined: Instant
+  /// The stamps that members hold safely, greatest first, ours among them.
+  private var held: [Stamp] = []
+  private var stored: [Stamp] = []
+
+  init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?, since joined: Instant) {
+    (self.ancestry, self.disks, self.joined) = (ancestry, disks, joined)
+    active = context.members.activeCount
+    majority = context.majority ?? .max
+    // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
+    if let onOwnDisk {
+      if ancestry.contains(onOwnDisk) == true { (held, stored) = ([onOwnDisk], [onOwnDisk]) }
+    } else {
+      held = [Stamp(generation: .max, value: .max)]
+    }
+    for index in 0..<context.members.count {
+      let member = context.members[index]
+      guard member.isActive, member.address != context.ourselves, let stamp = safe(member) else { continue }
+      held.append(stamp)
+      if member.durability != .inMemory { stored.append(stamp) }
+    }
+    held.sort(by: >)
+    stored.sort(by: >)
+  }
+
+  /// What a member would still have after a power cut, if it has a disk; and what it holds, if not. Nil if that is a
+  /// rival of our stamp, or unknown.
+  private func safe(_ member: MemberEntry) -> Stamp? {
+    guard let heard = member.heard, heard >= joined else { return nil }
+    guard member.durability != .inMemory else {
+      return member.stamp.flatMap { ancestry.contains($0) == true ? $0 : nil }
+    }
+    return disks.copy(of: member).flatMap {
+      ancestry.contains($0.hash, in: $0.stored.generation) == true ? $0.stored : nil
+    }
+  }
+
+  func needed(for goal: CopyGoal) -> Int {
+    switch goal {
+    case .majority: majority
+    case .all: active
+    case .count(let count): count
+    }
+  }
+
+  /// How many hold this ancestor of our stamp, or a later one.
+  func holding(_ stamp: Stamp) -> Int { held.firstIndex { $0 < stamp } ?? held.count }
+  func hasCopy(_ member: MemberEntry, _ stamp: Stamp) -> Bool { safe(member).map { $0 >= stamp } ?? false }
+
+  /// What we tell a client. We know of copies only if its write is among our ancestors.
+  func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, _ context: Context) -> Receipt {
+    let isKept = isSuperseded == false
+    return Receipt(
+      stamp: wait.stamp, copies: isKept ? holding(wait.stamp) : 0,
+      onDisk: isKept ? stored.firstIndex { $0 < wait.stamp } ?? stored.count : 0, needed: needed(for: wait.goal),
+      members: max(context.settings.size ?? 0, active), behind: isKept ? behind(wait.stamp, context) : [],
+      waited: context.time - wait.since, isSuperseded: isSuperseded)
+  }
+
+  /// The names of some active members that are not known to hold this write. More names would only make the answer
+  /// long.
+  private func behind(_ stamp: Stamp, _ context: Context) -> [String] {
+    var names: [String] = []
+    for index in 0..<context.members.count where names.count < 8 {
+      let member = context.members[index]
+      if member.isActive, member.address != context.ourselves, !hasCopy(member, stamp) { names.append(member.name) }
+    }
+    return names
+  }
+}

@@ -1,0 +1,101 @@
+// The original program's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
+// extra peers. It is the safety net if datagrams get lost, and all that the original program understands. One of the
+// two is the watched member whose turn it is, because these posts keep its connection open (see `Sentinels`); the other
+// is random.
+//
+// If a firewall blocks datagrams, all members behind it are soon dead, and then the safety net matters most. So now and
+// then we also post to a dead member, and say so if it answers. Rejected: skipping notifies while datagrams get through
+// (no node can know that they do).
+
+/// When to post the stamp, and to whom.
+struct NotifyTicker: Equatable, Sendable {
+  private(set) var deadline: Instant
+  private var refusedPorts = RefusedPorts()
+  private var isStopped = false
+  private var rounds = 0
+  /// How many notifies dead members have answered since a member last returned.
+  private var answersOfTheDead = 0
+
+  init(at first: Instant) { deadline = first }
+
+  /// Posts the stamp if it is time.
+  /// - Parameter watched: the member whose turn it is, if we watch any.
+  mutating func advance(
+    _ stamp: Stamp, _ lineage: Lineage, watched: Address?, _ context: Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    guard deadline <= context.time else { return }
+    deadline = context.time + context.settings.notifyInterval
+    guard !isStopped else { return }
+    rounds += 1
+    let refused = refusedPorts
+    func canPost(to member: MemberEntry) -> Bool {
+      member.address != context.ourselves && member.mayBeDialled
+        && !refused.isResting(member.address, incarnation: member.incarnation, at: context.time)
+    }
+    var peers: [Address] = []
+    if let watched, let index = context.members.index(of: watched), context.members[index].isActive,
+      canPost(to: context.members[index])
+    {
+      peers.append(watched)
+    }
+    peers += context.members.random(max(0, context.settings.notifyFanout - peers.count), using: &generator) {
+      canPost(to: $0) && !peers.contains($0.address)
+    }
+    if context.members.tombstones > 0,
+      peers.count < context.settings.notifyFanout || rounds % NotifyTicker.deadEvery == 0
+    {
+      peers += NotifyTicker.randomDead(in: context.members, using: &generator, where: canPost)
+    }
+    post(stamp, lineage, to: peers, context, into: &outbox)
+    for peer in context.settings.notifyPeers.indices { outbox.emit(.notify(.peer(peer), stamp, lineage)) }
+  }
+
+  /// One dead member that qualifies; none if it has restarted with another UDP port, and so is active under another
+  /// address.
+  private static func randomDead(
+    in members: Membership, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool
+  ) -> [Address] {
+    let all = 0..<members.count
+    let dead = all.filter { members[$0].state == .dead && qualifies(members[$0]) }
+    guard !dead.isEmpty else { return [] }
+    let member = members[dead[generator.below(dead.count)]]
+    return all.contains { members[$0].isActive && members[$0].http == member.http } ? [] : [member.address]
+  }
+
+  /// If there are enough active members to post to, a dead one gets a notify in one of this many rounds. A write then
+  /// crosses a firewall between two groups of three nodes in some three seconds. Each post to a machine that is gone
+  /// costs a connection that times out.
+  private static let deadEvery = 4
+
+  /// Posts the stamp to these members now.
+  func post(_ stamp: Stamp, _ lineage: Lineage, to members: [Address], _ context: Context, into outbox: inout Outbox) {
+    for member in members {
+      guard let index = context.members.index(of: member) else { continue }
+      outbox.emit(.notify(.member(member, http: context.members[index].http), stamp, lineage))
+    }
+  }
+
+  /// A member's HTTP port refused our connection.
+  /// - Returns: whether this is news, and so a sign that the member may be gone.
+  mutating func refused(by address: Address, _ context: Context) -> Bool {
+    guard let index = context.members.index(of: address) else { return false }
+    return refusedPorts.refused(address, incarnation: context.members[index].incarnation, at: context.time)
+  }
+
+  /// A member accepted a notify. If it is dead, we report that at the second answer, the fourth and so on. A single one
+  /// may come from a process that has just restarted, or at the end of a partition.
+  mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
+    refusedPorts.tookNotify(address)
+    guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
+    answersOfTheDead += 1
+    guard answersOfTheDead > 1, answersOfTheDead.nonzeroBitCount == 1 else { return }
+    outbox.report(.answersOnlyHTTP(name: context.members[index].name, address))
+  }
+
+  /// A member became active, so datagrams get through.
+  mutating func memberReturned() { answersOfTheDead = 0 }
+
+  /// Stops posting, because we are leaving.
+  mutating func stop() { isStopped = true }
+}

@@ -1,0 +1,236 @@
+// Eager pushes: a node sends each change at once to a few random active members, which do the same, so that it reaches
+// everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and anti-entropy
+// reach the members that pushes missed.
+//
+// In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (section
+// 1.2 of the same paper calls that direct mail). A write then takes one delay instead of three, and in a stream only a
+// quarter of the datagrams, because nobody gets it four times. The datagram says so, and its receivers push only later,
+// to members that it may have missed. Where datagrams get lost, a member may need several copies, and it gets them
+// soonest if many nodes push.
+//
+// If a single member has a bad link, the others seldom notice. But the member itself notices and says so in each of its
+// datagrams. It then gets several copies of direct mail, while the rate limit allows. With one copy, each lost datagram
+// would cost it a write of a fast stream, since nobody repeats a write that a newer one has replaced.
+//
+// Rejected: pushing until no member is known to lag (from 20 members on, learning that takes longer than pushing) and
+// acknowledging pushes (twice the packets, no gain).
+//
+// Some receivers of a push are our neighbours in address order, and the rest are random. Random ones alone miss a node
+// with probability e^-4, one in 55 for each write. But a node that they miss has a neighbour that they reach, so
+// without loss the first round reaches every node (Voulgaris, van Steen 2007, RingCast). Neighbours alone would take
+// n/2 hops.
+//
+// In a stream of writes, the first round of the newest stamp is worth more than anything else: until it has arrived,
+// the next write may start on a node that does not know it, and then one of the two is lost. So first rounds wait for
+// nothing but the rate limit, and repeats leave them enough of it. Each write also repeats the news of the one before.
+// So with fan-out, a stamp that follows another within a tenth of a second is repeated only once, after 30 ms: usually
+// a newer one comes first. After direct mail, each receiver also pushes it to one member after 10 ms.
+//
+// Where many nodes share a processor, each runs late and finds several datagrams waiting. It handles all of them before
+// it pushes. For each further member that sent it the same stamp, it pushes to one random member fewer, as in Trickle
+// (RFC 6206); neighbours that lack the stamp always get it. So nodes on one machine send a quarter fewer datagrams, and
+// those that are overloaded no longer fall seconds behind. Rejected: saving pushes only when writes arrive faster than
+// a node can push them. That took effect too late, and nodes fell behind again.
+
+/// When the next push goes out. Each change except a newcomer restarts it, and it always carries the newest stamp.
+struct Push: Equatable, Sendable {
+  /// The cause of a push.
+  enum Cause: Sendable {
+    /// A write from one of our clients, which nobody else knows of yet.
+    case write
+    /// A newer stamp from anywhere else.
+    case stamp
+    /// A stamp that its writer sends to all members.
+    case directMail
+    case membership, newcomer
+  }
+
+  /// The receivers of one round.
+  struct Round: Equatable, Sendable {
+    var receivers: [Address] = []
+    /// Whether the receivers are all the members that lack the stamp.
+    var isDirectMail = false
+  }
+
+  /// When the next round is due; `distantFuture` when there is nothing to push.
+  private(set) var deadline = Instant.distantFuture
+  /// How many more rounds go even to members that already hold the stamp, because a member changed. They are counted
+  /// separately from those of the stamp, which start over with every write: in a stream of writes they would never end.
+  private var roundsAboutMembers = 0
+  private var began: Instant
+  private var round = 0
+  /// How many more members have sent us the newest stamp before its first round.
+  private var duplicates = 0
+  /// When the stamp last changed.
+  private var stampAt: Instant
+  /// The newest change. Once we have sent our own write to all members, we treat it as direct mail too.
+  private var cause = Cause.stamp
+  /// The newest change is a stamp of a stream (see above).
+  private var isStreaming = false
+  private var last: Instant
+  /// When the last rounds that only announce newcomers began, or will begin.
+  private var newcomersAt: Instant
+  private var tokens: TokenBucket
+  private var replies: TokenBucket
+
+  init(at now: Instant, _ settings: Settings) {
+    began = now
+    stampAt = now - Push.streamGap
+    last = now - settings.pushInterval
+    newcomersAt = now - Push.newcomerSpacing
+    tokens = TokenBucket(perSecond: settings.pushRate, burst: settings.pushBurst, at: now)
+    replies = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
+  }
+
+  /// Something changed: all rounds start over. Only newcomers wait for rounds that are due anyway, and for each other.
+  mutating func changed(_ cause: Cause, at now: Instant, _ settings: Settings) {
+    switch cause {
+    case .newcomer: return welcomeNewcomer(at: now, settings)
+    case .membership:
+      roundsAboutMembers = settings.pushes.count
+      isStreaming = false
+    case .write, .stamp, .directMail:
+      isStreaming = now - stampAt < Push.streamGap
+      stampAt = now
+    }
+    self.cause = cause
+    // The writer has sent the first round for us. But if there is news of members, that does not wait for the repeats.
+    round = cause == .directMail && roundsAboutMembers == 0 ? 1 : 0
+    began = now
+    duplicates = 0
+    schedule(settings)
+  }
+
+  /// A member has sent us, for the first time, the stamp that we hold already.
+  mutating func receivedDuplicate() { duplicates += 1 }
+
+  /// Many nodes that start together would make each other send three rounds for each of them, while all their datagrams
+  /// carry the news anyway. So a newcomer shortly after another one gets a single round, together with those that
+  /// follow.
+  private mutating func welcomeNewcomer(at now: Instant, _ settings: Settings) {
+    guard deadline == .distantFuture else { return roundsAboutMembers = max(roundsAboutMembers, 1) }
+    isStreaming = false
+    let isAlone = now - newcomersAt >= Push.newcomerSpacing
+    // Something else may have taken over the previous newcomer's pending round.
+    newcomersAt = isAlone ? now : min(newcomersAt, now) + Push.newcomerSpacing
+    began = newcomersAt
+    round = isAlone ? 0 : max(0, settings.pushes.count - 1)
+    roundsAboutMembers = settings.pushes.count - round
+    schedule(settings)
+  }
+
+  /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
+  /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
+  mutating func allowsReply(at now: Instant) -> Bool { replies.take(at: now) }
+
+  /// Starts a round of pushes if one is due.
+  ///
+  /// The receivers are members that do not hold this stamp. They bypass the outbox, because they all get the same
+  /// datagram, and it is the kind that a node sends most often.
+  /// - Parameter loss: the share of pings that got lost lately.
+  mutating func advance(
+    _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator
+  ) -> Round {
+    guard deadline <= context.time else { return Round() }
+    if loss < Push.lossForDirectMail, let everyone = sendDirectMail(stamp, context) {
+      return Round(receivers: everyone, isDirectMail: true)
+    }
+    let peers = peers(for: stamp, context, using: &generator)
+    return Round(receivers: begin(peers.count, at: context.time, context.settings) ? peers : [])
+  }
+
+  /// Starts the first round of our own write with all members that lack it, if they are few enough.
+  private mutating func sendDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
+    let settings = context.settings
+    // If there are no repeats, nobody would make up for a lost datagram.
+    guard cause == .write, round == 0, roundsAboutMembers == 0, context.others <= settings.directMailLimit,
+      settings.pushes.count > 1
+    else { return nil }
+    for copies in [Push.copiesForLossy, 1] {
+      let receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
+      // The next writes may follow at once, and have to go out in any case.
+      guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
+      (cause, round, last) = (.directMail, 1, context.time)
+      schedule(settings)
+      return receivers
+    }
+    return nil
+  }
+
+  /// The receivers of a round: the next active members after and before us in address order, alternately, and others at
+  /// random.
+  private func peers(for stamp: Stamp, _ context: Context, using generator: inout Generator) -> [Address] {
+    let ourselves = context.ourselves
+    let everyone = roundsAboutMembers > 0
+    func wants(_ member: MemberEntry) -> Bool {
+      member.isReached && (everyone || member.mayLack(stamp))
+    }
+    // In a stream, one neighbour is enough to repeat a write that went to everybody.
+    let fanout = cause == .directMail && isStreaming && round == 1 ? 1 : context.settings.fanout
+    var peers: [Address] = []
+    peers.reserveCapacity(fanout)
+    // A node that leaves does not count itself as active, and so takes one neighbour fewer.
+    let others = context.others
+    for number in 0..<max(0, min(context.settings.ringNeighbours, fanout, others)) {
+      let places = number % 2 == 0 ? number / 2 : others - 1 - number / 2
+      guard let peer = context.members.active(UInt64(places), after: ourselves),
+        let index = context.members.index(of: peer),
+        wants(context.members[index])
+      else { continue }
+      peers.append(peer)
+    }
+    let wanted = fanout - peers.count - (round == 0 && !everyone ? duplicates : 0)
+    peers += context.members.random(max(0, wanted), using: &generator) { member in
+      member.isActive && member.address != ourselves && wants(member) && !peers.contains(member.address)
+    }
+    return peers
+  }
+
+  /// Starts the round that is due, with this many pushes. Returns false when it has to wait for the rate limit.
+  mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
+    let reserve = round == 0 ? 0 : settings.pushReserve
+    guard tokens.take(pushes, leaving: reserve, at: now) else {
+      deadline = tokens.ready(pushes + reserve, at: now)
+      return false
+    }
+    last = now
+    round = round == 0 && isStreaming ? max(1, settings.pushes.count - 1) : round + 1
+    roundsAboutMembers = max(roundsAboutMembers - 1, 0)
+    schedule(settings)
+    return true
+  }
+
+  /// Stops: there is nothing left to push.
+  private mutating func end() {
+    deadline = .distantFuture
+    roundsAboutMembers = 0
+  }
+
+  private mutating func schedule(_ settings: Settings) {
+    guard round < settings.pushes.count else { return end() }
+    let spacing = round == 0 ? settings.pushSpacing : settings.pushInterval
+    deadline = max(began + settings.pushes[round], last + spacing)
+  }
+
+  /// Below this share of lost pings, a node sends its writes to all members itself: the first ping of each of its last
+  /// dozen probes was answered. At 200 writes a second, the next write comes before the repeat. So a node that misses a
+  /// write never gets it, and its own client's next write may replace it. A new node assumes loss, and uses fan-out in
+  /// its first seconds.
+  private static let lossForDirectMail = 0.02
+
+  /// How many copies of direct mail go to a member that loses datagrams. Of 200 writes a second, a member that loses a
+  /// fifth of them misses a fifth with one copy and one in 125 with three. That costs two more datagrams per write for
+  /// each such member.
+  private static let copiesForLossy = 3
+
+  /// Stamps that follow each other faster than this are a stream. With fan-out, from 34 writes a second on, the late
+  /// repeat never goes out, and a write costs a node four datagrams instead of eight. That is half of what 50 nodes on
+  /// two cores can carry at 50 writes a second. In the simulation no write is lost either way, even at 20 % packet
+  /// loss. With a longer gap, more writes that have no successor would go without their first repeat.
+  private static let streamGap: Duration = .milliseconds(100)
+
+  /// The least time between the rounds for newcomers. With it, a hundred processes that start together on one machine
+  /// send half as many datagrams until all know each other, and take a fifth less time. A newcomer that follows another
+  /// one is known up to this much later, unless other datagrams bring the news first.
+  private static let newcomerSpacing: Duration = .milliseconds(100)
+}

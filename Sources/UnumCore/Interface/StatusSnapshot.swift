@@ -1,0 +1,58 @@
+// What a node says about itself when it is asked: the state behind `/members` and `/metrics`, and the small views that
+// a checker takes after each step. `Node/Node+Output.swift` fills them in.
+//
+// They are copies. Rejected: opening the member list itself to other modules, which would then depend on its layout.
+
+/// A node's whole public state, copied out at one moment.
+package struct StatusSnapshot: Equatable, Sendable {
+  package var stamp: Stamp
+  /// Nil until the node is ready.
+  package var readiness: Readiness?
+  /// What members say is wrong with our advertised address; nil when they say nothing.
+  package var addressProblem: RefusedAddress?
+  package var isLeaving: Bool
+  /// In address order, ourselves among them.
+  package var members: [Member]
+  package var convergence: ConvergenceCount
+  /// Writes accepted by this node.
+  package var sets: UInt64
+  /// How many of them were replaced by concurrent writes, and may still come back.
+  package var contestedWrites: Int
+  /// How many were declared lost …
+  package var lostWrites: UInt64
+  /// … and how many of those came back anyway, through a node that we did not know of.
+  package var restoredWrites: UInt64
+  /// How many writes may have been lost; nobody can know.
+  package var unknownWrites: UInt64
+  /// The most recent losses, oldest first; at most `Losses.named`.
+  package var recentLosses: [LostWrite]
+  /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
+  package var clocksAhead: Int
+  /// How many stamps we gave up because no clock allows them.
+  package var retractions: UInt64
+  /// 0 is healthy; each point slows our own accusations (Lifeguard, section IV.A).
+  package var localHealth: Int
+  package var counters: Counters
+}
+
+/// A node's record of one address, reduced to what merging compares.
+package struct HeldClaim: Equatable, Sendable {
+  package var address: Address
+  package var incarnation: UInt64
+  package var state: Record.State
+}
+
+/// A node's view of one member's copy of the value.
+package struct ShownCopy: Equatable, Sendable {
+  package var address: Address
+  package var incarnation: UInt64
+  package var stamp: Stamp?
+  package var convergence: Convergence?
+
+  package init(address: Address, incarnation: UInt64, stamp: Stamp?, convergence: Convergence?) {
+    self.address = address
+    self.incarnation = incarnation
+    self.stamp = stamp
+    self.convergence = convergence
+  }
+}

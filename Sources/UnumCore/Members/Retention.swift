@@ -1,0 +1,54 @@
+// The end of a member's record: when its tombstone leaves the list.
+//
+// A tombstone keeps late rumours from bringing a dead member back, so it must outlive them. But the list must not grow
+// with each process that ever ran. So a tombstone goes after its lifetime, or earlier if a newcomer needs its place.
+// Active members never go, and neither does our own record. Rejected: evicting an active member from a full list (a
+// flood of newcomers would push the cluster out).
+
+/// Decides which tombstones to remove from a member list.
+struct Retention {
+  private let ourselves: Address
+  private let lifetime: Duration
+  private let capacity: Int
+  private let ceiling: UInt64
+
+  /// - Parameter ceiling: the highest incarnation that we accept from others.
+  init(ourselves: Address, _ settings: Settings, ceiling: UInt64) {
+    (self.ourselves, self.ceiling) = (ourselves, ceiling)
+    (lifetime, capacity) = (settings.tombstoneLifetime, settings.maximumMembers)
+  }
+
+  /// Evicts the oldest tombstone if the list is full.
+  /// - Returns: whether the list has room for one more member.
+  func makePlace(in members: inout Membership) -> Bool {
+    guard members.count >= capacity else { return true }
+    let tombstones = (0..<members.count).filter { mayRemove(members[$0]) }
+    guard let oldest = tombstones.min(by: { members[$0].since < members[$1].since }) else { return false }
+    members.remove(at: oldest)
+    return true
+  }
+
+  /// Removes the tombstones whose lifetime is over, and returns them.
+  func forgetExpired(in members: inout Membership, at now: Instant) -> [MemberEntry] {
+    guard members.tombstones > 0 else { return [] }
+    var forgotten: [MemberEntry] = []
+    for index in (0..<members.count).reversed() where mayRemove(members[index]) && isExpired(members[index], at: now) {
+      forgotten.append(members[index])
+      members.remove(at: index)
+    }
+    return forgotten
+  }
+
+  private func mayRemove(_ member: MemberEntry) -> Bool { !member.isActive && member.address != ourselves }
+
+  private func isExpired(_ member: MemberEntry, at now: Instant) -> Bool {
+    // Only the member itself can have claimed an incarnation that no clock can reach. If the member is gone, its next
+    // process starts with a lower one, so we forget the tombstone soon, or it would keep the member out.
+    let isAbsurd = member.incarnation > ceiling
+    return now - member.since > (isAbsurd ? min(lifetime, Retention.absurdLifetime) : lifetime)
+  }
+
+  /// The lifetime of such a tombstone: longer than rumours travel. Such a member is kept out for a minute instead of an
+  /// hour.
+  private static let absurdLifetime: Duration = .seconds(60)
+}

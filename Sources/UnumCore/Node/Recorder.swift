@@ -1,0 +1,87 @@
+// A node's recent events, so that an operator can ask later why the node did what it did.
+//
+// A node is a value, and the same events give the same effects. So a copy of it from a while ago, and the events since
+// then, are all that is needed to see each datagram and each decision again. The copy costs nothing until the node
+// changes, and an event costs only the memory for its bytes, which exist anyway. Rejected: a detailed log, which costs
+// time for formatting all day and never has what you are looking for.
+
+/// The recent past of one node.
+package struct Recorder: Sendable {
+  /// An event, with the clocks as they were.
+  package struct Entry: Sendable {
+    package var event: Event
+    package var now: Now
+    /// Whether the node knew that another event was waiting.
+    package var moreFollow = false
+  }
+
+  /// The node at the start of a chapter. It is a class because a node has hundreds of fields, and chapters move around
+  /// in their array.
+  private final class Start: Sendable {
+    let node: Node
+
+    init(_ node: Node) { self.node = node }
+  }
+
+  /// A copy of the node, and what happened to it from then on.
+  private struct Chapter: Sendable {
+    let start: Start
+    let began: Instant
+    var entries: [Entry] = []
+    var size: Int
+  }
+
+  private var chapters: [Chapter] = []
+  /// About how many bytes to use; 0 records nothing.
+  private let limit: Int
+
+  /// How far back the recording reaches at most. For earlier events, read the log.
+  private static let longest: Duration = .seconds(600)
+  /// A new chapter begins this often, so that old ones can be dropped. More often would cost more copies of the member
+  /// list.
+  private static let chapterTime: Duration = .seconds(60)
+
+  package init(limit: Int) { self.limit = limit }
+
+  package var isOn: Bool { limit > 0 }
+
+  /// Whether to call `begin` before the next event. Passing the node in each time would copy it.
+  package func isDue(at now: Instant) -> Bool {
+    guard limit > 0 else { return false }
+    guard let last = chapters.last else { return true }
+    return now - last.began >= Recorder.chapterTime || last.size >= limit / 8
+  }
+
+  /// Records what the node is about to handle.
+  package mutating func note(_ event: Event, at now: Now, moreFollow: Bool = false) {
+    guard !chapters.isEmpty else { return }
+    let last = chapters.count - 1
+    chapters[last].entries.append(Entry(event: event, now: now, moreFollow: moreFollow))
+    chapters[last].size += MemoryLayout<Entry>.stride
+    if case .received(let bytes, _) = event { chapters[last].size += bytes.count + 32 }
+  }
+
+  /// Begins a new chapter with the node as it is now, and drops chapters that are too old or take too much room. Later
+  /// events go into the new chapter, so they do not copy entries that an earlier copy of this recorder still shares.
+  package mutating func begin(_ node: Node, at now: Instant) {
+    chapters.append(Chapter(start: Start(node), began: now, size: node.memberCount * MemoryLayout<MemberEntry>.stride))
+    var size = chapters.reduce(0) { $0 + $1.size }
+    while chapters.count > 1, size > limit || now - chapters[1].began > Recorder.longest {
+      size -= chapters.removeFirst().size
+    }
+  }
+
+  /// Replays what happened, and calls `look` with each event since that time and its effects.
+  /// - Returns: the node as it is after the last event; nil if nothing is recorded.
+  package func replay(since time: Instant, _ look: (Entry, [Effect]) -> Void) -> Node? {
+    guard let first = chapters.lastIndex(where: { $0.began <= time }) ?? chapters.indices.first else { return nil }
+    var node = chapters[first].start.node
+    for chapter in chapters[first...] {
+      for entry in chapter.entries {
+        let effects = node.handle(entry.event, at: entry.now, moreFollow: entry.moreFollow)
+        if entry.now.monotonic >= time { look(entry, effects) }
+      }
+    }
+    return node
+  }
+}

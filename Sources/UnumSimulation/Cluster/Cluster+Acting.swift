@@ -1,0 +1,300 @@
+// What is done to a cluster from outside: processes started and killed, clients' writes, faults switched on and off.
+
+package import UnumCore
+
+extension Cluster {
+  // MARK: Hosts
+
+  /// A cluster with all its hosts, started all at once.
+  ///
+  /// - Parameters:
+  ///   - mutation: a planted bug.
+  ///   - ignored: rules to leave out, to see whether another one finds the same bug.
+  package init(
+    _ configuration: ClusterConfiguration, telling: Trace.Telling? = nil, mutation: Mutation? = nil,
+    ignoring ignored: Set<Violation.Rule> = []
+  ) {
+    self.init(seed: configuration.seed, conditions: configuration.conditions, telling: telling)
+    self.mutation = mutation
+    invariants.ignored = ignored
+    if configuration.isRecorded { replays = Replays() }
+    for seeds in configuration.seeds { addHost(seeds: seeds, settings: configuration.settings) }
+    for host in configuration.disks { addDisk(to: host) }
+    for (host, offset) in configuration.clockOffsets.enumerated() { perform(.turnClock(host, by: offset)) }
+    for host in hosts.indices { hosts[host].keys = configuration.keys }
+    for host in hosts.indices { perform(.start(host)) }
+  }
+
+  /// Adds a host, which is down. Its seeds' names stand for these hosts.
+  @discardableResult
+  package mutating func addHost(seeds: [[Int]] = [], settings: Settings = Settings()) -> Int {
+    let number = hosts.count
+    let origin = Int64(seedGenerator.below(1_000_000_000_000))
+    var settings = settings
+    settings.seeds = seeds.indices.map { "seed\($0)" }
+    let host = Host(slot: owners.count, clock: HostClock(origin: origin), seeds: seeds, settings: settings)
+    hosts.append(host)
+    owners.append(number)
+    wakeUps.addHost()
+    network.addHost()
+    invariants.addHost()
+    nodes.append(makeNode(on: number, restored: .initial))
+    return number
+  }
+
+  /// Gives these keys to a host's next process, even if the previous one had none. Trials only replace keys.
+  package mutating func equip(_ host: Int, with keys: KeyRing<SimulatedKey>) { hosts[host].keys = keys }
+
+  /// Adds this many hosts that know the first one by name, and starts them all at once.
+  package mutating func startHosts(_ count: Int, settings: Settings = Settings()) {
+    for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
+    for number in 0..<count { perform(.start(number)) }
+  }
+
+  /// The same, and they know each other from their first moment: see `Node.preload`.
+  package mutating func startAcquainted(_ count: Int, settings: Settings = Settings()) {
+    precondition(hosts.isEmpty, "others are there that would not be known")
+    for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
+    let records = hosts.indices.map { host in
+      Record(
+        address: hosts[host].address, incarnation: hosts[host].clock.now(at: time).wall, state: .alive,
+        name: "n\(host)", httpPort: DefaultPort.http)
+    }
+    guard let members = Membership(of: records) else { return }
+    for number in 0..<count { perform(.start(number)) }
+    for number in 0..<count {
+      let address = hosts[number].address
+      nodes[number].preload(members, cookies: hosts.indices.map { nodes[$0].cookie(for: address) })
+      invariants.acquaint(number, with: records.map(\.address))
+    }
+  }
+
+  private func identity(of host: Int) -> Identity {
+    Identity(address: hosts[host].advertised ?? hosts[host].address, name: "n\(host)", httpPort: DefaultPort.http)
+  }
+
+  private mutating func makeNode(on host: Int, restored: Write) -> Node {
+    let settings = mutation?.settings(host, hosts[host].settings) ?? hosts[host].settings
+    let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
+    return Node(
+      identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
+      restored: restored)
+  }
+
+  /// A client waits for copies, but for less than a second: after that, the node must not owe anybody an answer.
+  private mutating func awaitCopies(_ goal: CopyGoal, on host: Int) {
+    handle(.copiesWanted(nodes[host].stamp, goal, within: .milliseconds(500), nextRequest()), on: host)
+  }
+
+  /// The generation this far below the highest that a host accepts from outside.
+  private func generation(_ below: Int64, belowTheCeilingOf host: Int) -> UInt64 {
+    let ceiling = Ceiling(wall: readClock(of: host).wall, released: hosts[host].settings.released).forStrangers
+    return UInt64(clamping: Int64(clamping: ceiling) - below)
+  }
+
+  private mutating func end(_ id: FaultID) {
+    network.end(id)
+    nameServer.end(id)
+    floods.end(id)
+    mappings.end(id)
+  }
+
+  /// Performs an action at this time.
+  package mutating func schedule(_ action: Action, at time: Instant) { queue.add(.action(action), at: time) }
+
+  /// Performs an action now.
+  package mutating func perform(_ action: Action) {
+    let isDone = makesSense(action)
+    trace.note(action, at: time, isDone: isDone)
+    guard isDone else { return }
+    defer { if changesPaths(action) { notePaths() } }
+    switch action {
+    case .start(let host): start(host)
+    case .crash(let host): end(host)
+    case .vanish(let host):
+      hosts[host].isGone = true
+      end(host)
+    case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
+    case .move(let host): move(host)
+    case .renumber(let host): renumber(host)
+    case .detect(let host): bring(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
+    case .pause(let host): pause(host)
+    case .resume(let host): resume(host)
+    case .leave(let host): leave(host)
+    case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
+    case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
+    case .notify(let host, let ahead, let value):
+      let stamp = Stamp(generation: nodes[host].stamp.generation + ahead, value: value)
+      handle(.notified(stamp, by: "outside", nextRequest()), on: host)
+    case .notifyNearCeiling(let host, let below, let value):
+      let stamp = Stamp(generation: generation(below, belowTheCeilingOf: host), value: value)
+      handle(.notified(stamp, by: "outside", nextRequest()), on: host)
+    case .turnClock(let host, let duration): hosts[host].clock.turn(by: duration)
+    case .drift(let host, let drift): hosts[host].clock.set(drift: drift)
+    case .slow(let host, let duration): hosts[host].lateness = duration
+    case .refuseHTTP(let host, let isRefusing): hosts[host].refusesHTTP = isRefusing
+    case .breakDisk(let host): hosts[host].disk?.fail()
+    case .fillDisk(let host, let isFull): hosts[host].disk?.isFull = isFull
+    case .rekey(let host, let keys): hosts[host].take(keys)
+    case .map(let id, let host, let mapping): mappings.begin(id, host, mapping)
+    case .advertise(let host, let other): hosts[host].advertised = other.map { hosts[$0].address }
+    case .upgrade(let host, let isUpgraded): hosts[host].speaksLaterVersion = isUpgraded
+    case .impair(let id, let impairments): network.impair(id, impairments)
+    case .worsen(let id, let conditions): network.worsen(id, conditions)
+    case .name, .loseNames, .slowNames, .misname: disturbNames(action)
+    case .end(let id): end(id)
+    case .flood(let id, let host, let flood):
+      floods.begin(id, of: host, flood)
+      queue.add(.flood(id), at: time)
+    case .noise(let host): transmit(adversary.noise(), to: host)
+    case .lie(let host): transmit(adversary.lie(to: host, targets), to: host)
+    case .forge(let host, let liar): forge(to: host, as: liar)
+    }
+  }
+
+  /// If an action makes no sense when its time comes, such as a crash of a host that is down, it is skipped.
+  private func makesSense(_ action: Action) -> Bool {
+    switch action {
+    case .start(let host), .move(let host), .drift(let host, _), .advertise(let host, _), .upgrade(let host, _):
+      hosts[host].activity == .down
+    case .crash(let host), .vanish(let host), .reset(let host), .forget(let host): hosts[host].activity != .down
+    case .breakDisk(let host): hosts[host].activity != .down && hosts[host].disk != nil
+    case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
+    case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
+      .notifyNearCeiling(let host, _, _):
+      hosts[host].activity == .running
+    case .renumber(let host):
+      hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered
+    case .detect(let host): hosts[host].activity != .down && hosts[host].isRenumbered
+    case .resume(let host): hosts[host].activity == .paused
+    case .leave(let host): hosts[host].activity == .running && !hosts[host].isLeaving
+    case .slow(let host, let lateness): hosts[host].lateness != lateness
+    case .refuseHTTP(let host, let isRefusing):
+      hosts[host].activity != .down && hosts[host].refusesHTTP != isRefusing
+    case .proxy(let host, let isThere): hosts[host].isBehindProxy != isThere
+    case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
+    case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
+      .setIdleTimeout, .slowNames:
+      true
+    }
+  }
+
+  private func changesPaths(_ action: Action) -> Bool {
+    switch action {
+    case .start, .crash, .vanish, .move, .pause, .resume, .leave, .slow, .map, .advertise, .impair, .worsen, .name,
+      .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect:
+      true
+    case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
+      .refuseHTTP,
+      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge:
+      false
+    }
+  }
+
+  /// Tells the invariants which hosts can reach each other now.
+  private mutating func notePaths() {
+    invariants.note(surroundings, network, isFlooded: !floods.isEmpty, namesAreTrue: nameServer.isHonest)
+  }
+
+  // MARK: Processes
+
+  /// A process that cannot use its disk ends at once.
+  private mutating func start(_ host: Int) {
+    guard let restored = openStore(on: host) else { return }
+    hosts[host].activity = .running
+    hosts[host].process += 1
+    hosts[host].isLeaving = false
+    hosts[host].refusesHTTP = false
+    hosts[host].isGone = false
+    hosts[host].isRenumbered = false
+    hosts[host].socket = []
+    hosts[host].stampSince = time
+    hosts[host].deadline = .distantFuture
+    nodes[host] = makeNode(on: host, restored: restored)
+    hosts[host].seal = hosts[host].keys.map { keys in
+      let boot = BootID(high: UInt64(host), low: UInt64(hosts[host].process))
+      return Seal(keys, cluster: Hash.of(hosts[host].settings.cluster), boot: boot)
+    }
+    replays?.processStarted(on: host)
+    let isImpostor = hosts[host].advertised != nil
+    violation = violation ?? invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
+    invariants.started(host, nodes[host], hosts[host].settings, isImpostor: isImpostor, at: time)
+    rearm(host)
+  }
+
+  /// The process ends.
+  mutating func end(_ host: Int) {
+    guard hosts[host].activity != .down else { return }
+    hosts[host].activity = .down
+    // A proxy keeps its connections, whatever happens to the process behind it.
+    let ended = connections.endAll(of: host, isBehindProxy: hosts[host].isBehindProxy, at: time)
+    if !hosts[host].isGone { end(ended) }
+    // Sometimes only the process is killed, and not the machine.
+    if diskGenerator.chance(0.7) { hosts[host].disk?.cut(using: &diskGenerator) }
+    hosts[host].socket = []
+    wakeUps.set(host, to: .distantFuture)
+    notePaths()
+  }
+
+  private mutating func move(_ host: Int) {
+    owners[hosts[host].slot] = nil
+    hosts[host].slot = owners.count
+    owners.append(host)
+  }
+
+  private mutating func renumber(_ host: Int) {
+    move(host)
+    hosts[host].isRenumbered = true
+  }
+
+  private mutating func pause(_ host: Int) {
+    hosts[host].activity = .paused
+    wakeUps.set(host, to: .distantFuture)
+  }
+
+  /// The process reads what waited in its socket before it looks at any timer.
+  private mutating func resume(_ host: Int) {
+    hosts[host].activity = .running
+    let waiting = hosts[host].socket
+    hosts[host].socket = []
+    for (number, (bytes, from)) in waiting.enumerated() where hosts[host].activity == .running {
+      take(bytes, from: from, on: host, moreFollow: number < waiting.count - 1)
+    }
+    hosts[host].deadline = .distantFuture
+    rearm(host)
+  }
+
+  private mutating func leave(_ host: Int) {
+    hosts[host].isLeaving = true
+    if mutation?.closesBeforeLeaving(host) ?? false {
+      hosts[host].refusesHTTP = true
+      end(connections.reset(to: host, at: time))
+    }
+    handle(.leaveRequested, on: host)
+  }
+
+  // MARK: The adversary
+
+  private var targets: Targets { Targets(hosts: hosts, incarnations: invariants.incarnations, time: time) }
+
+  private mutating func forge(to host: Int, as liar: Int) {
+    let cookie = nodes[liar].cookie(for: hosts[host].address)
+    invariants.noteForgery(as: hosts[liar].address)
+    var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, targets)
+    // A member that lies has the key.
+    forgery.bytes = sealed(forgery.bytes, by: liar)
+    transmit(forgery, to: host)
+  }
+
+  private mutating func transmit(_ datagram: Adversary.Datagram, to host: Int) {
+    if let claim = datagram.claim { invariants.note(claim) }
+    transmit(datagram.bytes, from: datagram.source, nil, to: hosts[host].address)
+  }
+
+  /// The next datagram of a flood, unless it has ended.
+  mutating func continueFlood(_ id: FaultID) {
+    guard let (host, flood, sent) = floods.next(id) else { return }
+    queue.add(.flood(id), at: time + adversary.gap(in: flood))
+    transmit(adversary.floodDatagram(of: flood, to: host, sent: sent, targets), to: host)
+  }
+}

@@ -1,0 +1,260 @@
+// Does what nodes ask for: datagrams go through the network, notifies over HTTP, names to the name server, and stamps
+// to the disk, as `Unum/Disk` does it with a real one.
+
+internal import UnumCore
+
+extension Cluster {
+  mutating func perform(_ effect: Effect, of host: Int) {
+    switch effect {
+    case .send(let ours, let to):
+      let bytes = sealed(hosts[host].speaksLaterVersion ? LaterVersion.rewritten(ours) : ours, by: host)
+      hosts[host].sent.add(bytes: bytes.count)
+      transmit(bytes, from: mappings.source(of: host, at: hosts[host].address, to: to), host, to: to)
+    case .notify(.member(let member, let http), let stamp, let lineage):
+      post(stamp, lineage, from: host, to: http, of: member)
+    case .notify(.peer, _, _): break
+    case .watch(let members): connections.watch(members, by: host)
+    case .dial(let member, let http): dial(http, from: host, of: member)
+    case .resolve(let seed): lookUp(seed, for: host)
+    case .store(let stamp, let lineage): store(stamp, lineage, on: host)
+    case .left: end(host)
+    case .report(.memberChanged(_, let address, let from, let to, let reason)):
+      let wasRunning = owner(of: address).map { hosts[$0].activity == .running } ?? false
+      membershipLog.note(
+        MembershipLog.Change(
+          time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
+    case .answer(_, .copied(let receipt)): lastReceipt = receipt
+    case .publish, .retract, .answer, .readiness, .report: break
+    }
+  }
+
+  func owner(of address: Address) -> Int? {
+    Host.slot(of: address).flatMap { $0 < owners.count ? owners[$0] : nil }
+  }
+
+  /// The host that a datagram to this address reaches.
+  private func receiver(at address: Address) -> Int? {
+    owner(of: address) ?? mappings.host(at: address) { owner(of: $0) }
+  }
+
+  mutating func transmit(_ bytes: [UInt8], from: Address, _ sender: Int?, to: Address) {
+    network.carry(bytes, from: from, sender, to: to, receiver(at: to), at: time, into: &arrivals)
+    for arrival in arrivals {
+      lastArrival = max(lastArrival, time + arrival.after)
+      queue.add(.datagram(arrival.bytes, from: arrival.from, to: arrival.to), at: time + arrival.after)
+    }
+    arrivals.removeAll(keepingCapacity: true)
+  }
+
+  /// A datagram reached the machine at this address.
+  mutating func arrived(_ bytes: [UInt8], from: Address, to: Address) {
+    guard let host = receiver(at: to), hosts[host].activity != .down else { return }
+    let lateness = hosts[host].lateness
+    guard lateness > .zero, hosts[host].activity == .running else { return read(bytes, from: from, on: host) }
+    let wait = Duration.microseconds(latenessGenerator.below(Int(lateness.microseconds)))
+    queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
+  }
+
+  /// The process reads the datagram; a paused one finds it in its socket when it resumes.
+  mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
+    switch hosts[host].activity {
+    case .running: take(bytes, from: from, on: host)
+    case .paused:
+      if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((bytes, from)) }
+    case .down: break
+    }
+  }
+
+  // MARK: Seals
+
+  /// A datagram as a host's process sends it.
+  mutating func sealed(_ plain: [UInt8], by host: Int) -> [UInt8] {
+    hosts[host].seal?.seal(plain, salt: 0) ?? plain
+  }
+
+  /// A process tells its node about a datagram that it has read, as `Agent.received` does.
+  mutating func take(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
+    handle(opened(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
+    if nodes[host].heardAnswer { hosts[host].seal?.prove(bytes, at: time) }
+  }
+
+  /// The event that the process gives its node for this datagram.
+  private mutating func opened(_ bytes: [UInt8], from source: Address, on host: Int) -> Event {
+    let isFromHere = source == hosts[host].address
+    do throws(DecodeError) {
+      let plain = try hosts[host].seal?.open(bytes, isFromHere: isFromHere, at: time) ?? bytes
+      if hosts[host].seal?.ring.mode == .require, !SealedDatagram.isSealed(bytes) {
+        breaks(.sealsHold, host, "it requires seals, and took a datagram without one")
+      }
+      return .received(plain, from: source)
+    } catch {
+      return .dropped(error.reason, from: source)
+    }
+  }
+
+  /// Checks that a dropped datagram changed nothing. `before` is the node's state before the drop.
+  mutating func check(_ before: SealCheck, of host: Int, after reason: DropReason) {
+    guard SealCheck(of: nodes[host]).hasLearnt(since: before) else { return }
+    breaks(.sealsHold, host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
+  }
+
+  // MARK: HTTP
+
+  /// A notify over TCP, which retransmits lost packets. So only a cut stops it; other faults delay it.
+  private mutating func post(_ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address) {
+    let process = hosts[host].process
+    let trip = network.delay() + network.delay()
+    let resends = httpGenerator.chance(network.conditions.loss) ? Cluster.resend : .zero
+    guard let peer = httpPeer(at: http, of: host) else { return }
+    switch hosts[peer].activity {
+    // The proxy says that it cannot reach the process. That is neither a refusal nor a delivery.
+    case _ where hosts[peer].isBehindProxy && (hosts[peer].refusesHTTP || hosts[peer].activity == .down): break
+    // This comes before `paused`: the kernel, which keeps running, answers for a port on which nothing listens.
+    case _ where hosts[peer].refusesHTTP, .down:
+      queue.add(.event(.connectionRefused(member), host: host, process: process), at: time + trip)
+    case .running:
+      if let forgotten = connections.takeForgotten(from: host, of: member, at: time) { return end([forgotten]) }
+      connections.open(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
+      lastArrival = max(lastArrival, time + trip + resends)
+      queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: time + trip + resends)
+      queue.add(.event(.notifyDelivered(member), host: host, process: process), at: time + trip + trip + resends)
+    case .paused: break
+    }
+  }
+
+  /// The host whose kernel answers at this address, if this host's packets get there and back.
+  private func httpPeer(at http: Address, of host: Int) -> Int? {
+    guard let peer = owner(of: http.with(port: DefaultPort.gossip)), !hosts[peer].isGone || hosts[peer].isBehindProxy,
+      !network.isCut(from: host, to: peer), !network.isCut(from: peer, to: host)
+    else { return nil }
+    return peer
+  }
+
+  /// Checks whether a port accepts connections. The attempt is soon repeated if a packet gets lost (see `PortDialer`).
+  private mutating func dial(_ http: Address, from host: Int, of member: Address) {
+    guard let peer = httpPeer(at: http, of: host) else { return }
+    var wait = network.delay() + network.delay()
+    var tries = 1
+    while tries < 6, httpGenerator.chance(2 * network.conditions.loss) { tries += 1 }
+    wait += .milliseconds(30) * (tries - 1)
+    let isOpen = hosts[peer].isBehindProxy || hosts[peer].activity != .down && !hosts[peer].refusesHTTP
+    queue.add(
+      .event(.portAnswered(member, isOpen: isOpen), host: host, process: hosts[host].process), at: time + wait)
+  }
+
+  /// Resets, firewalls and proxies: whatever happens to the connections to a host.
+  mutating func disturbConnections(_ action: Action) {
+    switch action {
+    case .reset(let host): end(connections.reset(to: host, at: time))
+    case .forget(let host): _ = connections.reset(to: host, at: time)
+    case .setIdleTimeout(let host, let limit): connections.setIdleTimeout(to: host, limit, at: time)
+    case .proxy(let host, let isThere):
+      // Open connections end, because the port now leads elsewhere.
+      end(connections.reset(to: host, at: time))
+      hosts[host].isBehindProxy = isThere
+    default: break
+    }
+  }
+
+  /// The kernel of a machine, or something on the way, ends these connections. A lost packet is sent again.
+  mutating func end(_ ended: [Connections.Connection]) {
+    for connection in ended {
+      let (host, peer) = (connection.from.host, connection.to.host)
+      guard !network.isCut(from: peer, to: host) else { continue }
+      let resends = httpGenerator.chance(network.conditions.loss) ? Cluster.resend : .zero
+      queue.add(
+        .event(.connectionEnded(connection.member), host: host, process: connection.from.process),
+        at: time + network.delay() + resends)
+    }
+  }
+
+  mutating func posted(_ stamp: Stamp, _ lineage: Lineage, by notifier: Int, to address: Address) {
+    guard let host = owner(of: address), hosts[host].activity == .running else { return }
+    handle(.notified(stamp, lineage, by: "n\(notifier)", nextRequest()), on: host)
+  }
+
+  /// TCP's first retransmission.
+  private static let resend: Duration = .milliseconds(200)
+
+  // MARK: Names
+
+  /// Whatever happens to the name server.
+  mutating func disturbNames(_ action: Action) {
+    switch action {
+    case .name(let naming): nameServer.naming = naming
+    case .loseNames(let id): nameServer.fallSilent(id)
+    case .slowNames(let id, let delay): nameServer.slowDown(id, to: delay)
+    case .misname(let id, let lie): nameServer.lie(id, lie)
+    default: break
+    }
+  }
+
+  private mutating func lookUp(_ seed: Int, for host: Int) {
+    let peers = hosts[host].seeds.indices.contains(seed) ? hosts[host].seeds[seed] : []
+    let listed = nameServer.resolve(peers.map { hosts[$0].address })
+    let failure = listed == nil ? "no answer from the name server" : nil
+    let event = Event.resolved(seed: seed, listed ?? [], failure: failure)
+    queue.add(.event(event, host: host, process: hosts[host].process), at: time + nameServer.delay)
+  }
+
+  // MARK: Disks
+
+  /// Gives a host an empty disk.
+  package mutating func addDisk(to host: Int) {
+    hosts[host].settings.hasDisk = true
+    hosts[host].disk = SimulatedDisk()
+    invariants.note(synced: .initial, on: host)
+  }
+
+  /// What a new process finds on its disk. The process rewrites that record before using it, or creates a file if there
+  /// is none.
+  /// - Returns: nil if that fails; the process then ends.
+  mutating func openStore(on host: Int) -> Write? {
+    guard let disk = hosts[host].disk else { return .initial }
+    hosts[host].disk?.repair()
+    let cluster = Hash.of(hosts[host].settings.cluster)
+    var store = StoreFile(cluster: cluster, identityLow: UInt64(host), identityHigh: 0)
+    var record = (offset: 0, slot: store.image)
+    if let content = disk.content {
+      guard let (found, _) = try? StoreFile.reading(mutation?.file(host, content) ?? content, cluster: cluster) else {
+        breaks(.writesAreStored, host, "the disk's file cannot be read")
+        return nil
+      }
+      store = found
+      record = store.again()
+    }
+    for call in [.write(record.slot, at: record.offset), .sync, .syncDirectory] as [DiskCall] {
+      guard ask(call, on: host) == nil else { return nil }
+    }
+    hosts[host].store = store
+    invariants.note(synced: store.last.stamp, on: host)
+    return Write(store.last.stamp, store.last.lineage)
+  }
+
+  /// The disk takes a while, and longer on a busy machine.
+  private mutating func store(_ stamp: Stamp, _ lineage: Lineage, on host: Int) {
+    guard let (offset, slot) = hosts[host].store?.next(stamp, lineage) else { return }
+    let failure = ask(.write(slot, at: offset), on: host)
+    let most = hosts[host].lateness.microseconds + (diskGenerator.chance(0.01) ? 300_000 : 1000)
+    let end = time + .microseconds(50 + diskGenerator.below(Int(most)))
+    let process = hosts[host].process
+    queue.add(
+      failure.map { .event(.storeFailed($0), host: host, process: process) }
+        ?? .synced(stamp, host: host, process: process), at: end)
+  }
+
+  /// A disk has done what a process asked for. A stopped process hears of it when it continues.
+  mutating func synced(_ stamp: Stamp, on host: Int, process: Int) {
+    guard hosts[host].process == process, hosts[host].activity != .down else { return }
+    if let failure = ask(.sync, on: host) { return bring(.storeFailed(failure), to: host, process: process) }
+    invariants.note(synced: stamp, on: host)
+    bring(.stored, to: host, process: process)
+  }
+
+  /// - Returns: why it failed, if it did.
+  private mutating func ask(_ call: DiskCall, on host: Int) -> String? {
+    var failure: String?
+    for call in mutation?.disk(host, call) ?? [call] { failure = hosts[host].disk?.perform(call) }
+    return failure
+  }
+}

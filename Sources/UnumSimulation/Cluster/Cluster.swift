@@ -1,0 +1,301 @@
+// A simulated cluster: real nodes in virtual time over a network with faults.
+//
+// One loop takes whatever comes next, a queued event or a node's deadline, and moves the time there. Nothing waits, so
+// a quiet hour of five nodes takes a second. Everything that varies comes from one seed, through one generator for each
+// concern; the same seed is the same run, to the last byte.
+//
+// Rejected: real nodes on real threads with an injected clock (no replay, and no faster than real time), and a model of
+// the protocol (it proves things about the model).
+
+package import UnumCore
+
+/// Hosts, the network between them, and what is yet to happen.
+package struct Cluster {
+  /// The true time.
+  package private(set) var time = Instant(microseconds: 1)
+  package internal(set) var hosts: [Host] = []
+  /// The first rule that was broken; the run stops there.
+  package internal(set) var violation: Violation?
+  package internal(set) var trace: Trace
+  package internal(set) var membershipLog = MembershipLog()
+  /// A planted bug.
+  package var mutation: Mutation?
+  /// When each stamp reached each host; nil unless it is being measured.
+  var publications: [Publication]?
+  /// What the last client that waited for copies was told.
+  package internal(set) var lastReceipt: Receipt?
+  var invariants = Invariants()
+  /// What the hosts' processes saw; nil if it will not be replayed.
+  var replays: Replays?
+
+  /// The node of each host; if the host is down, the last one that ran.
+  var nodes: [Node] = []
+  var network: Network
+  var mappings = Mappings()
+  var connections = Connections()
+  var nameServer: NameServer
+  var adversary: Adversary
+  var floods = Floods()
+  var queue = EventQueue()
+  var wakeUps = WakeUps()
+  /// The host that has each address; nil when it moved away.
+  var owners: [Int?] = []
+  var arrivals: [Network.Arrival] = []
+  /// When the last of the datagrams and notifies sent so far will arrive.
+  package internal(set) var lastArrival = Instant(microseconds: 0)
+  var seedGenerator: Generator
+  var latenessGenerator: Generator
+  var httpGenerator: Generator
+  var diskGenerator: Generator
+  private var requests: UInt64 = 0
+
+  package init(seed: UInt64, conditions: Conditions = .lan, telling: Trace.Telling? = nil) {
+    trace = Trace(telling: telling)
+    network = Network(seed: seed, conditions: conditions)
+    nameServer = NameServer(seed: seed)
+    adversary = Adversary(seed: seed)
+    seedGenerator = Generator(seed: seed, for: "nodes")
+    latenessGenerator = Generator(seed: seed, for: "lateness")
+    httpGenerator = Generator(seed: seed, for: "http")
+    diskGenerator = Generator(seed: seed, for: "disks")
+  }
+
+  // MARK: Time
+
+  /// Runs until this time, or until the condition holds, which it checks after each step.
+  /// - Returns: whether the condition held.
+  @discardableResult
+  package mutating func run(until end: Instant, or condition: (borrowing Cluster) -> Bool = { _ in false }) -> Bool {
+    while violation == nil {
+      if condition(self) { return true }
+      let wake = wakeUps.first
+      let wakeTime = wake?.time ?? .distantFuture
+      guard min(queue.next, wakeTime) <= end else { break }
+      // At any one instant, arrivals come first: an event loop reads its sockets before it looks at timers.
+      if queue.next <= wakeTime {
+        time = max(time, queue.next)
+        if let event = queue.take() { take(event) }
+      } else if let wake {
+        time = max(time, wakeTime)
+        handle(.timePassed, on: wake.host)
+      }
+    }
+    time = max(time, end)
+    return condition(self)
+  }
+
+  /// Runs for this long.
+  package mutating func run(for duration: Duration) { run(until: time + duration) }
+
+  private mutating func take(_ event: QueuedEvent) {
+    switch event {
+    case .datagram(let bytes, let from, let to): arrived(bytes, from: from, to: to)
+    case .read(let bytes, let from, let host, let process):
+      guard hosts[host].process == process else { return }
+      read(bytes, from: from, on: host)
+    case .post(let stamp, let lineage, let notifier, let to): posted(stamp, lineage, by: notifier, to: to)
+    case .event(let event, let host, let process): bring(event, to: host, process: process)
+    case .synced(let stamp, let host, let process): synced(stamp, on: host, process: process)
+    case .action(let action): perform(action)
+    case .flood(let id): continueFlood(id)
+    }
+  }
+
+  /// Delivers an event to a process that may have ended or paused meanwhile.
+  mutating func bring(_ event: Event, to host: Int, process: Int) {
+    guard hosts[host].process == process else { return }
+    switch hosts[host].activity {
+    case .running: handle(event, on: host)
+    // A real event would wait in a pipe or a socket until the process resumes; polling is close enough.
+    case .paused: queue.add(.event(event, host: host, process: process), at: time + Cluster.askAgain)
+    case .down: break
+    }
+  }
+
+  /// How often we check whether a paused process can take its waiting events, other than datagrams.
+  private static let askAgain: Duration = .milliseconds(50)
+
+  // MARK: Steps
+
+  /// One event for one node: handles it, checks the rules, records it and carries out its effects.
+  /// - Parameter moreFollow: whether the next event for this node follows at once, and the node is told so.
+  mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) {
+    guard violation == nil else { return }
+    if case .moved = event { hosts[host].isRenumbered = false }
+    let now = readClock(of: host)
+    let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
+    let before: SealCheck? = if case .dropped = event { nodes.read(host, SealCheck.init) } else { nil }
+    var effects: [Effect] = []
+    if let brought = changed(event, for: host) {
+      record(brought, on: host, at: now, moreFollow: moreFollow)
+      effects = nodes[host].handle(brought, at: now, moreFollow: moreFollow)
+    }
+    if let mutation { effects = mutation.effects(host, event, effects) }
+    let published = invariants.published(host)
+    let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
+    let step = Step(
+      host: host, event: event, effects: effects, stamp: nodes[host].register.stamp,
+      latest: nodes[host].register.latest.stamp, isOverdue: isOverdue, time: time, wall: now.wall,
+      heldBefore: heldBefore)
+    violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
+    if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
+    trace.note(step, seeds: hosts[host].settings.seeds)
+    if invariants.published(host) != published {
+      hosts[host].stampSince = time
+      publications?.append(Publication(time: time, host: host, stamp: invariants.published(host)))
+    }
+    for effect in effects { perform(effect, of: host) }
+    rearm(host)
+  }
+
+  /// What the node gets in place of an event: the event, unless a bug is planted.
+  private func changed(_ event: Event, for host: Int) -> Event? {
+    guard let mutation else { return event }
+    return mutation.event(host, event)
+  }
+
+  /// Keeps an event for `ReplayCheck`, if that is wanted.
+  private mutating func record(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
+    guard let isDue = replays?.isDue(host, at: now.monotonic) else { return }
+    if isDue { replays?.begin(host, with: nodes[host], at: now.monotonic) }
+    guard let event = mutation.map({ $0.record(host, event) }) ?? event else { return }
+    replays?.note(event, on: host, at: now, moreFollow: moreFollow)
+  }
+
+  /// The hosts as rules may see them.
+  var surroundings: Surroundings { Surroundings(hosts: hosts, mappings: mappings, time: time) }
+
+  /// The clocks as the host's node reads them now.
+  func readClock(of host: Int) -> Now {
+    let now = hosts[host].clock.now(at: time)
+    guard let mutation else { return now }
+    return mutation.clock(host, now)
+  }
+
+  /// Do not use `??`: its closure would copy the node, which is a third of the work of a step.
+  private func deadline(of host: Int) -> Instant {
+    let deadline = nodes[host].nextDeadline
+    guard let mutation else { return deadline }
+    return mutation.deadline(host, deadline)
+  }
+
+  /// Sets the host's wake-up to its node's deadline, a little late as timers are.
+  mutating func rearm(_ host: Int) {
+    guard hosts[host].activity == .running else { return }
+    let deadline = deadline(of: host)
+    guard deadline != hosts[host].deadline || wakeUps.time(of: host) <= time else { return }
+    hosts[host].deadline = deadline
+    let most = Int(hosts[host].lateness.microseconds) + Cluster.timerLateness
+    let due = max(hosts[host].clock.trueTime(of: deadline), time)
+    wakeUps.set(host, to: due + .microseconds(latenessGenerator.below(most)))
+  }
+
+  /// Timers of real event loops come up to 0.1 ms late.
+  private static let timerLateness = 100
+
+  /// A new ID for a client's request.
+  mutating func nextRequest() -> RequestID {
+    requests += 1
+    return RequestID(requests)
+  }
+
+  // MARK: Agreement
+
+  /// What still keeps the cluster from agreeing, and on which host; nil if it agrees (see `Agreement`).
+  func disagreement() -> (host: Int, finding: Findings.Finding)? {
+    let views = running.map { host in
+      NodeView(
+        host: host, address: hosts[host].address, isLeaving: hosts[host].isLeaving,
+        owesAnswer: invariants.owesAnswer(host), status: status(of: host))
+    }
+    return Agreement.difference(of: views, ignoring: invariants.ignored)
+  }
+
+  /// Whether all running nodes list the same active members, and as many as are running. It takes time in proportion
+  /// to the hosts, so that we can check thousands often.
+  package var isAcquainted: Bool {
+    let running = running
+    guard let first = running.first else { return true }
+    let digest = nodes[first].activeMembers.digest
+    return running.allSatisfy { nodes[$0].activeMembers == (running.count, digest) }
+  }
+
+  /// Runs until the cluster agrees, or the bound has passed.
+  /// - Returns: how long it took; nil if the cluster never agreed, which is a violation.
+  @discardableResult
+  package mutating func settle(within bound: Duration) -> Duration? {
+    let start = time
+    while violation == nil {
+      guard let (host, finding) = disagreement() else { return time - start }
+      if time - start >= bound {
+        breaks(finding.rule, host, finding.detail)
+      } else {
+        run(for: Cluster.look)
+      }
+    }
+    return nil
+  }
+
+  /// How often we check whether the cluster agrees.
+  private static let look: Duration = .milliseconds(50)
+
+  /// The processes that are running, without paused ones.
+  package var running: [Int] { hosts.indices.filter { hosts[$0].activity == .running } }
+
+  /// The stamp that a host's process published last.
+  package func stamp(of host: Int) -> Stamp { invariants.published(host) }
+
+  /// The members that a host's node lists as alive or suspect, including itself.
+  package func activeMembers(of host: Int) -> Int {
+    status(of: host).members.count { $0.status == .alive || $0.status == .suspect }
+  }
+
+  /// What a host's node says about itself and the others.
+  package func status(of host: Int) -> StatusSnapshot {
+    let status = nodes[host].status(at: readClock(of: host))
+    return mutation?.status(host, status) ?? status
+  }
+
+  /// Everything that all hosts sent.
+  package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
+
+  /// Until when an accusation may be an echo of the faults: a probe whose pings all went out during the faults fails
+  /// after them, up to half a minute later with the worst local health and slow round trips. We ask each node, because
+  /// one bound for all would excuse half a minute of every trial. The accused gets a second more to refute.
+  var lastEcho: Instant {
+    let ends = running.compactMap { host in nodes[host].probeEnd.map { hosts[host].clock.trueTime(of: $0) } }
+    return max(ends.max() ?? time, time) + .seconds(1)
+  }
+
+  // MARK: What is kept
+
+  /// The least and most writes that a host's process lost, if all nodes hold its stamp. Nil if two stamps share a hash,
+  /// as one pair in 65,535 does: then the process may be wrong.
+  package func losses(of host: Int) -> ClosedRange<Int>? { invariants.losses(of: host) }
+
+  /// What running nodes say about their writes: how many were lost, and how many may have been (unknown or contested).
+  package var reportedLosses: (lost: Int, unknown: Int) {
+    let accounts = running.map { nodes[$0].register.ownWrites }
+    let open = accounts.reduce(0) { $0 + Int($1.unknown) + $1.losses.contested }
+    return (accounts.reduce(0) { $0 + Int($1.losses.lost) }, open)
+  }
+
+  // MARK: Rules
+
+  /// Records a broken rule, unless the rule is ignored.
+  mutating func breaks(_ rule: Violation.Rule, _ host: Int, _ detail: String) {
+    violation = violation ?? invariants.violation(rule, host, detail, at: time)
+  }
+
+  /// Checks what a host's node shows to people, against the truth.
+  mutating func check(_ view: StatusSnapshot, of host: Int) {
+    violation = violation ?? invariants.check(view, of: host, at: time)
+  }
+
+  /// Throws the rule that was broken, if one was: figures of such a run mean nothing.
+  package func check() throws(Violation) {
+    if let violation { throw violation }
+  }
+}
+
+extension Violation: Error {}

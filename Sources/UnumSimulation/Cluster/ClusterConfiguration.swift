@@ -1,0 +1,34 @@
+// The initial state of a cluster, in one place.
+
+package import UnumCore
+
+/// A cluster to be built: its seed, its network, and what each host is started with.
+package struct ClusterConfiguration: Sendable {
+  package var seed: UInt64
+  package var conditions = Conditions.lan
+  /// The settings of every host; only the names of its seeds come from `seeds`.
+  package var settings = Settings()
+  /// For each host, the hosts that each of its seeds' names stands for.
+  package var seeds: [[[Int]]]
+  /// The hosts that have a disk.
+  package var disks: [Int] = []
+  /// How far the clock of each host is ahead; no entry means that it is right.
+  package var clockOffsets: [Duration] = []
+  /// The keys that all hosts seal with.
+  package var keys: KeyRing<SimulatedKey>?
+  /// Whether `ReplayCheck` can run the processes again. It takes memory for each host.
+  package var isRecorded = false
+
+  package init(seed: UInt64, seeds: [[[Int]]]) {
+    self.seed = seed
+    self.seeds = seeds
+  }
+
+  /// This many hosts, which know the first one by name.
+  package init(seed: UInt64, hosts: Int) {
+    self.init(seed: seed, seeds: ClusterConfiguration.joiningFirst(hosts))
+  }
+
+  /// The seeds of this many hosts that know the first one by name.
+  static func joiningFirst(_ hosts: Int) -> [[[Int]]] { (0..<hosts).map { $0 == 0 ? [] : [[0]] } }
+}

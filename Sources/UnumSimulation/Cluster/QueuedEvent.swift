@@ -1,0 +1,19 @@
+// What a simulated cluster still has to do.
+
+internal import UnumCore
+
+/// Something that will happen.
+enum QueuedEvent {
+  case datagram([UInt8], from: Address, to: Address)
+  /// A busy host gets round to reading a datagram.
+  case read([UInt8], from: Address, host: Int, process: Int)
+  /// Somebody's notify over HTTP arrives at this address.
+  case post(Stamp, Lineage, by: Int, to: Address)
+  /// An event for one process, and not for the next one on its host.
+  case event(Event, host: Int, process: Int)
+  /// A process's stamp has reached the disk.
+  case synced(Stamp, host: Int, process: Int)
+  case action(Action)
+  /// The next datagram of a flood.
+  case flood(FaultID)
+}

@@ -1,0 +1,105 @@
+// How fast nodes find the dead, and how often they accuse the living.
+
+internal import UnumCore
+
+extension Experiment {
+  /// The thing that ends.
+  package enum End: Sendable {
+    /// A process. Its machine closes its connections and refuses new ones.
+    case process
+    /// A machine, or the path to it. Its peers get no signal.
+    case machine
+  }
+
+  /// The time from the end of a process or a machine until all nodes list it as dead, measured this many times.
+  package func ends(of end: End, _ times: Int) throws(Violation) -> Distribution {
+    try repeated(times, every: 5000..<7000) { cluster, host, _ in
+      let found = detection(of: host, end, in: &cluster, within: Experiment.timeLimit)
+      cluster.run(for: .seconds(1))
+      cluster.perform(.start(host))
+      cluster.run(for: .seconds(3))
+      cluster.settle(within: Experiment.timeLimit)
+      return found
+    }
+  }
+
+  /// Pauses a process, and lets its machine vanish some time later. Returns how long all others take to notice.
+  package func crashAfter(stopOf stop: Duration, quietFor quiet: Duration) throws(Violation) -> Duration? {
+    try measure { cluster in
+      cluster.perform(.pause(1))
+      cluster.run(for: stop)
+      cluster.perform(.resume(1))
+      cluster.settle(within: .seconds(600))
+      cluster.run(for: quiet)
+      return detection(of: 1, .machine, in: &cluster, within: .seconds(300))
+    }
+  }
+
+  /// Ends a process or a machine. Returns how long all others take to mark it dead; nil if they did not within the
+  /// bound.
+  private func detection(
+    of host: Int, _ end: End, in cluster: inout Cluster, within bound: Duration
+  ) -> Duration? {
+    let start = cluster.time
+    let wanted = cluster.membershipLog.trueDeaths + hosts - 1
+    cluster.perform(end == .process ? .crash(host) : .vanish(host))
+    let isFound = cluster.run(until: start + bound) { $0.membershipLog.trueDeaths >= wanted }
+    return isFound ? cluster.time - start : nil
+  }
+
+  /// Running members marked suspect and dead while nothing happens for this long.
+  package func falseAlarms(for duration: Duration) throws(Violation) -> FalseAlarms {
+    try measure { cluster in
+      let before = cluster.membershipLog.falseAlarms
+      cluster.run(for: duration)
+      return cluster.membershipLog.falseAlarms - before
+    }
+  }
+
+  /// How long a node that was cut off from all others takes to mark them all dead.
+  package func isolation() throws(Violation) -> Duration? {
+    try measure { cluster in
+      cluster.perform(.impair(FaultID(1), Impairment.partition([[0], Array(1..<hosts)])))
+      let start = cluster.time
+      let isAlone = cluster.run(until: start + .seconds(300)) { $0.activeMembers(of: 0) == 1 }
+      return isAlone ? cluster.time - start : nil
+    }
+  }
+
+  /// The effects of pausing one process.
+  package struct StopOutcome: Sendable {
+    /// How many of the others marked it dead.
+    package var calledDead = 0
+    /// From the end of the stop until all agree again.
+    package var back = Duration.zero
+    /// How often the other members, which never stopped, were marked suspect or dead, from the stop until 15 s after
+    /// it.
+    package var othersSuspected = 0
+    package var othersCalledDead = 0
+
+    package init() {}
+  }
+
+  /// Stops one process for this long.
+  package func stop(for duration: Duration) throws(Violation) -> StopOutcome {
+    try measure { cluster in
+      let address = cluster.hosts[1].address
+      let first = cluster.membershipLog.changes.count
+      cluster.perform(.pause(1))
+      cluster.run(for: duration)
+      cluster.perform(.resume(1))
+      var outcome = StopOutcome()
+      outcome.back = cluster.settle(within: .seconds(600)) ?? .zero
+      cluster.run(for: .seconds(15))
+      for change in cluster.membershipLog.changes[first...] {
+        switch (change.to, change.address == address) {
+        case (.dead, true): outcome.calledDead += 1
+        case (.dead, false): outcome.othersCalledDead += 1
+        case (.suspect, false): outcome.othersSuspected += 1
+        default: break
+        }
+      }
+      return outcome
+    }
+  }
+}

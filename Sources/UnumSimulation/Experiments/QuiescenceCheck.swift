@@ -1,0 +1,124 @@
+// Quiescence: after the faults, on a quiet network that has settled, everything works and nobody is accused.
+//
+// Everything here must hold at once, not within a bound, so it is the strictest part of a trial: each node accepts a
+// write that reaches all others, and one of them says goodbye.
+
+internal import UnumCore
+
+/// The rules of a quiescent cluster.
+package enum QuiescenceCheck {
+  /// Writes to every node, and lets the last one leave.
+  package static func run(on cluster: inout Cluster) {
+    guard cluster.violation == nil else { return }
+    checkLosses(&cluster)
+    let accusations = cluster.membershipLog.falseAlarms.suspicions
+    for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
+    if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > accusations {
+      cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
+    }
+    if cluster.violation == nil { checkAwareness(&cluster) }
+    if cluster.violation == nil { checkGoodbye(&cluster) }
+  }
+
+  /// All agree on one stamp, so every write that did not lead to it was lost. Each process knows which of its own
+  /// writes those are, or knows that it does not know.
+  private static func checkLosses(_ cluster: inout Cluster) {
+    for host in cluster.running {
+      let status = cluster.status(of: host)
+      // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next one.
+      guard status.retractions == 0, let real = cluster.losses(of: host) else { continue }
+      let (told, unknown) = (Int(status.lostWrites), Int(status.unknownWrites) + status.contestedWrites)
+      if told > real.upperBound || status.restoredWrites > 0 {
+        cluster.breaks(
+          .lossesAreReal, host,
+          "says that it lost \(told) writes, takes back \(status.restoredWrites), and lost \(real.upperBound)")
+      }
+      if told + unknown < real.lowerBound {
+        let known = "\(told) lost writes and \(unknown) unknown ones"
+        cluster.breaks(.lossesAreCounted, host, "counts \(known), and lost \(real.lowerBound)")
+      }
+    }
+  }
+
+  private static func checkWrite(on host: Int, _ cluster: inout Cluster) {
+    let value = Int64(1_000_000 + host)
+    cluster.perform(.set(host, value))
+    cluster.run(for: .milliseconds(400))
+    checkMajority(on: host, &cluster)
+    if cluster.violation == nil, cluster.nodes[host].stamp.value != value {
+      cluster.breaks(.writable, host, "a write was refused or lost on a quiet network")
+    }
+    if cluster.violation == nil, let (host, finding) = cluster.disagreement() {
+      cluster.breaks(.quiescent, host, finding.detail)
+    }
+  }
+
+  /// Asks for a majority of copies of the host's stamp, and waits for the answer.
+  private static func checkMajority(on host: Int, _ cluster: inout Cluster) {
+    cluster.lastReceipt = nil
+    cluster.perform(.awaitCopies(host, .majority))
+    cluster.run(for: .milliseconds(600))
+    guard let size = cluster.hosts[host].settings.size, 2 * cluster.running.count > size,
+      let receipt = cluster.lastReceipt, receipt.outcome != .copied
+    else { return }
+    cluster.breaks(
+      .majorityIsReached, host,
+      "has \(receipt.copies) of \(receipt.needed) copies, and \(cluster.running.count) nodes run")
+  }
+
+  /// Every node eventually sees all others as current. A node that got the push by chance shows it at once. The others
+  /// do at their next probe, as prober or target, which comes to each pair within two rounds of the list.
+  private static func checkAwareness(_ cluster: inout Cluster) {
+    let running = cluster.running
+    let period = running.map { cluster.hosts[$0].settings.period }.max() ?? .zero
+    let health = running.map { cluster.status(of: $0).localHealth }.max() ?? 0
+    let end = cluster.time + period * 2 * running.count * (1 + health)
+    while cluster.violation == nil {
+      var unaware: (host: Int, member: Member)?
+      for host in running {
+        let view = cluster.status(of: host)
+        cluster.check(view, of: host)
+        guard cluster.violation == nil else { return }
+        let other = view.members.first { member in
+          let isRunning = cluster.owner(of: member.address).map { running.contains($0) } ?? false
+          return isRunning && member.convergence != nil && member.convergence != .current
+        }
+        if let other { unaware = unaware ?? (host, other) }
+      }
+      guard let (host, member) = unaware else { return }
+      let shown = member.convergence.map(\.rawValue) ?? ""
+      if cluster.time >= end {
+        return cluster.breaks(.allAreCurrent, host, "shows \(member.address) as \(shown), long after a write")
+      }
+      cluster.run(for: look)
+    }
+  }
+
+  /// How often we check whether all are aware of each other.
+  private static let look: Duration = .milliseconds(100)
+
+  /// When a node leaves a quiet cluster, all hear of it. If a node leaves silently, others find it dead instead, and
+  /// somebody gets an alarm.
+  private static func checkGoodbye(_ cluster: inout Cluster) {
+    guard let leaver = cluster.running.last, cluster.running.count > 1 else { return }
+    let address = cluster.hosts[leaver].address
+    let known = cluster.membershipLog.changes.count
+    cluster.perform(.leave(leaver))
+    // A leave takes its timeout at most, and a round trip or two to be passed on.
+    cluster.run(for: cluster.hosts[leaver].settings.leaveTimeout + .milliseconds(200))
+    guard cluster.violation == nil else { return }
+    if cluster.hosts[leaver].activity == .running {
+      return cluster.breaks(.leaveEnds, leaver, "was asked to leave and has not")
+    }
+    let news = cluster.membershipLog.changes[known...].filter { $0.address == address }
+    let missed = cluster.running.filter { host in
+      cluster.status(of: host).members.first { $0.address == address }?.status != .left
+        || news.contains { $0.observer == host && $0.to == .dead }
+    }
+    // Rumours end after a bounded number of packets, so one goodbye in some thousand misses somebody, who finds it dead
+    // instead. It is a bug only if most nodes miss it.
+    guard let first = missed.first, 2 * missed.count > cluster.running.count else { return }
+    cluster.breaks(
+      .goodbyeIsHeard, first, "and \(missed.count - 1) more did not hear that n\(leaver) left, or found it dead before")
+  }
+}

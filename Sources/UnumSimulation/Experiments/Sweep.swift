@@ -1,0 +1,123 @@
+// Many trials with every kind of fault, added up: how many held, what they met, how long they took to settle.
+//
+// Trials know nothing about each other, so they may run on as many threads as there are. The sum does not depend on
+// their order. Rejected: stopping at the first trial that breaks a rule. One seed shows that there is a bug; the share
+// of seeds shows how rare it is.
+
+internal import UnumCore
+
+/// The sum of some trials.
+package struct Sweep: Sendable {
+  /// A trial that broke a rule.
+  package struct Broken: Equatable, Sendable {
+    package var seed: UInt64
+    package var violation: Violation
+  }
+
+  /// How many ran.
+  package private(set) var trials = 0
+  /// In the order of their seeds.
+  package private(set) var broken: [Broken] = []
+  /// How often each kind of fault set in, in the order of `FaultKind.allCases`.
+  package private(set) var faults = [Int](repeating: 0, count: FaultKind.allCases.count)
+  /// Simulated time, of clusters and of all their nodes.
+  package private(set) var time = Duration.zero
+  package private(set) var nodeTime = Duration.zero
+  /// How long clusters took to come together after the faults, in seconds.
+  package private(set) var settling = Distribution()
+  /// Events that nodes handled, each followed by a check of the rules.
+  package private(set) var steps = 0
+  /// A hash of everything that happened in all trials, whatever order they ran in.
+  package private(set) var hash: UInt64 = 0
+
+  package init() {}
+
+  /// The trial of a seed: every kind of fault at its own rate, and as many hosts as the seed says, unless their number
+  /// is given.
+  package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
+    var trial = Trial(seed: seed, hosts: hosts ?? Sweep.hosts(of: seed), kinds: FaultKind.allCases, faults: faults)
+    trial.drawsRates = true
+    var shape = Generator(seed: seed, for: "shape")
+    if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
+    if shape.chance(0.2) {
+      trial.settings.tombstoneLifetime = .seconds(5 + shape.below(16))
+      trial.settings.longGoneAfter = .seconds(5 + shape.below(16))
+      trial.isIntroduced = trial.hosts > 3 && shape.chance(0.5)
+    }
+    if shape.chance(0.3) { trial.disks = (0..<trial.hosts).filter { _ in shape.chance(0.5) } }
+    // These clusters begin to seal when their keys first change.
+    if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
+    trial.sharesName = shape.chance(0.15)
+    trial.hasWrongClocks = shape.chance(0.15)
+    if shape.chance(0.5) { trial.settings.size = trial.hosts }
+    return trial
+  }
+
+  /// The sizes that seeds choose among.
+  package static let sizes = 3...20
+
+  /// How many hosts the seed has: three to seven, or eight to twenty with every sixteenth seed; all sizes in a range
+  /// are equally likely.
+  ///
+  /// Most protocol bugs show up with few nodes. Others need many (goodbyes that some nodes miss, helpers and
+  /// confirmations to choose from, pages of several buckets), but a few large trials are enough to find them. A cluster
+  /// of twenty takes thirteen times as long as one of five: a large cluster in every sixteenth trial makes a sweep a
+  /// third longer, and one in every eighth would double that cost.
+  package static func hosts(of seed: UInt64) -> Int {
+    seed.isMultiple(of: 16) ? 8 + Int(seed / 16 % 13) : 3 + Int(seed % 5)
+  }
+
+  /// How these trials settled too slowly, in words; nil if they did not, or if there are too few to say so.
+  ///
+  /// - Parameter faults: how long each trial had faults: longer faults leave more to repair.
+  package func slowness(after faults: Duration) -> String? {
+    guard settling.count >= Sweep.enough else { return nil }
+    let ofLong = settling.count < Sweep.many ? Sweep.pace : Sweep.paceOfMany
+    let pace = faults <= .seconds(10) ? Sweep.paceAfterShortFaults : ofLong
+    let ninetyNine = settling.percentile(99)
+    if settling.median > pace.median { return "median \(Distribution.short(settling.median)) s, above \(pace.median)" }
+    return ninetyNine > pace.most ? "99 % \(Distribution.short(ninetyNine)) s, above \(pace.most)" : nil
+  }
+
+  /// With fewer trials, the 99th percentile is mostly noise.
+  private static let enough = 200
+  /// The greatest median and the greatest 99th percentile of settling in seconds, after faults of 10 s and of a minute.
+  /// In 200 trials the median was 0.10 to 0.15 s (the second or third check) after short faults and 0.85 s after long
+  /// ones, and the 99th percentile 2.3 to 3.2 s and 18 s. Settling that is twice as slow exceeds these bounds, and
+  /// another draw of the same faults does not.
+  private static let paceAfterShortFaults = (median: 0.25, most: 4.5)
+  private static let pace = (median: 1.3, most: 30.0)
+  /// Of three thousand trials with a minute of faults 99 % settled within 9.3 s, and half within 0.7 s.
+  private static let paceOfMany = (median: 1.3, most: 16.0)
+  private static let many = 1_000
+
+  /// Runs one more trial and counts it.
+  package mutating func run(_ trial: Trial) { count(trial, trial.run()) }
+
+  /// Counts the outcome of a trial.
+  package mutating func count(_ trial: Trial, _ outcome: Trial.Outcome) {
+    trials += 1
+    steps += outcome.trace.steps
+    hash &+= Hash.mix(outcome.trace.hash)
+    let elapsed = Duration.microseconds(outcome.time.microseconds)
+    time += elapsed
+    nodeTime += elapsed * trial.hosts
+    if let settled = outcome.settling { settling.add(settled.inSeconds) }
+    for (kind, episodes) in outcome.faults {
+      if let index = FaultKind.allCases.firstIndex(of: kind) { faults[index] += episodes }
+    }
+    if let violation = outcome.violation { broken.append(Broken(seed: trial.seed, violation: violation)) }
+  }
+
+  /// Adds the totals of other trials.
+  package mutating func add(_ other: Sweep) {
+    trials += other.trials
+    steps += other.steps
+    hash &+= other.hash
+    time += other.time
+    nodeTime += other.nodeTime
+    settling.add(other.settling)
+    for index in faults.indices { faults[index] += other.faults[index] }
+    broken = (broken + other.broken).sorted { $0.seed < $1.seed }
+  }
+}

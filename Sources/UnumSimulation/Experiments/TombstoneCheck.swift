@@ -1,0 +1,74 @@
+// What hours do to a cluster, in a minute: nodes forget the dead, a node rejoins after sleeping until the others forgot
+// it, and one that stayed away for as long returns as a stranger.
+//
+// A trial whose settings let nodes forget within seconds goes through this after its faults. Rejected: real hours in
+// each trial (a quiet hour of five nodes takes as long as fifteen trials), and leaving it to chance during the faults,
+// where the next fault hides what a forgotten member cannot do.
+
+internal import UnumCore
+
+/// The rules about forgetting.
+enum TombstoneCheck {
+  /// Lets the tombstone lifetime pass twice: once while some hosts are away, and once while some are asleep. Then those
+  /// hosts return.
+  static func run(on cluster: inout Cluster, returning: Range<Int>, within bound: Duration, seed: UInt64) {
+    guard cluster.violation == nil else { return }
+    let lifetime = cluster.hosts.map(\.settings.tombstoneLifetime).max() ?? .zero
+    // Each node looks for members to forget now and then, and declaring a death takes time too.
+    let enough = lifetime + Node.forgetInterval * 2 + dying
+    cluster.run(for: enough)
+    let keeper = cluster.running.first { host in
+      cluster.status(of: host).members.contains { !$0.status.isActive }
+    }
+    if let keeper {
+      let detail = "still lists a member that has been gone for over \(lifetime.inSeconds) s"
+      return cluster.breaks(.deadAreForgotten, keeper, detail)
+    }
+    // Nobody knows the hosts that return now, and they know nobody.
+    for host in returning { cluster.perform(.start(host)) }
+    cluster.settle(within: bound)
+    guard cluster.violation == nil else { return }
+    checkSleep(of: enough, within: bound, Generator(seed: seed, for: "sleep"), &cluster)
+  }
+
+  /// Some or all nodes sleep for this long, and one of the others dies meanwhile.
+  private static func checkSleep(
+    of enough: Duration, within bound: Duration, _ generator: Generator, _ cluster: inout Cluster
+  ) {
+    var generator = generator
+    let isNight = generator.chance(0.25)
+    let asleep = cluster.running.filter { _ in isNight || generator.chance(0.5) }
+    for host in asleep { cluster.perform(.pause(host)) }
+    let victim = cluster.running.last
+    if let victim { cluster.perform(.crash(victim)) }
+    cluster.run(for: enough)
+    // If only one node is awake, it doubts itself because nobody answers, and may need longer than `dying` to detect
+    // the death.
+    if let victim, isListed(victim, on: cluster) { cluster.run(for: enough) }
+    let morning = cluster.time
+    for host in asleep { cluster.perform(.resume(host)) }
+    // Within a few seconds, nodes compare their lists and pull where they differ.
+    cluster.run(for: .seconds(5))
+    let returned = cluster.membershipLog.changes.first {
+      $0.time >= morning && $0.from == nil && $0.to == .alive && !$0.wasRunning
+    }
+    if cluster.violation == nil, let returned {
+      let detail = "lists \(returned.address) again, because a paused node remembered it"
+      return cluster.breaks(.deadAreForgotten, returned.observer, detail)
+    }
+    cluster.settle(within: bound)
+    if let victim { cluster.perform(.start(victim)) }
+    cluster.settle(within: bound)
+  }
+
+  /// Whether a node that is awake lists this host's process as active.
+  private static func isListed(_ victim: Int, on cluster: borrowing Cluster) -> Bool {
+    let address = cluster.hosts[victim].address
+    return cluster.running.contains { host in
+      cluster.status(of: host).members.contains { $0.address == address && $0.status.isActive }
+    }
+  }
+
+  /// From a process's end, or stop, until the last node lists it as dead.
+  private static let dying: Duration = .seconds(10)
+}

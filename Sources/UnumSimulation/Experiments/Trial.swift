@@ -1,0 +1,148 @@
+// One run: a cluster comes up, meets a schedule of faults, and must come together after them.
+
+package import UnumCore
+
+/// What to run. The same trial has the same outcome, to the last bit of its hash.
+package struct Trial: Sendable {
+  package var seed: UInt64
+  package var hosts: Int
+  package var kinds: [FaultKind]
+  /// How long the faults last.
+  package var faults: Duration
+  package var settings = Settings()
+  /// Whether the seed also says how often each kind of fault comes (see `Schedule`).
+  package var drawsRates = false
+  /// The hosts that have a disk.
+  package var disks: [Int] = []
+  /// The keys that the hosts seal with, until they rotate.
+  package var keys: KeyRing<SimulatedKey>?
+  /// How many of the first hosts have no seeds; the seeds of the others name them.
+  package var seedless = 0
+  /// Whether every host's only seed is one name that resolves to all hosts, as in Kubernetes.
+  package var sharesName = false
+  /// Whether each clock is wrong by up to 300 days. Even with the day or two that faults add, that is less than the
+  /// year that nodes tolerate. `released` is 0, or it would correct clocks that are behind.
+  package var hasWrongClocks = false {
+    didSet { if hasWrongClocks { settings.released = 0 } }
+  }
+  /// Whether only the last host has seeds, namely all the others. It introduces them and leaves for good before the
+  /// first fault, so nothing but their address books holds them together. A restarted process would know nobody, so we
+  /// leave out kinds of fault that end processes.
+  package var isIntroduced = false {
+    didSet { if isIntroduced { kinds.removeAll(where: \.endsProcesses) } }
+  }
+
+  package init(seed: UInt64, hosts: Int = 5, kinds: [FaultKind] = FaultKind.common, faults: Duration = .seconds(60)) {
+    self.seed = seed
+    self.hosts = hosts
+    self.kinds = kinds
+    self.faults = faults
+  }
+
+  /// The outcome of a trial.
+  package struct Outcome: Sendable {
+    /// The rule that was broken; nil when all held.
+    package var violation: Violation?
+    /// How long the cluster took to come together after the faults.
+    package var settling: Duration?
+    package var trace: Trace
+    package var membershipLog: MembershipLog
+    /// The simulated time.
+    package var time: Instant
+    /// How often each kind of fault set in.
+    package var faults: [(kind: FaultKind, episodes: Int)]
+  }
+
+  /// Runs the trial.
+  ///
+  /// - Parameters:
+  ///   - mutation: a planted bug.
+  ///   - ignored: rules that are left out.
+  package func run(
+    telling: Trace.Telling? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
+  ) -> Outcome {
+    var cluster = Cluster(configuration, telling: telling, mutation: mutation, ignoring: ignored)
+    let start = cluster.time + .seconds(3)
+    if isIntroduced { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
+    let schedule = Schedule(
+      seed: seed, hosts: staying, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
+      isWantedInTheEnd: isWantedInTheEnd)
+    for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
+    cluster.run(until: schedule.end + .microseconds(1))
+    let settling = settle(&cluster, after: schedule)
+    QuiescenceCheck.run(on: &cluster)
+    ReplayCheck.run(on: &cluster)
+    return Outcome(
+      violation: cluster.violation, settling: settling, trace: cluster.trace, membershipLog: cluster.membershipLog,
+      time: cluster.time, faults: schedule.counts)
+  }
+
+  /// Waits until the cluster has come together and the last echo of the faults is over.
+  /// - Returns: how long it took to come together.
+  private func settle(_ cluster: inout Cluster, after schedule: Schedule) -> Duration? {
+    // A datagram that the network held up is a fault until it arrives: it may bring the greatest stamp, even if every
+    // holder of that stamp has gone.
+    let stragglers = cluster.lastArrival + .seconds(1)
+    let bound = settings.settlingTime(hosts: hosts)
+    let settling = cluster.settle(within: bound)
+    cluster.run(until: max(cluster.lastEcho, stragglers, schedule.lastStart))
+    // All may have agreed for a moment while the last news of the faults was still on its way to them, or before a
+    // process that had just left started again.
+    cluster.settle(within: bound)
+    if settings.tombstoneLifetime < Trial.soon {
+      TombstoneCheck.run(on: &cluster, returning: 0..<staying, within: bound, seed: seed)
+    }
+    return settling
+  }
+}
+
+extension Trial {
+  private var configuration: ClusterConfiguration {
+    var configuration = ClusterConfiguration(seed: seed, seeds: (0..<hosts).map { seeds(of: $0) })
+    configuration.settings = settings
+    configuration.disks = disks
+    configuration.keys = keys
+    configuration.clockOffsets = clockOffsets
+    configuration.isRecorded = true
+    return configuration
+  }
+
+  private var clockOffsets: [Duration] {
+    guard hasWrongClocks else { return [] }
+    var generator = Generator(seed: seed, for: "clocks")
+    return (0..<hosts).map { _ in .seconds((generator.below(601) - 300) * 86_400) }
+  }
+
+  /// If the tombstone lifetime is shorter than this, a trial waits for it.
+  private static let soon: Duration = .seconds(60)
+
+  /// The first three know each other, and the others know one of them: that is how people write seeds. And some people
+  /// start the first nodes without any.
+  private func seeds(of host: Int) -> [[Int]] {
+    if isIntroduced { return host < staying ? [] : (0..<staying).map { [$0] } }
+    if host < seedless { return [] }
+    if sharesName { return [Array(0..<hosts)] }
+    return host < 3 ? (0..<min(3, hosts)).map { [$0] } : [[host % 3]]
+  }
+
+  /// The number of hosts that faults happen to.
+  private var staying: Int { isIntroduced ? hosts - 1 : hosts }
+
+  /// Whether a host must run after the faults: the only seed of another host, or, if several hosts have no seeds, the
+  /// one that names them all. Without it there might be two clusters that nobody's seeds join, and whose nodes all
+  /// started after they last met. And in a cluster with a size, nodes that all restarted wait for a majority.
+  private func isWantedInTheEnd(_ host: Int) -> Bool {
+    host == 0 || (host < 3 && host + 3 < hosts) || (host == 2 && seedless > 1) || 2 * host <= settings.size ?? 0
+  }
+}
+
+extension Settings {
+  /// How long a cluster may take to come together after all faults have ended. It is the sum of everything that can
+  /// delay it, one after the other: the longest pause between pulls or refutations, twenty entries of the address book
+  /// in the wrong order, and two rounds of probes at the worst local health. In 300 runs with every kind of fault the
+  /// median was 0.4 s and the longest 16 s. A smaller bound would report rare bad luck as a bug.
+  fileprivate func settlingTime(hosts: Int) -> Duration {
+    pullBackoff + contactInterval * (longGoneAfter < .seconds(60) ? 200 : 20) + period * (1 + maximumLocalHealth) * 2
+      * hosts
+  }
+}

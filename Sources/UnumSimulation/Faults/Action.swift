@@ -1,0 +1,84 @@
+// What can be done to a cluster. Actions are values, so that we can print, replay and thin out a schedule of faults.
+
+package import UnumCore
+
+/// Something done to a cluster from outside. If an action makes no sense when its time comes (a crash of a host that is
+/// down), it is skipped, so that any part of a schedule is still a valid schedule.
+package enum Action: Equatable, Sendable {
+  /// A process starts on a host that is down.
+  case start(Int)
+  /// `kill -9`.
+  case crash(Int)
+  /// The host gets an address that nobody had; for a host that is down.
+  case move(Int)
+  /// The same for a host whose process runs, and goes on advertising the old address.
+  case renumber(Int)
+  /// The process notices that its host has another address.
+  case detect(Int)
+  /// SIGSTOP: datagrams wait in the socket's buffer.
+  case pause(Int)
+  /// SIGCONT.
+  case resume(Int)
+  /// SIGTERM: the process leaves and ends.
+  case leave(Int)
+  /// A client writes.
+  case set(Int, Int64)
+  /// A client wants to know when enough members have what the host holds now.
+  case awaitCopies(Int, CopyGoal)
+  /// Somebody outside the cluster posts a notify: a generation this far above the host's, and a value.
+  case notify(Int, ahead: UInt64, Int64)
+  /// The same with a generation this far below the highest that the host accepts from outside, or above it.
+  case notifyNearCeiling(Int, below: Int64, Int64)
+  /// The host's machine vanishes with its process, without sending anything.
+  case vanish(Int)
+  /// Something on the way, such as a firewall, resets the connections to the host.
+  case reset(Int)
+  /// A firewall forgets the connections to the host: their other ends are never told.
+  case forget(Int)
+  /// From now on something on the way to the host forgets connections that were idle for this long; nil ends that.
+  case setIdleTimeout(Int, Duration?)
+  /// A proxy starts or stops serving the host's HTTP port. It accepts connections whether or not the process runs.
+  case proxy(Int, Bool)
+  /// The wall clock is set forward or back.
+  case turnClock(Int, by: Duration)
+  /// The clocks run this many millionths too fast; for a host that is down.
+  case drift(Int, Int64)
+  /// The host is busy: everything on it happens late, by up to this much. Zero ends that.
+  case slow(Int, Duration)
+  /// From now on the host's HTTP port refuses connections, as one that is bound to loopback does, or accepts them
+  /// again. A process that starts accepts them.
+  case refuseHTTP(Int, Bool)
+  /// No more writes get to the host's disk until the next process starts; for a host that has one.
+  case breakDisk(Int)
+  /// The host's disk has no room from now on, or has room again.
+  case fillDisk(Int, Bool)
+  /// The host has these keys from now on, and its process learns of them; for a host that has some.
+  case rekey(Int, KeyRing<SimulatedKey>)
+  /// From now on the host's datagrams come from an address other than the one where it is reached.
+  case map(FaultID, Int, Mapping)
+  /// The host's next process advertises this host's address, or its own again; for a host that is down.
+  case advertise(Int, as: Int?)
+  /// The host's next process speaks the made-up later version, or ours again; for a host that is down.
+  case upgrade(Int, Bool)
+  /// These impairments begin.
+  case impair(FaultID, [Impairment])
+  /// These conditions are added to those that hold.
+  case worsen(FaultID, Conditions)
+  /// The name server answers like this from now on.
+  case name(Naming)
+  /// Names do not resolve.
+  case loseNames(FaultID)
+  /// Look-ups take this long.
+  case slowNames(FaultID, Duration)
+  /// Names resolve to the wrong addresses.
+  case misname(FaultID, NameLie)
+  /// The adversary floods a host.
+  case flood(FaultID, Int, Flood)
+  /// Ends an impairment, conditions, a fault of the name server, a flood or a mapping.
+  case end(FaultID)
+  /// The adversary sends the host bytes: random ones, or a well-formed lie.
+  case noise(Int)
+  case lie(Int)
+  /// The same with a lie that seems to come from another host's address.
+  case forge(Int, as: Int)
+}

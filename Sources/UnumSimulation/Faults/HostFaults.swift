@@ -1,0 +1,147 @@
+// Processes that end and start again, and machines that stop, slow down or turn their clocks.
+
+internal import UnumCore
+
+/// Plans what happens to processes and machines.
+enum HostFaults {
+  static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
+    switch kind {
+    case .pause, .longPause, .busyHost, .clockJump: planStops(kind, &episodes)
+    case .refusedHTTP: planRefusals(&episodes)
+    case .resets:
+      episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
+        episodes.add(.reset(episodes.generator.below(episodes.hosts)), at: begin)
+      }
+    case .halfOpen:
+      episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
+        episodes.add(.forget(episodes.generator.below(episodes.hosts)), at: begin)
+      }
+    case .idleTimeout:
+      // A node uses each of its connections every six seconds.
+      episodes.plan(every: 20, lasting: 30) { episodes, begin, end in
+        let host = episodes.generator.below(episodes.hosts)
+        episodes.add(.setIdleTimeout(host, .seconds(1 + episodes.generator.below(10))), at: begin)
+        episodes.add(.setIdleTimeout(host, nil), at: end)
+      }
+    case .proxy:
+      episodes.plan(every: 20, lasting: 20) { episodes, begin, end in
+        let host = episodes.generator.below(episodes.hosts)
+        episodes.add(.proxy(host, true), at: begin)
+        episodes.add(.proxy(host, false), at: end)
+      }
+    case .renumbering:
+      episodes.plan(every: 30, lasting: 4) { episodes, begin, end in
+        let host = episodes.generator.below(episodes.hosts)
+        episodes.add(.renumber(host), at: begin)
+        episodes.add(.detect(host), at: end)
+      }
+    case .duplicateAddress: planDuplicates(&episodes)
+    case .brokenDisk, .fullDisk: planDisks(kind, &episodes)
+    case .rotation: planRotations(&episodes)
+    default: planRestarts(kind, &episodes)
+    }
+  }
+
+  private static func planRestarts(_ kind: FaultKind, _ episodes: inout Episodes) {
+    episodes.plan(every: 20, lasting: 10) { episodes, begin, end in
+      var targets = [episodes.generator.below(episodes.hosts)]
+      // All end at once, and then all join at once.
+      if kind == .restartOfAll { targets = Array(0..<episodes.hosts) }
+      if kind == .crashOfMany { targets = (0..<episodes.hosts).filter { _ in episodes.generator.chance(0.7) } }
+      for host in targets {
+        episodes.add(kind == .leave ? .leave(host) : kind == .vanish ? .vanish(host) : .crash(host), at: begin)
+        switch kind {
+        case .move: episodes.add(.move(host), at: end)
+        case .restartInThePast:
+          episodes.add(.turnClock(host, by: .seconds(-episodes.generator.below(86_400))), at: end)
+        // Most stay upgraded, so that in the end the cluster is mixed.
+        case .upgrade: episodes.add(.upgrade(host, episodes.generator.chance(0.7)), at: end)
+        case .clockDrift: episodes.add(.drift(host, Int64(episodes.generator.below(2001) - 1000)), at: end)
+        default: break
+        }
+        episodes.add(.start(host), at: end)
+      }
+    }
+  }
+
+  private static func planStops(_ kind: FaultKind, _ episodes: inout Episodes) {
+    episodes.plan(every: 15, lasting: kind == .longPause ? 30 : 3) { episodes, begin, end in
+      let host = episodes.generator.below(episodes.hosts)
+      switch kind {
+      case .busyHost:
+        episodes.add(.slow(host, .milliseconds(1 + episodes.generator.below(400))), at: begin)
+        episodes.add(.slow(host, .zero), at: end)
+      case .clockJump:
+        episodes.add(.turnClock(host, by: .seconds(episodes.generator.below(864_001) - 432_000)), at: begin)
+      default:
+        episodes.add(.pause(host), at: begin)
+        episodes.add(.resume(host), at: end)
+      }
+    }
+  }
+
+  /// Ports that refuse connections: for a while, or for as long as their process lives, even in the quiet after the
+  /// faults.
+  private static func planRefusals(_ episodes: inout Episodes) {
+    episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
+      let host = episodes.generator.below(episodes.hosts)
+      episodes.add(.refuseHTTP(host, true), at: begin)
+      if episodes.generator.chance(0.5) { episodes.add(.refuseHTTP(host, false), at: end) }
+    }
+  }
+
+  /// Disks that fail or are full. Somebody starts the process again, or the node would take no writes after the faults.
+  private static func planDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
+    episodes.plan(every: 40, lasting: 10) { episodes, begin, end in
+      let host = episodes.generator.below(episodes.hosts)
+      if kind == .fullDisk {
+        episodes.add(.fillDisk(host, true), at: begin)
+        // In half of the cases somebody restarts it too early.
+        if episodes.generator.chance(0.5) {
+          episodes.add(.crash(host), at: begin)
+          episodes.add(.start(host), at: begin)
+        }
+        episodes.add(.fillDisk(host, false), at: end)
+      } else {
+        episodes.add(.breakDisk(host), at: begin)
+      }
+      episodes.add(.crash(host), at: end)
+      episodes.add(.start(host), at: end)
+    }
+  }
+
+  /// Keys that change in three steps, as operators change them, each at its own time on each host. The first time, a
+  /// cluster that has a key begins to seal with it; then it gets new ones.
+  private static func planRotations(_ episodes: inout Episodes) {
+    var key = SimulatedKey.first
+    var isFirst = true
+    episodes.plan(every: 15, lasting: 10) { episodes, begin, end in
+      let next = SimulatedKey(key.number + 1)
+      let first = [KeyRing([key], mode: .prefer), KeyRing([key])]
+      let steps = isFirst ? first : [[key, next], [next, key], [next]].map { KeyRing($0) }
+      let time = (end - begin).microseconds / Int64(steps.count)
+      for (number, ring) in steps.enumerated() {
+        for host in 0..<episodes.hosts {
+          let wait = Int64(number) * time + Int64(episodes.generator.below(Int(max(time, 1))))
+          if let ring { episodes.add(.rekey(host, ring), at: begin + .microseconds(wait)) }
+        }
+      }
+      if !isFirst { key = next }
+      isFirst = false
+    }
+  }
+
+  /// Processes that advertise another's address. They never become members, so each ends with its episode.
+  private static func planDuplicates(_ episodes: inout Episodes) {
+    episodes.plan(every: 40, lasting: 15) { episodes, begin, end in
+      let host = episodes.generator.below(episodes.hosts)
+      let other = episodes.generator.below(episodes.hosts)
+      guard other != host else { return }
+      for (advertised, time) in [(other, begin), (nil, end)] as [(Int?, Instant)] {
+        episodes.add(.crash(host), at: time)
+        episodes.add(.advertise(host, as: advertised), at: time)
+        episodes.add(.start(host), at: time)
+      }
+    }
+  }
+}

@@ -1,0 +1,91 @@
+// A simulated machine and the process on it.
+
+package import UnumCore
+
+/// A machine: its address, its clocks, and what its process is doing.
+package struct Host: Sendable {
+  /// What the process is doing.
+  package enum Activity: Equatable, Sendable {
+    /// There is no process. Can move to: running.
+    case down
+    /// Can move to: down, paused.
+    case running
+    /// Stopped by a signal; datagrams wait in the socket. Can move to: running, down.
+    case paused
+  }
+
+  package internal(set) var activity = Activity.down
+  /// The slot of its address (see `Host.address`).
+  package internal(set) var slot: Int
+  /// Counts the processes that ran here, so that nothing meant for one reaches the next.
+  package internal(set) var process = 0
+  package internal(set) var clock: HostClock
+  /// The hosts that each of its seeds' names stands for.
+  package internal(set) var seeds: [[Int]]
+  /// The address that its next process advertises, if it is not its own.
+  var advertised: Address?
+  /// Its process advertises an address that the host no longer has.
+  var isRenumbered = false
+  /// The settings that its next process starts with.
+  package var settings: Settings
+  /// Everything on it happens late, by up to this much.
+  var lateness = Duration.zero
+  /// The disk where its processes store the value; nil if there is none.
+  var disk: SimulatedDisk?
+  /// The state of the file that its process writes there.
+  var store: StoreFile?
+  /// Its HTTP port refuses connections, while datagrams pass.
+  var refusesHTTP = false
+  /// A proxy on another machine accepts the connections to its HTTP port.
+  var isBehindProxy = false
+  /// The machine is gone, and not only its process: nothing answers at its address until it starts again.
+  var isGone = false
+  /// Its process speaks a made-up later version of the wire format.
+  var speaksLaterVersion = false
+  /// The keys that its process has, and that the next one starts with; nil if datagrams are not sealed.
+  package internal(set) var keys: KeyRing<SimulatedKey>?
+  /// The seal of its process.
+  var seal: Seal<SimulatedKey>?
+  /// The process was asked to leave.
+  package internal(set) var isLeaving = false
+  /// The deadline that its wake-up was set for, so that its lateness is drawn once.
+  var deadline = Instant.distantFuture
+  /// Datagrams in the socket of a paused process.
+  var socket: [(bytes: [UInt8], from: Address)] = []
+  /// When it adopted the stamp that it published last.
+  package internal(set) var stampSince = Instant(microseconds: 0)
+  /// What its processes sent.
+  package internal(set) var sent = Traffic()
+
+  init(slot: Int, clock: HostClock, seeds: [[Int]], settings: Settings) {
+    self.slot = slot
+    self.clock = clock
+    self.seeds = seeds
+    self.settings = settings
+  }
+
+  /// The address in this slot: 10.0.0.1 and up.
+  package static func address(inSlot slot: Int) -> Address {
+    Address(ipv4: firstAddress + UInt32(slot), port: DefaultPort.gossip)
+  }
+
+  /// The slot of an address; nil for one that no host can have.
+  package static func slot(of address: Address) -> Int? {
+    guard address.isIPv4, address.port == DefaultPort.gossip else { return nil }
+    let offset = Int(address.low & 0xFFFF_FFFF) - Int(firstAddress)
+    return (0..<addresses).contains(offset) ? offset : nil
+  }
+
+  /// An operator has changed the file of keys and sent the process a signal.
+  mutating func take(_ keys: KeyRing<SimulatedKey>) {
+    self.keys = keys
+    seal?.use(keys)
+  }
+
+  package var address: Address { Host.address(inSlot: slot) }
+
+  /// The kernel's default buffer of 208 KiB, at 768 bytes for each small datagram.
+  static let socketCapacity = 277
+  private static let firstAddress: UInt32 = 0x0A00_0001
+  private static let addresses = 1 << 20
+}

@@ -1,0 +1,96 @@
+// What a machine's disk holds of its node's file, and what is left after a power cut.
+//
+// Each eight bytes of unsynced data either survive or do not: disks promise no more. The same goes for the name of a
+// new file, until its directory is synced. Now and then a bit is lost as well. The file and its recovery are the real
+// ones (`StoreFile`).
+
+internal import UnumCore
+
+/// What a process asks of its disk.
+package enum DiskCall: Equatable, Sendable {
+  /// Writes into the file, and creates it if there is none.
+  case write([UInt8], at: Int)
+  /// Flushes written data to the disk.
+  case sync
+  /// Flushes the name of a new file to the disk.
+  case syncDirectory
+}
+
+/// A disk with one file, or none.
+struct SimulatedDisk: Sendable {
+  /// How syncs end.
+  private enum Health {
+    /// Can move to: failing.
+    case sound
+    /// The next sync fails. Can move to: forgetful, sound.
+    case failing
+    /// A sync failed. The kernel treats those pages as written, so later syncs succeed although nothing reached the
+    /// disk. Can move to: sound.
+    case forgetful
+  }
+
+  /// What survives; nil if there is no file.
+  private var file: [UInt8]?
+  /// Written, but not synced.
+  private var written: [(offset: Int, bytes: [UInt8])] = []
+  /// Whether the file's name survives.
+  private var isNamed = false
+  private var health = Health.sound
+  /// Whether the disk is full. Even overwriting fails then, because some file systems write the new data elsewhere
+  /// first.
+  var isFull = false
+
+  /// What a process reads: the kernel has everything written, even by a process that was killed.
+  var content: [UInt8]? {
+    guard var content = file else { return nil }
+    for (offset, bytes) in written { SimulatedDisk.put(bytes, at: offset, into: &content) }
+    return content
+  }
+
+  /// From now on syncs fail, or do nothing.
+  mutating func fail() { health = .failing }
+
+  /// Syncs work again.
+  mutating func repair() { health = .sound }
+
+  /// - Returns: why it failed, if it did.
+  mutating func perform(_ call: DiskCall) -> String? {
+    switch (call, health) {
+    case (.write, _) where isFull: return "No space left on device"
+    case (.write(let bytes, let offset), _):
+      if file == nil { (file, isNamed) = ([], false) }
+      written.append((offset, bytes))
+    case (.sync, .sound):
+      file = content
+      written = []
+    case (.sync, .failing):
+      health = .forgetful
+      return "Input/output error"
+    case (.sync, .forgetful): break
+    case (.syncDirectory, _): isNamed = true
+    }
+    return nil
+  }
+
+  /// The power is cut.
+  mutating func cut(using generator: inout Generator) {
+    guard var left = file else { return }
+    if generator.chance(0.2), !left.isEmpty { left[generator.below(left.count)] ^= 1 << UInt8(generator.below(8)) }
+    for (offset, bytes) in written {
+      // Often all of the write survives, or none of it.
+      let share = Double(generator.below(5)) / 4
+      for start in stride(from: 0, to: bytes.count, by: 8) where generator.chance(share) {
+        SimulatedDisk.put(bytes[start..<start + 8], at: offset + start, into: &left)
+      }
+    }
+    written = []
+    file = isNamed || generator.chance(0.5) ? left : nil
+  }
+
+  /// A file grows when something is written past its end.
+  private static func put(_ bytes: some Collection<UInt8>, at offset: Int, into file: inout [UInt8]) {
+    let end = offset + bytes.count
+    if file.count < end { file.append(contentsOf: repeatElement(0, count: end - file.count)) }
+    file.replaceSubrange(offset..<end, with: bytes)
+  }
+}

@@ -1,0 +1,67 @@
+// The name server that all hosts ask: what it lists for a name, in which order, and whether that is true.
+//
+// A name stands for hosts, and the answer lists their addresses at the time of the query. The server chooses the order,
+// how many it leaves out, and which addresses it lists that nobody has. None of this may matter to nodes for long.
+// Rejected: a server for each host. If a host should hear something else, we put other hosts behind its seeds.
+
+internal import UnumCore
+
+/// The state of the name server.
+struct NameServer {
+  var naming = Naming()
+  private var silent: [FaultID] = []
+  private var lies: [(id: FaultID, lie: NameLie)] = []
+  private var delays: [(id: FaultID, delay: Duration)] = []
+  private var lookUps = 0
+  private var generator: Generator
+
+  init(seed: UInt64) { generator = Generator(seed: seed, for: "name server") }
+
+  /// Whether every name stands for all hosts that it should, and for nobody else, at once.
+  var isHonest: Bool { silent.isEmpty && lies.isEmpty && delays.isEmpty && naming == Naming() }
+
+  /// How long an answer takes: usually as from a server in the same network.
+  var delay: Duration { delays.last?.delay ?? .milliseconds(1) }
+
+  mutating func slowDown(_ id: FaultID, to delay: Duration) { delays.append((id, delay)) }
+
+  mutating func fallSilent(_ id: FaultID) { silent.append(id) }
+
+  mutating func lie(_ id: FaultID, _ lie: NameLie) { lies.append((id, lie)) }
+
+  mutating func end(_ id: FaultID) {
+    silent.removeAll { $0 == id }
+    lies.removeAll { $0.id == id }
+    delays.removeAll { $0.id == id }
+  }
+
+  /// The answer for a name that stands for these addresses; nil when there is none.
+  mutating func resolve(_ addresses: [Address]) -> [Address]? {
+    guard silent.isEmpty else { return nil }
+    // Other clients query the server too. If only our nodes asked, a node that asks once a second, in step with the
+    // others, might see the same part of the list for ever.
+    lookUps += 1 + generator.below(3)
+    var listed = (0..<naming.strays).map { NameServer.stray($0) }
+    switch lies.last?.lie {
+    case .foreign: listed += addresses.indices.map { NameServer.stray(naming.strays + $0) }
+    case .stale: listed += addresses.map { NameServer.former($0) }
+    case nil: listed += addresses
+    }
+    switch naming.order {
+    case .given: break
+    case .rotated: listed = listed.indices.map { listed[($0 + lookUps) % listed.count] }
+    case .shuffled: generator.shuffle(&listed)
+    }
+    return Array(listed.prefix(naming.most ?? listed.count))
+  }
+
+  /// 172.16.0.1 and up: no host has it.
+  private static func stray(_ number: Int) -> Address {
+    Address(ipv4: 0xAC10_0001 + UInt32(number), port: DefaultPort.gossip)
+  }
+
+  /// 172.17 in place of 10.0.
+  private static func former(_ address: Address) -> Address {
+    Address(ipv4: 0xAC11_0000 | UInt32(truncatingIfNeeded: address.low) & 0xFFFF, port: DefaultPort.gossip)
+  }
+}

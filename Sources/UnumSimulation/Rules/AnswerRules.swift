@@ -1,0 +1,52 @@
+// Clients get answers: one for each request, at once for a notify, and they say what really happened.
+
+internal import UnumCore
+
+/// The rules of the answers of one process.
+struct AnswerRules {
+  private var outstanding: [(request: RequestID, value: Int64?)] = []
+
+  /// Whether the process owes an answer.
+  var owesAnswer: Bool { !outstanding.isEmpty }
+
+  /// - Parameter held: the stamp that was published before this step.
+  mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout Findings) {
+    note(step.event, held: held, &history)
+    for effect in step.effects {
+      guard case .answer(let request, let answer) = effect else { continue }
+      guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
+        findings.broken(.answeredOnce, "an answer to \(request) that nobody waits for")
+        continue
+      }
+      let asked = outstanding.remove(at: index)
+      guard case .accepted(let stamp) = answer else { continue }
+      guard let value = asked.value else {
+        // Somebody outside sent this stamp, and the node adopted it.
+        if case .notified(let notified, _, _, request) = step.event { history.brought(notified) }
+        continue
+      }
+      history.mayHold(stamp)
+      // With a disk the answer comes later than the write, and others may have written more meanwhile.
+      if stamp.value != value || stamp.generation <= held.generation && step.event != .stored {
+        findings.broken(.answersAreTrue, "a write of \(value) was accepted as \(stamp)")
+      }
+    }
+    if case .notified(_, _, _, let request) = step.event, outstanding.contains(where: { $0.request == request }) {
+      findings.broken(.answeredOnce, "a notify was not answered at once")
+    }
+  }
+
+  private mutating func note(_ event: Event, held: Stamp, _ history: inout WriteHistory) {
+    switch event {
+    case .setRequested(let value, let request):
+      outstanding.append((request, value))
+      // The node may hold what the client asked for, whatever it answers.
+      history.mayHold(Stamp(generation: held.generation + 1, value: value))
+    case .notified(_, _, _, let request): outstanding.append((request, nil))
+    case .copiesWanted(_, _, _, let request): outstanding.append((request, nil))
+    case .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered,
+      .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed, .moved:
+      break
+    }
+  }
+}

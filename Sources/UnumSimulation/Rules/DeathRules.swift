@@ -1,0 +1,80 @@
+// Who is a member and who is dead: only addresses that a process had are members, and nobody is marked dead by hearsay.
+
+internal import UnumCore
+
+/// The rules of the member list of one process.
+struct DeathRules {
+  /// A member that the process suspects.
+  private struct Suspect {
+    var address: Address
+    /// The process's pings to it since the suspicion began or it last answered, plus those of the failed probe.
+    var pings: Int
+    /// The nonces of the latest pings, and when they were sent.
+    var nonces: [(nonce: UInt64, at: Instant)] = []
+  }
+
+  private let pingsBeforeDeath: Int
+  private var suspects: [Suspect] = []
+  /// Members whose ports refused this process at its last attempt.
+  private var refused: Set<Address> = []
+
+  init(pingsBeforeDeath: Int = 0) { self.pingsBeforeDeath = pingsBeforeDeath }
+
+  /// SWIM's suspicion and our "no death by hearsay", from outside: pings are counted on their way out.
+  ///
+  /// - Parameter slots: how many addresses any process ever had.
+  mutating func check(_ step: Step, slots: Int, _ findings: inout Findings) {
+    if case .portAnswered(let address, let isOpen) = step.event {
+      if isOpen { refused.remove(address) } else { refused.insert(address) }
+    }
+    if !suspects.isEmpty, case .received(let bytes, _) = step.event { noteAnswer(bytes, at: step.time) }
+    for effect in step.effects {
+      switch effect {
+      case .send(let bytes, let address):
+        guard !suspects.isEmpty, Peek(bytes)?.kind == .ping,
+          let index = suspects.firstIndex(where: { $0.address == address })
+        else { continue }
+        suspects[index].pings += 1
+        if let message = try? Wire.decode(bytes, cluster: DeathRules.cluster) {
+          suspects[index].nonces.append((message.nonce, step.time))
+        }
+      case .report(.memberChanged(_, let address, let from, let to, let reason)):
+        if Host.slot(of: address).map({ $0 >= slots }) ?? true {
+          findings.broken(.membersExist, "no process ever had \(address)")
+        }
+        // An earlier refusal came from the port of an earlier process.
+        if to == .alive { refused.remove(address) }
+        let pings = suspects.first { $0.address == address }?.pings ?? 0
+        suspects.removeAll { $0.address == address }
+        if to == .suspect {
+          // A failed probe has already pinged it, perhaps as often as a death needs.
+          suspects.append(Suspect(address: address, pings: reason == .probeFailed ? pingsBeforeDeath : 0))
+        }
+        guard to == .dead, from == .alive || from == .suspect else { continue }
+        if pings < pingsBeforeDeath || from == .alive {
+          findings.broken(.deathIsProven, "\(address) is called dead after \(pings) pings")
+        }
+        if case .portRefused = reason, !refused.contains(address) {
+          findings.broken(.deathIsProven, "\(address) is called dead for a port that did not refuse")
+        }
+      case .notify, .watch, .dial, .publish, .retract, .answer, .resolve, .readiness, .report, .left, .store: continue
+      }
+    }
+  }
+
+  /// An answer from a suspect resets its count of missed pings. Only one answer per ping counts, because networks
+  /// duplicate datagrams.
+  private mutating func noteAnswer(_ bytes: [UInt8], at now: Instant) {
+    guard let peek = Peek(bytes), peek.kind == .ack,
+      let index = suspects.firstIndex(where: { $0.address == peek.sender }),
+      let message = try? Wire.decode(bytes, cluster: DeathRules.cluster),
+      let ping = suspects[index].nonces.firstIndex(where: { $0.nonce == message.nonce })
+    else { return }
+    // A node forgets its requests after five seconds. An answer around that time may or may not count.
+    let isInTime = now - suspects[index].nonces.remove(at: ping).at < .seconds(4)
+    if isInTime { suspects[index].pings = 0 }
+  }
+
+  /// Simulated clusters have the usual name.
+  private static let cluster = Hash.of(Settings().cluster)
+}

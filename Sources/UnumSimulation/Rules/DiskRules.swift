@@ -1,0 +1,48 @@
+// A node with a disk promises that a write which it answered survives. So nobody may see the write before the disk has
+// it.
+
+internal import UnumCore
+
+/// The rules about one machine's disk, which outlives the machine's processes.
+struct DiskRules: Sendable {
+  /// The last stamp that the disk has for certain; nil without a disk.
+  private(set) var synced: Stamp?
+  /// The greatest write that was answered.
+  private var answered = Stamp.initial
+
+  /// The machine has a disk, with this on it.
+  mutating func note(synced stamp: Stamp) { synced = stamp }
+
+  /// A process starts with what its disk had.
+  func checkStart(_ stamp: Stamp, _ findings: inout Findings) {
+    guard synced != nil, stamp < answered else { return }
+    findings.broken(.writesAreStored, "starts with \(stamp), and had answered \(answered)")
+  }
+
+  mutating func check(_ step: Step, _ findings: inout Findings) {
+    guard let synced else { return }
+    for effect in step.effects {
+      switch effect {
+      case .answer(_, .accepted(let stamp)):
+        if case .notified = step.event { break }
+        answered = max(answered, stamp)
+        if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
+      case .publish(let stamp):
+        // The node shows other nodes' stamps at once, because those nodes have them.
+        switch step.event {
+        case .setRequested, .timePassed, .stored:
+          if stamp > synced { findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)") }
+        default: break
+        }
+      // A node must not send a write of its own before it shows it.
+      case .send(let bytes, _):
+        if let stamp = Peek(bytes)?.stamp, stamp > synced, stamp > step.stamp {
+          findings.broken(.writesAreStored, "sends \(stamp), and the disk has \(synced)")
+        }
+      // The node gave up a stamp that no clock allowed.
+      case .retract(let stamp): answered = min(answered, stamp)
+      case .notify, .watch, .dial, .answer, .resolve, .readiness, .report, .left, .store: break
+      }
+    }
+  }
+}

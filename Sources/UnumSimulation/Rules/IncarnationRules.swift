@@ -1,0 +1,76 @@
+// What a node believes: it lists no member at an incarnation that nobody gave it, and an active member's own word
+// counts.
+//
+// A check costs only one search in the member list, so it can run after every step. The truth, known here and to no
+// node, is which incarnation each process really gave itself, and what liars claimed.
+
+internal import UnumCore
+
+/// The rules about what one process thinks of the others.
+struct IncarnationRules {
+  private let cluster: UInt64
+  private let tombstoneLifetime: Duration
+
+  init(_ settings: Settings = Settings()) {
+    cluster = Hash.of(settings.cluster)
+    tombstoneLifetime = settings.tombstoneLifetime
+  }
+
+  func check(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
+    checkOwnWord(step, node, &findings)
+    checkHeld(step, node, incarnations, &findings)
+  }
+
+  /// After an event from outside, checks all members; in large clusters, a few at each step, in turn.
+  private func checkHeld(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
+    guard case .received = step.event else { return }
+    let count = node.memberCount
+    let first = count <= IncarnationRules.few ? 0 : Int(truncatingIfNeeded: step.time.microseconds) % count
+    for index in first..<min(count, first + IncarnationRules.few) {
+      let held = node.claim(at: index)
+      guard held.incarnation > incarnations.highest(of: held.address), held.address != node.identity.address else {
+        continue
+      }
+      findings.broken(.incarnationsAreOwn, "holds \(held.address) at \(held.incarnation), which nobody ever said")
+    }
+  }
+
+  /// Most trials have no more members than this; checking eight costs a tenth of a step.
+  private static let few = 8
+
+  // MARK: A member's own word
+
+  /// What the node thinks of the sender of this datagram before the step, if the sender is an active member and the
+  /// datagram comes from a newer incarnation of it. Only the header is read, so that nearly all datagrams cost nothing.
+  static func claimInQuestion(_ event: Event, _ node: Node) -> HeldClaim? {
+    guard case .received(let bytes, _) = event, let datagram = Peek(bytes), let sender = datagram.sender,
+      let held = node.claim(about: sender), held.state < .dead, datagram.incarnation > held.incarnation,
+      node.recognizes(datagram.cookie, of: sender)
+    else { return nil }
+    return held
+  }
+
+  /// An active member spoke for itself, with its own newer record and its cookie: then it is alive.
+  private func checkOwnWord(_ step: Step, _ node: Node, _ findings: inout Findings) {
+    guard let before = step.heldBefore, before.address != node.identity.address,
+      case .received(let bytes, _) = step.event, let message = try? Wire.decode(bytes, cluster: cluster),
+      let word = message.rumours.first(where: { $0.address == before.address }), word.state == .alive,
+      word.incarnation == message.sender.incarnation
+    else { return }
+    let after = node.claim(about: before.address)
+    // A node that slept for longer than the tombstone lifetime forgets everybody as it wakes up, and then hears a
+    // stranger.
+    if after == nil, slept(step) { return }
+    if let after, after.incarnation > word.incarnation { return }
+    if let after, after.incarnation == word.incarnation, after.state == .alive { return }
+    findings.broken(
+      .ownWordCounts, "\(before.address) said \(word.incarnation), but is held \(after.map { "\($0)" } ?? "unknown")")
+  }
+
+  /// Whether the node noticed that it had not run for longer than it remembers the dead.
+  private func slept(_ step: Step) -> Bool {
+    step.effects.contains { effect in
+      if case .report(.stalled(let stall)) = effect { stall > tombstoneLifetime } else { false }
+    }
+  }
+}

@@ -1,0 +1,161 @@
+// What must hold after each step of every node, whatever the network does. The rules look from outside, at what goes
+// into a node and what comes out of it, so that a bug in the node cannot hide.
+//
+// Each rule, or group of rules about one thing, is a type with its own state. It knows no other rule. Here they get
+// what they need: the step, the node, and the truths that several of them share (`WriteHistory`, `Incarnations`,
+// `Accusations`, `Lives`).
+//
+// Whether a cluster comes together after the faults is another question: see `Agreement`.
+
+internal import UnumCore
+
+/// All rules that are checked at each step.
+struct Invariants {
+  /// The rules that watch one process.
+  private struct Process {
+    var settings = Settings()
+    /// Whether the process advertises another's address. It may say what it likes about itself only if the address is
+    /// its own.
+    var isImpostor = false
+    var answers = AnswerRules()
+    var stamps: StampRules
+    var vouching = VouchingRule()
+    var datagrams = DatagramRules()
+    var reached = ReachedRule()
+    var traffic = TrafficRule()
+    var bounds = BoundRules()
+    var life = LifeRules()
+    var deaths = DeathRules()
+    var incarnations = IncarnationRules()
+    var authorship = AuthorshipRule()
+    var copies = CopyRules()
+  }
+
+  /// Rules that are left out, to see whether another one finds the same bug.
+  var ignored: Set<Violation.Rule> = []
+  private(set) var history = WriteHistory()
+  private(set) var incarnations = Incarnations()
+  private var accusations = Accusations()
+  private var lives = Lives()
+  private var reach = ReachRule()
+  private var processes: [Process] = []
+  private var disks: [DiskRules] = []
+  private var receipts = ReceiptRule()
+
+  // MARK: What happens
+
+  mutating func addHost() {
+    processes.append(Process(stamps: StampRules()))
+    disks.append(DiskRules())
+    reach.addHost()
+  }
+
+  /// A new process begins with nothing.
+  mutating func started(_ host: Int, _ node: Node, _ settings: Settings, isImpostor: Bool, at time: Instant) {
+    processes[host] = Process(
+      settings: settings, isImpostor: isImpostor, stamps: StampRules(node.stamp),
+      vouching: VouchingRule(from: time, settings),
+      traffic: TrafficRule(settings),
+      deaths: DeathRules(pingsBeforeDeath: settings.pingsBeforeDeath), incarnations: IncarnationRules(settings),
+      authorship: AuthorshipRule(settings),
+      copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor))
+    reach.started(host, at: time)
+    receipts.started(host, with: node.stamp, stored: disks[host].synced)
+    noteOwnIncarnation(of: node, host)
+    processes[host].copies.noteLife(of: node, &lives)
+  }
+
+  /// A host's disk has this now.
+  mutating func note(synced stamp: Stamp, on host: Int) {
+    disks[host].note(synced: stamp)
+    receipts.note(synced: stamp, on: host)
+  }
+
+  /// Checks what a new process of a host begins with.
+  func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
+    var findings = Findings(ignoring: ignored)
+    disks[host].checkStart(stamp, &findings)
+    return violation(findings, host, at: time)
+  }
+
+  /// The host's process knows these members from its first moment.
+  mutating func acquaint(_ host: Int, with members: [Address]) { processes[host].reached.acquaint(with: members) }
+
+  /// Notes an outside action that may have blocked or cleared a path.
+  mutating func note(_ now: Surroundings, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
+    reach.note(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
+  }
+
+  /// The adversary claims this about a member in somebody's name, and nodes may believe it.
+  mutating func note(_ claim: Adversary.Claim) {
+    incarnations.note(claim.incarnation, of: claim.address)
+    if claim.source == claim.address { lives.noteLiar(claim.address, claim.incarnation) }
+    accusations.note(claim.source, of: claim.address, at: claim.incarnation)
+  }
+
+  /// The adversary speaks as this member, whose cookie it has.
+  mutating func noteForgery(as member: Address) {
+    lives.noteMisquoted(member, incarnations.highest(of: member))
+  }
+
+  // MARK: What is known
+
+  /// The stamp that the host's process published last.
+  func published(_ host: Int) -> Stamp { processes[host].stamps.published }
+
+  /// How many writes of the host's process were lost if it holds the last stamp (see `Cluster.losses`).
+  func losses(of host: Int) -> ClosedRange<Int>? {
+    history.hasCollision ? nil : processes[host].stamps.losses(history.way(to: published(host)))
+  }
+
+  /// Whether the host's process owes an answer.
+  func owesAnswer(_ host: Int) -> Bool { processes[host].answers.owesAnswer }
+
+  // MARK: Checks
+
+  /// The first rule that this step breaks.
+  mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: Surroundings) -> Violation? {
+    let (host, members) = (step.host, now.hosts.count)
+    var findings = Findings(ignoring: ignored)
+    noteOwnIncarnation(of: node, host)
+    let (held, released) = (published(host), processes[host].settings.released)
+    disks[host].check(step, &findings)
+    processes[host].answers.check(step, held: held, &history, &findings)
+    processes[host].stamps.check(step, released: released, &history, &findings)
+    receipts.check(step, history, hosts: members, &findings)
+    processes[host].vouching.check(step, &findings)
+    processes[host].datagrams.check(step, &findings)
+    processes[host].reached.check(step, &findings)
+    processes[host].traffic.check(step, members: members, &findings)
+    processes[host].bounds.check(step, members: members, &findings)
+    processes[host].life.check(step, &findings)
+    processes[host].deaths.check(step, slots: slots, &findings)
+    processes[host].incarnations.check(step, node, incarnations, &findings)
+    processes[host].authorship.check(step, node, &accusations, &findings)
+    processes[host].copies.check(step, node, &lives, &findings)
+    reach.check(step, node, now, &findings)
+    return violation(findings, host, at: step.time)
+  }
+
+  /// The rules about what a node shows to people.
+  func check(_ view: StatusSnapshot, of host: Int, at time: Instant) -> Violation? {
+    var findings = Findings(ignoring: ignored)
+    processes[host].copies.check(view, &findings)
+    return violation(findings, host, at: time)
+  }
+
+  /// The report of a broken rule; nil if the rule is left out.
+  func violation(_ rule: Violation.Rule, _ host: Int, _ detail: String, at time: Instant) -> Violation? {
+    ignored.contains(rule) ? nil : Violation(rule: rule, host: host, time: time, detail: detail)
+  }
+
+  private func violation(_ findings: Findings, _ host: Int, at time: Instant) -> Violation? {
+    findings.first.map { Violation(rule: $0.rule, host: host, time: time, detail: $0.detail) }
+  }
+
+  /// A node may say what it likes about itself, unless its address is another's.
+  private mutating func noteOwnIncarnation(of node: Node, _ host: Int) {
+    guard !processes[host].isImpostor, let own = node.claim(about: node.identity.address) else { return }
+    if own.incarnation > incarnations.highest(of: own.address) { incarnations.note(own.incarnation, of: own.address) }
+  }
+}

@@ -1,0 +1,71 @@
+// Compares what a client hears about the copies of its write with what processes and their disks really had.
+//
+// A member that is counted may have crashed a moment ago. So we count every process that ever held the write, or one on
+// top of it. But a majority is a majority of hosts, however often they restart. Two majorities share a host, so the two
+// sides of a partition can never both confirm one.
+
+internal import UnumCore
+
+/// The rules about receipts.
+struct ReceiptRule: Sendable {
+  private struct Process: Sendable {
+    let host: Int
+    /// All stamps that it held, oldest first.
+    var held: [Stamp]
+    /// What was on its disk; nil if it had none.
+    var stored: Stamp?
+  }
+
+  private var processes: [Process] = []
+  /// The process that each host has now.
+  private var current: [Int: Int] = [:]
+  /// The open requests for a majority.
+  private var majorities: Set<RequestID> = []
+
+  mutating func started(_ host: Int, with stamp: Stamp, stored: Stamp?) {
+    current[host] = processes.count
+    processes.append(Process(host: host, held: [stamp], stored: stored))
+  }
+
+  mutating func note(synced stamp: Stamp, on host: Int) {
+    if let process = current[host] { processes[process].stored = max(processes[process].stored ?? stamp, stamp) }
+  }
+
+  /// - Parameter hosts: how many the cluster really has.
+  mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout Findings) {
+    if let process = current[step.host], processes[process].held.last != step.stamp {
+      processes[process].held.append(step.stamp)
+    }
+    if case .copiesWanted(_, .majority, _, let request) = step.event { majorities.insert(request) }
+    for case .answer(let request, .copied(let receipt)) in step.effects where !history.hasCollision {
+      let holders = holders(of: receipt.stamp, history)
+      check(receipt, holders, &findings)
+      if receipt.outcome == .overwritten,
+        step.latest == receipt.stamp || history.isWritten(step.latest, onTopOf: receipt.stamp)
+      {
+        findings.broken(
+          .receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but it led to \(step.latest)")
+      }
+      let holding = Set(holders.map(\.host)).count
+      if majorities.remove(request) != nil, receipt.outcome == .copied, 2 * holding <= hosts {
+        findings.broken(.majorityIsTrue, "confirms a majority for \(receipt.stamp), which \(holding) of \(hosts) held")
+      }
+    }
+  }
+
+  /// The processes that held this write, or one that may be on top of it.
+  private func holders(of write: Stamp, _ history: WriteHistory) -> [Process] {
+    processes.filter { process in
+      process.held.contains { $0 >= write && history.way(to: $0, from: write.generation).passes(write) != false }
+    }
+  }
+
+  private func check(_ receipt: Receipt, _ holders: [Process], _ findings: inout Findings) {
+    let stored = holders.count { $0.stored.map { $0 >= receipt.stamp } ?? false }
+    guard receipt.copies > holders.count || receipt.onDisk > stored else { return }
+    findings.broken(
+      .receiptsAreTrue,
+      "tells of \(receipt.copies) copies of \(receipt.stamp), \(receipt.onDisk) on disks: \(holders.count) held it, \(stored) stored it"
+    )
+  }
+}

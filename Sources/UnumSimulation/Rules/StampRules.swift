@@ -1,0 +1,105 @@
+// What a process publishes: stamps that somebody wrote, each greater than the one before, and an account of lost
+// writes.
+
+internal import UnumCore
+
+/// The rules of the stamps of one process.
+struct StampRules {
+  private(set) var published: Stamp
+  /// The accepted writes, and which of them were reported as contested and not restored.
+  private var accepted: Set<Stamp> = []
+  private var lost: Set<Stamp> = []
+  /// What the writes that wait for the disk were made on top of, by generation.
+  private var grounds: [UInt64: Stamp] = [:]
+  /// Generations whose write was made in one step with the one before, and on top of it.
+  private var chained: Set<UInt64> = []
+  /// What the next write is made on top of.
+  private var latest: Stamp
+  /// The latest write that was accepted.
+  private var ownWrite: Stamp?
+
+  /// - Parameter stamp: what the process begins with.
+  init(_ stamp: Stamp = .initial) { (published, latest) = (stamp, stamp) }
+
+  /// - Parameter released: the setting from which the node derives its ceiling.
+  mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
+    noteGround(step)
+    var before = published
+    for effect in step.effects {
+      switch effect {
+      case .publish(let stamp):
+        before = published
+        checkPublished(stamp, history, isLatest: step.latest == step.stamp, &findings)
+        published = stamp
+      case .retract(let stamp):
+        let ceiling = Ceiling(wall: step.wall, released: released).forMembers
+        checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
+        published = stamp
+        ownWrite = nil
+      case .report(.writeContested(let write, let winner)):
+        ownWrite = nil
+        // A write that waits for the disk may be lost before it is answered.
+        let isOurs =
+          accepted.contains(write) || grounds[write.generation] != nil || chained.contains(write.generation)
+        let isNews = isOurs && lost.insert(write).inserted
+        if !isNews || winner < write || history.isWritten(winner, onTopOf: write) {
+          findings.broken(.lossIsTrue, "\(write) is reported as contested by \(winner)")
+        }
+      case .report(.writeKept(let write, let winner)):
+        if lost.remove(write) == nil {
+          findings.broken(.lossIsTrue, "\(write) is restored by \(winner), and was not lost")
+        }
+      case .answer(let request, .accepted(let stamp)):
+        if case .notified(_, _, _, request) = step.event { break }
+        ownWrite = lost.contains(stamp) ? nil : stamp
+        accepted.insert(stamp)
+        history.wrote(stamp, onTopOf: grounds[stamp.generation] ?? before)
+        if chained.contains(stamp.generation + 1) { grounds[stamp.generation + 1] = stamp }
+      case .send, .notify, .watch, .dial, .answer, .resolve, .readiness, .report, .left, .store: break
+      }
+    }
+    if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }
+  }
+
+  /// Notes what a write that nobody sees yet was made on top of. If a step has several, they are made on top of each
+  /// other.
+  private mutating func noteGround(_ step: Step) {
+    defer { latest = step.latest }
+    guard step.latest != step.stamp, step.latest != latest else { return }
+    let ground = max(latest, step.stamp)
+    grounds[ground.generation + 1] = ground
+    if ground.generation + 2 <= step.latest.generation {
+      chained.formUnion(ground.generation + 2...step.latest.generation)
+    }
+  }
+
+  /// - Parameter isLatest: whether no write of the process waits for the disk. A waiting write was made on top of the
+  ///   earlier ones, and keeps them from being lost.
+  private func checkPublished(
+    _ stamp: Stamp, _ history: WriteHistory, isLatest: Bool, _ findings: inout Findings
+  ) {
+    if stamp <= published { findings.broken(.stampsGrow, "\(stamp) published after \(published)") }
+    if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
+    if isLatest, let own = ownWrite, own.generation == stamp.generation, own != stamp {
+      findings.broken(.lossIsTold, "\(own) was replaced by \(stamp)")
+    }
+  }
+
+  /// A node gives up a stamp for a smaller one only if the clock no longer allows it; then it takes one that was
+  /// written, or the first generation of the value that it had.
+  private func checkRetracted(
+    to stamp: Stamp, ceiling: UInt64, _ history: inout WriteHistory, _ findings: inout Findings
+  ) {
+    if published.generation <= ceiling || stamp.generation > ceiling {
+      findings.broken(.stampsGrow, "\(published) was given up for \(stamp)")
+    }
+    if stamp == Stamp(generation: 1, value: published.value) { history.mayHold(stamp) }
+    if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
+  }
+
+  /// The least and the most accepted writes that were lost, if this path led to the last stamp.
+  func losses(_ way: WriteHistory.Way) -> ClosedRange<Int> {
+    let fates = accepted.map { way.passes($0) }
+    return fates.count { $0 == false }...fates.count { $0 != true }
+  }
+}

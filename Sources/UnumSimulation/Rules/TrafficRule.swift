@@ -1,0 +1,58 @@
+// How much a process sends: at most its own limits plus the answers that incoming requests call for.
+
+internal import UnumCore
+
+/// The rule about the traffic of one process, in each second of true time.
+struct TrafficRule {
+  private let settings: Settings
+  private var since = Instant(microseconds: 0)
+  private var sent = 0
+  /// Received datagrams that call for an answer.
+  private var requests = 0
+  /// When a client last began to wait for copies, which it does for less than a second.
+  private var awaited: Instant?
+
+  init(_ settings: Settings = Settings()) { self.settings = settings }
+
+  mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
+    if step.time - since >= .seconds(1) { (since, sent, requests) = (step.time, 0, 0) }
+    if case .received(let bytes, let source) = step.event, let datagram = Peek(bytes),
+      TrafficRule.isRequest(datagram.kind) || Host.slot(of: source) == nil
+    {
+      requests += 1
+    }
+    if case .copiesWanted = step.event { awaited = step.time }
+    for effect in step.effects { if case .send = effect { sent += 1 } }
+    // A ping-req allows a ping, a nack and an answer; a newcomer's join allows an ack and three pings; and whatever a
+    // stranger sends, we may ask who it is.
+    let forCopies = awaited.map { step.time - $0 < .seconds(2) } ?? false ? TrafficRule.forCopies : 0
+    guard sent > limit(members: members) + 4 * requests + forCopies else { return }
+    findings.broken(.trafficIsBounded, "\(sent) datagrams in a second, \(requests) requests")
+  }
+
+  /// One second's worth of pings, plus their burst (`CopyWaits`).
+  private static let forCopies = 656
+
+  /// The quick pings to a member whose port refuses: before and after it is accused.
+  private static let forEvidence = 20
+
+  private static func isRequest(_ kind: Message.Kind?) -> Bool {
+    switch kind {
+    case .ping, .join, .pingRequest, .pull: true
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, nil: false
+    }
+  }
+
+  /// The sum of everything that limits a node: pushes and single answers, each with its burst; verifying pings that
+  /// answer no request; the addresses of seeds, for which a node has a second of its own after its start; one probe per
+  /// period with all its retries; pings of every other member as a suspect; and goodbyes, joins and pulls, which add a
+  /// few dozen.
+  private func limit(members: Int) -> Int {
+    func times(_ interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
+    let probe = settings.directPings.count + settings.indirectPings.count * settings.helpers
+    let pushes = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
+    let seeds = settings.seeds.count * 11 * 16
+    return pushes + 4 * settings.strangerRate + seeds + times(settings.period) * probe
+      + members * (times(settings.suspectPingInterval) + TrafficRule.forEvidence) + 64
+  }
+}

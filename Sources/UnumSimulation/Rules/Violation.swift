@@ -1,0 +1,128 @@
+// The rules that a cluster must keep, and the report of a broken one.
+//
+// Each rule says one thing, so that its name in a report is half of the diagnosis, and so that we can plant a bug for
+// each that no other rule finds (`PlantedBugTests`). Rejected: one rule "the cluster agrees", which every bug in the
+// protocol breaks sooner or later, and which does not say where to look.
+
+package import UnumCore
+
+/// A rule that was broken, when and by whom.
+package struct Violation: Equatable, Sendable, CustomStringConvertible {
+  /// The rules for each step, for the end of the faults, and for the quiet after that.
+  package enum Rule: String, CaseIterable, Sendable {
+    // After each step, whatever the network does.
+
+    /// Published stamps only grow while a process runs.
+    case stampsGrow
+    /// A node publishes what it holds.
+    case publishedIsHeld
+    /// Nobody holds a stamp that nobody wrote.
+    case stampsAreWritten
+    /// Each request of a client is answered exactly once, a notify at once.
+    case answeredOnce
+    /// A node accepts the value that the client asked for, on top of the stamp that it held.
+    case answersAreTrue
+    /// When another value takes the generation of a write, the node that accepted the write reports it as contested.
+    case lossIsTold
+    /// No write is reported as contested by a write that was made on top of it, or reported twice without being
+    /// restored in between.
+    case lossIsTrue
+    /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
+    case writesAreStored
+    /// No process vouches for its stamp, or accepts a write, before it has heard a process that vouches, or has waited
+    /// long enough for one. So nobody writes behind the back of members that can be reached.
+    case vouchesForWhatIsKnown
+    /// A node that accepts a client's write knows every stamp that a member within reach has held for longer than
+    /// spreading takes. One that has restarted without seeds may not: the others have to find it first.
+    case writesAreOnTop
+    /// No datagram is longer than its kind may be, or goes where none can arrive.
+    case datagramSize
+    /// A stranger gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
+    case noAmplification
+    /// An address that has never answered a process gets no notify from it and hardly any datagrams, no matter who
+    /// mentions the address.
+    case reachedBeforeUsed
+    /// No process sends more datagrams in a second than its limits and incoming requests allow.
+    case trafficIsBounded
+    /// Deadlines move on: after a node has run its timers nothing is due, except for a few parts that take turns.
+    case deadlineMovesOn
+    /// No event has too many effects.
+    case effectsAreBounded
+    /// Only addresses that a process had are members.
+    case membersExist
+    /// No node lists a member at an incarnation that nobody gave it.
+    case incarnationsAreOwn
+    /// No accusation names an accuser that did not make it.
+    case accusationsAreOwn
+    /// A node that no datagram reaches accuses nobody.
+    case deafAccuseNobody
+    /// A node that hears an active member's own newer word lists it as alive: no lie about a member survives its
+    /// refutation.
+    case ownWordCounts
+    /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough.
+    case deathIsProven
+    /// What a node shows about a member's copy is true: the member's process held that stamp, and a member that is
+    /// shown as behind was heard since ours changed.
+    case copiesAreShownTruly
+    /// No client hears of more copies of its write than there are, in memory or on disks; a rival is no copy. And none
+    /// hears that its write is overwritten when it is not.
+    case receiptsAreTrue
+    /// If a majority is confirmed, more than half of all hosts held the write. So two sides of a partition never both
+    /// confirm one.
+    case majorityIsTrue
+    /// A datagram that a seal rejects changes no value and adds no member. A node that requires seals accepts nothing
+    /// without one.
+    case sealsHold
+    /// No node says twice that it is ready, or leaves without being asked.
+    case lifeIsOrdered
+
+    // After the faults, within a bound.
+
+    /// Every node is ready.
+    case readyInTheEnd
+    /// A process that was asked to leave has gone.
+    case leaveEnds
+    /// Every node knows every other running node.
+    case neverIsolated
+    /// All nodes hold the same stamp.
+    case oneValue
+    /// No process counts more of its writes as lost than were lost, and none takes a loss back.
+    case lossesAreReal
+    /// Each write that was lost is counted by the process that accepted it, if not as lost, then as contested or
+    /// unknown.
+    case lossesAreCounted
+    /// No node lists a running member as suspect, dead or left.
+    case aliveIsAlive
+    /// No node lists a process that is not running as alive or suspect.
+    case deadIsDead
+    /// All nodes list each active member at its current incarnation.
+    case newestLife
+
+    // And then, in quiet.
+
+    /// Nodes forget a departed member in time, and a node that slept does not bring it back.
+    case deadAreForgotten
+
+    /// Any node accepts a write, and the write stays.
+    case writable
+    /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.
+    case majorityIsReached
+    /// Every node learns that every other holds what it holds.
+    case allAreCurrent
+    /// All nodes keep agreeing, and nobody is accused.
+    case quiescent
+    /// Most nodes know that a node has left before anybody finds it dead.
+    case goodbyeIsHeard
+    /// Replaying what a process saw in its last minute ends in the same node.
+    case replaysAreExact
+  }
+
+  package var rule: Rule
+  package var host: Int
+  package var time: Instant
+  package var detail: String
+
+  package var description: String {
+    "\(rule.rawValue) broken by n\(host) at \(time.inWords): \(detail)"
+  }
+}

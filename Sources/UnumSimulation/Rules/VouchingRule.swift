@@ -1,0 +1,68 @@
+// Nobody writes behind the cluster's back. A new process neither vouches for the value nor writes on top of it before
+// it has heard a process that vouches, or has waited for one in vain. By induction, the stamp that it starts from is
+// one that the cluster held. The wait counts from the moment when the process could ask: when its seeds were looked up.
+// And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has met no majority.
+// The rule reads the headers of datagrams, on their way in and out.
+
+internal import UnumCore
+
+/// The rule about what one process may vouch for.
+struct VouchingRule {
+  private let settings: Settings
+  /// When the wait is over.
+  private var until: Instant
+  /// The seeds whose first look-up has not ended.
+  private var unresolved: Set<Int>
+  /// The members that the process has listed.
+  private var heard: Set<Address> = []
+  /// Whether a datagram arrived from a process that vouches, or the wait is over. What the adversary says about itself
+  /// does not count.
+  private var mayVouch = false
+
+  init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
+    self.settings = settings
+    until = started + VouchingRule.early(settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
+    unresolved = Set(settings.seeds.indices)
+  }
+
+  /// Machines' clocks run up to a thousandth too fast.
+  private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
+
+  /// Looks at every datagram and every accepted write of a young process.
+  mutating func check(_ step: Step, _ findings: inout Findings) {
+    guard !mayVouch else { return }
+    note(step)
+    mayVouch = mayVouch || until <= step.time && (hasMetMajority || knowsOfAWrite(step))
+    guard !mayVouch else { return }
+    for effect in step.effects {
+      switch effect {
+      case .send(let bytes, _) where Peek(bytes)?.vouches == true:
+        findings.broken(.vouchesForWhatIsKnown, "vouches for \(step.stamp), and heard nobody")
+      case .answer(_, .accepted(let stamp)):
+        if case .notified = step.event { continue }
+        findings.broken(.vouchesForWhatIsKnown, "writes \(stamp), and heard nobody")
+      case .send, .answer, .notify, .watch, .dial, .publish, .retract, .resolve, .readiness, .report, .left, .store:
+        continue
+      }
+    }
+  }
+
+  private mutating func note(_ step: Step) {
+    for case .report(.memberChanged(_, let address, _, .alive, _)) in step.effects { heard.insert(address) }
+    switch step.event {
+    case .received(let bytes, let source):
+      if let header = Peek(bytes), !Adversary.isSource(source) { mayVouch = header.vouches }
+    case .resolved(let seed, _, _):
+      unresolved.remove(seed)
+      if unresolved.isEmpty { until = min(until, step.time + VouchingRule.early(settings.joinTimeout)) }
+    default: return
+    }
+  }
+
+  private var hasMetMajority: Bool { 2 * (heard.count + 1) > settings.size ?? 0 }
+
+  /// Whether the process holds a written stamp that is not its own write of this step.
+  private func knowsOfAWrite(_ step: Step) -> Bool {
+    if case .setRequested = step.event { step.latest.generation > 1 } else { step.latest.generation > 0 }
+  }
+}

@@ -1,0 +1,32 @@
+// Which effects a trace shows to people who want to know what happened.
+
+internal import UnumCore
+
+extension Effect {
+  /// Whether it goes out, as a datagram, a post or a query.
+  var isForOthers: Bool {
+    switch self {
+    case .send, .notify, .resolve, .dial: true
+    case .watch, .publish, .retract, .answer, .readiness, .report, .left, .store: false
+    }
+  }
+
+  /// Whether people who ask what happened want to read it. They do not want repeats, or what another line also says.
+  func matters(after step: Step) -> Bool {
+    switch self {
+    // A name that does not resolve is reported when that begins.
+    case .send, .notify, .watch, .dial, .resolve, .store, .readiness, .report(.summary), .report(.seedUnresolved):
+      return false
+    case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }
+    case .answer(let request, .accepted):
+      // A notify is answered at once, with what the node holds by then; and members notify each other all the time.
+      if case .notified(_, _, _, request) = step.event { return false }
+      return true
+    case .retract, .answer, .report, .left: return true
+    }
+  }
+
+  private func isChange(to stamp: Stamp) -> Bool {
+    if case .report(.valueChanged(_, stamp, _)) = self { true } else { false }
+  }
+}

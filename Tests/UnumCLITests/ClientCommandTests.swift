@@ -1,0 +1,131 @@
+// `unum get`, `set`, `watch` and `members` as somebody at a shell uses them.
+
+import Foundation
+import Testing
+
+@testable import UnumCLI
+
+@Suite(.ownThreads) struct ClientCommandTests {
+  private func run(_ arguments: String...) async throws -> Outcome { try await Running.run(arguments) }
+
+  @Test func `a value is written on one node and read on another, and a session never goes back`() async throws {
+    let one = try await RunningNode("one")
+    let two = try await RunningNode("two", cluster: "another one, which is behind")
+    let session = FileManager.default.temporaryDirectory.appendingPathComponent("session-\(UUID().uuidString)").path
+    defer { try? FileManager.default.removeItem(atPath: session) }
+    #expect(try await run("set", "-5", one.http, "--session", session).standardOutput == "-5\n")
+    #expect(try await run("get", two.http).standardOutput == "42\n")
+    #expect(
+      try await Running.run(["get", two.http], environment: ["UNUM_SESSION": session]).standardOutput == "-5\n")
+    // Too few hold it, and it is written all the same.
+    let lonely = try await run("set", "6", one.http, "--wait", "2", "--timeout", "1ms", "--session", session)
+    #expect(lonely.status == 1 && lonely.standardError.hasPrefix("unum: The value is written here, as generation 2"))
+    #expect(
+      try await run("get", two.http, "--session", session, "--json").standardOutput
+        == "{\"value\":6,\"generation\":2,\"text\":\"6\"}\n")
+    #expect(try await run("members", one.http).standardOutput.contains("this node"))
+  }
+
+  @Test func `the next node is asked when one does not answer, and the status says how it ended`() async throws {
+    let node = try await RunningNode("node")
+    let silent = "127.0.0.1:1"
+    #expect(try await run("get", silent, "http://\(node.http)/").standardOutput == "42\n")
+    #expect(try await Running.run(["get"], environment: ["UNUM_ADDR": "\(silent),\(node.http)"]).status == 0)
+    let nobody = try await run("get", silent)
+    #expect(nobody.status == 2 && nobody.complaints.count == 1 && nobody.standardError.contains("no node answered"))
+    #expect(try await run("watch", silent).status == 2)
+    for wrong in [["set", "x"], ["set"], ["get", "a b"], ["set", "5", "--wait", "a&b"]] {
+      let outcome = try await Running.run(wrong)
+      #expect(outcome.status == 64 && outcome.complaints.count == 1, "\(wrong): \(outcome.standardError)")
+    }
+    #expect(try await run("set", "5", node.http, "--wait", "most").status == 1)
+  }
+
+  @Test func `changes are shown as they come, and a session remembers them`() async throws {
+    let node = try await RunningNode("one two")
+    let session = FileManager.default.temporaryDirectory.appendingPathComponent("session-\(UUID().uuidString)").path
+    defer { try? FileManager.default.removeItem(atPath: session) }
+    let watch = try Running(["watch", node.http, "--json", "--session", session])
+    let members = try Running(["members", node.http, "--watch"])
+    // A name with a space must not look like more than one word.
+    _ = try await eventually("the member") {
+      members.standardOutput == "\"one two\" \(node.gossip) alive\n" ? true : nil
+    }
+    _ = try await eventually("the first value") { watch.standardOutput.hasPrefix("{\"value\":42,") ? true : nil }
+    _ = try await node.get("/set/5")
+    _ = try await eventually("the next value") {
+      watch.standardOutput.split(separator: "\n").last?.hasPrefix("{\"value\":5,") == true ? true : nil
+    }
+    _ = try await eventually("the session") {
+      (try? String(contentsOfFile: session, encoding: .utf8)) == "1.5\n" ? true : nil
+    }
+  }
+
+  /// As the agent's page does it: `unum trace --about n3 --last 4s`.
+  @Test func `a node says what it did, and why`() async throws {
+    let node = try await RunningNode("n3")
+    _ = try await node.get("/set/5")
+    let trace = try await run("trace", node.http)
+    #expect(trace.status == 0 && trace.standardOutput.contains(": set 5\n"), "\(trace)")
+    #expect(trace.standardOutput.hasSuffix("the replay ended in the node's own state.\n"))
+    let documented = try await run("trace", node.http, "--about", "n3", "--last", "4s")
+    #expect(documented.status == 0 && documented.standardOutput.hasSuffix("the node's own state.\n"), "\(documented)")
+    let about = try await run("trace", node.http, "--about", "n3", "--last", "600s", "--json")
+    #expect(about.standardOutput.hasPrefix("{\"events\":") && about.standardOutput.contains("\"exact\":true"))
+    let wrong = try await run("trace", node.http, "--last", "soon")
+    #expect(wrong.status == 1 && wrong.standardError.hasPrefix("unum: last= is a time"))
+  }
+
+  @Test func `without a terminal, top prints the members once`() async throws {
+    let node = try await RunningNode("n3")
+    let top = try await run("top", node.http)
+    #expect(top.status == 0 && top.standardOutput.contains("n3") && !top.standardOutput.contains("\u{1B}"))
+    #expect(try await run("top", "127.0.0.1:1").status == 2)
+  }
+
+  @Test func `a watcher ends when nobody reads what it prints`() async throws {
+    let node = try await RunningNode("one")
+    let program = Running.products.appendingPathComponent("unum").path
+    let shell = try Running(["-c", "\"$0\" watch \"$1\" | head -1", program, node.http], program: "/bin/bash")
+    _ = try await eventually("the first value") { shell.standardOutput == "42\n" ? true : nil }
+    var value = 0
+    _ = try await eventually("the end") {
+      value += 1
+      _ = try await node.get("/set/\(value)")
+      return shell.isRunning ? nil : true
+    }
+  }
+
+  /// Also if that takes longer than nodes are usually silent.
+  @Test(arguments: ["1ms", "6s"])
+  func `a write that too few hold is not written on the next node as well`(timeout: String) async throws {
+    let one = try await RunningNode("one")
+    let two = try await RunningNode("two", cluster: "another")
+    let outcome = try await run("set", "5", one.http, two.http, "--wait", "2", "--timeout", timeout)
+    #expect(outcome.status == 1 && outcome.standardError.contains("is written here"))
+    #expect(try await two.get("/get") == "42")
+  }
+
+  /// The second node is behind the first one. What it has meanwhile is older than what was shown.
+  @Test func `a watcher that changes nodes does not go back`() async throws {
+    let first = try await RunningNode("first", cluster: "of the first")
+    let second = try await RunningNode("second", cluster: "of the second")
+    for value in [5, 6] { _ = try await first.get("/set/\(value)") }
+    _ = try await second.get("/set/7")
+    let watch = try Running(["watch", first.http, second.http])
+    _ = try await eventually("the value is shown") { watch.standardOutput == "6\n" ? true : nil }
+    first.process.send(SIGKILL)
+    _ = try await eventually("the second node is watched") {
+      try await second.get("/metrics")?.contains("unum_http_watchers 1\n") == true ? true : nil
+    }
+    for value in [3, 9] { _ = try await second.get("/set/\(value)") }
+    _ = try await eventually("the next value is shown") { watch.standardOutput.hasSuffix("9\n") ? true : nil }
+    // Generation 2 with the value 3 comes before generation 2 with the value 6.
+    #expect(watch.standardOutput == "6\n9\n")
+  }
+
+  @Test(arguments: [(nil, 5), ("500ms", 10), ("8s", 18), ("300s", 310)] as [(String?, Int)])
+  func `a client waits longer than the node that it asks`(timeout: String?, seconds: Int) {
+    #expect(SetCommand.longestSilence(timeout: timeout) >= .seconds(seconds))
+  }
+}

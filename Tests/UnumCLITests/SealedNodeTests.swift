@@ -1,0 +1,200 @@
+// Nodes with keys as processes, as the documents describe them: the first key, a rotation, a wrong key.
+
+import Foundation
+import Testing
+
+@Suite(.ownThreads) struct SealedNodeTests {
+  /// A node with a file of keys, without a terminal, so that SIGHUP does not end it.
+  private final class Node {
+    let process: Running
+    let keys: URL
+    private(set) var (gossip, http) = ("", "")
+
+    /// - Parameter lines: of its file of keys.
+    init(_ name: String, _ lines: [String], join: [String] = [], gossip: String = "127.0.0.1:0", options: [String] = [])
+      async throws
+    {
+      keys = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keys-\(UUID().uuidString)")
+      let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
+      let program = Running.products.appendingPathComponent("unum").path
+      let arguments =
+        [
+          "--bind", gossip, "--http", "127.0.0.1:0", "--name", name, "--key-file", keys.path, "--report-interval", "1",
+          "--join", join.isEmpty ? "none" : join.joined(separator: ","),
+        ] + options
+      try Node.write(lines, to: keys)
+      process = try Running(["-c", script, program] + arguments, program: "/usr/bin/python3")
+      let line = try await eventually("the start of \(name)") {
+        process.standardError.firstMatch(of: /at (?<gossip>\S+) .*, HTTP (?<http>\S+), cluster/)
+      }
+      (self.gossip, http) = (String(line.gossip), String(line.http))
+    }
+
+    deinit { try? FileManager.default.removeItem(at: keys) }
+
+    private static func write(_ lines: [String], to file: URL) throws {
+      let text = Data((lines + [""]).joined(separator: "\n").utf8)
+      try #require(
+        FileManager.default.createFile(atPath: file.path, contents: text, attributes: [.posixPermissions: 0o600]))
+    }
+
+    /// Changes the file, and waits until the node has read it.
+    func change(_ lines: [String]) async throws {
+      let before = read
+      try Node.write(lines, to: keys)
+      process.send(SIGHUP)
+      _ = try await eventually("new keys") { read > before ? true : nil }
+    }
+
+    private var read: Int { process.standardError.components(separatedBy: "SIGHUP: reloaded the keys").count }
+
+    func get(_ path: String) async throws -> String? { try await Running.curl("http://\(http)\(path)") }
+
+    /// The number of datagrams that its seal dropped.
+    func refused() async throws -> Int {
+      let metrics = try await get("/metrics") ?? ""
+      let found = metrics.matches(of: /unum_refused_total{reason="(?:sealed|unsealed|forged|replayed)"} (\d+)/)
+      #expect(found.count == 4)
+      return found.reduce(0) { $0 + (Int($1.output.1) ?? 0) }
+    }
+  }
+
+  private func key() async throws -> String {
+    let outcome = try await Running.run(["keygen"])
+    return outcome.standardOutput.trimmingCharacters(in: .newlines)
+  }
+
+  /// What `unum keys` says at its end.
+  private func uses(_ node: Node) async throws -> [String] {
+    let said = try await Running.run(["keys", node.http]).standardOutput
+    return said.split(separator: "\n").filter { $0.contains(" active member") }.map(String.init)
+  }
+
+  @Test func `a running cluster gets its first key and a second one, and drops no datagram`() async throws {
+    let (first, second) = (try await key(), try await key())
+    let one = try await Node("one", [first, "accept"])
+    let nodes = [one, try await Node("two", [first, "accept"], join: [one.gossip])]
+    for node in nodes {
+      _ = try await eventually("both know each other") {
+        try await uses(node) == ["2 active members use no key"] ? true : nil
+      }
+    }
+    let steps = [[first, "prefer"], [first], [first, second], [second, first], [second]]
+    var names: [String] = []
+    for (step, lines) in steps.enumerated() {
+      for node in nodes { try await node.change(lines) }
+      // Only the fourth step begins to use another key.
+      let former = step == 3 ? names.last : nil
+      for node in nodes {
+        let use = try await eventually("all use one key after step \(step)") {
+          let uses = try await uses(node)
+          return uses.count == 1 && !uses[0].hasSuffix("no key") && uses[0] != former ? uses[0] : nil
+        }
+        if node === one { names.append(use) } else { #expect(use == names.last) }
+      }
+      let value = "\(step + 5)"
+      #expect(try await nodes[0].get("/set/\(value)?wait=all") == value)
+      #expect(try await nodes[1].get("/get") == value)
+    }
+    #expect(names[0] == names[2] && names[2] != names[3] && names[3] == names[4])
+    for node in nodes {
+      #expect(try await node.refused() == 0)
+      #expect(!node.process.standardError.contains(first.prefix(12)))
+      // A busy machine may make somebody suspect for a moment, but nobody may die of a change of keys.
+      #expect(!node.process.standardError.contains(" is dead"))
+    }
+    // Somebody without a key cannot tell a node anything.
+    let answer = try await Running.curl(["-o", "/dev/null", "-w", "%{http_code}"], "http://\(one.http)/notify/1/99")
+    #expect(answer.standardOutput == "401")
+  }
+
+  /// The blocks whose commands the next test runs. `DocumentCommandsTests` relies on it to run every one of them.
+  static func example() throws -> (setup: Document.Block, console: Document.Block) {
+    try Document("Sources/Unum/README.md").example(in: "### Keys")
+  }
+
+  @Test(.enabled(if: TestMachine.isLinux, "needs GNU stat"))
+  func `the commands of the documents make a key, and show who uses it`() async throws {
+    let (setup, console) = try SealedNodeTests.example()
+    try #require(setup.commands.count == 2)
+    let folder = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keygen-\(UUID().uuidString)")
+    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: false)
+    defer { try? FileManager.default.removeItem(at: folder) }
+    let path = "cd '\(folder.path)' && PATH=$PATH:'\(Running.products.path)'"
+    let command = "\(path) && \(setup.commands[0]) && stat -c %a keys && cat keys"
+    let made = try await Running.run(["-c", command], program: "/bin/bash").standardOutput.split(separator: "\n")
+    try #require(made.count == 2 && setup.commands[1] == "unum --key-file keys" && console.commands == ["unum keys"])
+    #expect(made[0] == "600")
+    let one = try await Node("a", [String(made[1])])
+    let two = try await Node("b", [String(made[1])], join: [one.gossip])
+    // The addresses and the key differ.
+    func shape(_ text: String) -> [Substring] {
+      text.replacing(/[0-9a-f]{16}/, with: "KEY").replacing(/[0-9.]+:[0-9]+ +/, with: "ADDRESS ").split(separator: "\n")
+    }
+    let shown = shape(console.lines.dropFirst().joined(separator: "\n"))
+    _ = try await eventually("what the documents show") {
+      let said = shape(try await Running.run(["keys", two.http]).standardOutput)
+      // Members are in the order of their ports.
+      return said.count == 4 && Set(said.dropFirst()) == Set(shown.dropFirst()) ? true : nil
+    }
+    let metrics = try await two.get("/metrics") ?? ""
+    #expect(metrics.contains(/\nunum_members_keys{key="[0-9a-f]{16}"} 2\n/))
+  }
+
+  @Test func `the start says what keys and tokens do not cover`() async throws {
+    let plain = try await Node("a", [try await key()], options: ["--seal", "accept"])
+    #expect(plain.process.standardError.contains("does not seal ours yet"))
+    let file = FileManager.default.temporaryDirectory.appendingPathComponent("unum-tokens-\(UUID().uuidString)")
+    defer { try? FileManager.default.removeItem(at: file) }
+    let tokens = Data("write abcdefghijklmnopqrstuv\n".utf8)
+    try #require(
+      FileManager.default.createFile(atPath: file.path, contents: tokens, attributes: [.posixPermissions: 0o600]))
+    let (here, all) = ("127.0.0.1:0", "0.0.0.0:0")
+    for (gossip, http, options, open) in [
+      (all, all, [], "UDP.* or HTTP.* require a key .* and a token"), (here, all, [], "HTTP.* require a token"),
+      (all, here, [], "UDP.* require a key"), (all, all, ["--token-file", file.path], "UDP.* require a key"),
+      (here, all, ["--token-file", file.path], nil), (here, here, [], nil),
+    ] {
+      let node = try Running(["--bind", gossip, "--http", http, "--join", "none"] + options)
+      _ = try await eventually("the start") { node.standardError.contains(" Ready: ") ? true : nil }
+      let said = node.standardError.split(separator: "\n").filter { $0.contains("Anyone who can reach") }
+      let wanted = try open.map { try Regex("Anyone who can reach \($0)[^(]*\\([^)]*\\), or keep") }
+      #expect(
+        said.count == (open == nil ? 0 : 1) && said.allSatisfy { line in wanted.map { line.contains($0) } ?? false })
+    }
+  }
+
+  @Test func `a node with a wrong key says so, and takes no writes until it has the right one`() async throws {
+    let (right, wrong) = (try await key(), try await key())
+    let one = try await Node("one", [right])
+    #expect(try await one.get("/set/77") == "77")
+    let two = try await Node("two", [right], join: [one.gossip])
+    _ = try await eventually("the value is on two") { try await two.get("/get") == "77" ? true : nil }
+    // Each is a seed of the other, as in compose and on Kubernetes.
+    let three = try await Node("three", [wrong], join: [one.gossip, two.gossip])
+    one.process.send(SIGTERM)
+    _ = try await one.process.outcome()
+    let again = try await Node("one", [right], join: [two.gossip, three.gossip], gossip: one.gossip)
+    _ = try await eventually("an explanation") {
+      let said = try await Running.curl([], "http://\(three.http)/readyz").standardOutput
+      return said.contains("seals its datagrams with a key that this node does not have (KEY_FILE)") ? true : nil
+    }
+    #expect(try await three.get("/set/1") == nil)
+    try await three.change([right])
+    _ = try await eventually("the value is on three") { try await three.get("/get") == "77" ? true : nil }
+    #expect(try await again.get("/get") == "77")
+  }
+
+  @Test func `a file that others may read is refused`() async throws {
+    let file = FileManager.default.temporaryDirectory.appendingPathComponent("unum-open-\(UUID().uuidString)")
+    defer { try? FileManager.default.removeItem(at: file) }
+    let text = Data(try await key().utf8)
+    try #require(
+      FileManager.default.createFile(atPath: file.path, contents: text, attributes: [.posixPermissions: 0o644]))
+    let outcome = try await Running.run(["--key-file", file.path])
+    #expect(outcome.status == 64 && outcome.complaints.count == 1)
+    #expect(
+      outcome.standardError.contains(
+        "every user of this machine may read or change it; take that away with chmod o= and make"))
+  }
+}

@@ -1,0 +1,107 @@
+// A node that wants tokens, as its page in the documents describes it.
+
+import Foundation
+import Testing
+
+@Suite(.ownThreads) struct TokenTests {
+  /// Where the documents' commands run, with the program in their path.
+  private final class Shell {
+    let folder = FileManager.default.temporaryDirectory.appendingPathComponent("unum-tokens-\(UUID().uuidString)")
+
+    init() throws { try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: false) }
+
+    deinit { try? FileManager.default.removeItem(at: folder) }
+
+    func run(_ command: String, at node: String = "") async throws -> Outcome {
+      let script = "cd '\(folder.path)' && PATH=$PATH:'\(Running.products.path)' && \(command)"
+      return try await Running(["-c", script], environment: ["UNUM_ADDR": node], program: "/bin/bash").outcome()
+    }
+  }
+
+  /// What the log of any node, and its answers, must never show.
+  private func token(in shell: Shell) async throws -> String {
+    try await shell.run("cut -d ' ' -f 2 tokens").standardOutput.trimmingCharacters(in: .newlines)
+  }
+
+  /// A node without a terminal, as a service manager starts it, so that SIGHUP does not end it.
+  private func start(_ shell: Shell) async throws -> (Running, http: String) {
+    let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
+    let program = Running.products.appendingPathComponent("unum").path
+    let node = try Running(
+      [
+        "-c", script, program, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", "guarded", "--token-file",
+        shell.folder.appendingPathComponent("tokens").path,
+      ], program: "/usr/bin/python3")
+    let http = try await eventually("the start") {
+      node.standardError.contains("Ready: ") ? node.standardError.firstMatch(of: /HTTP (\S+), cluster/)?.output.1 : nil
+    }
+    return (node, String(http))
+  }
+
+  /// The blocks whose commands the next test runs. `DocumentCommandsTests` relies on it to run every one of them.
+  static func example() throws -> (setup: Document.Block, console: Document.Block) {
+    try Document("Sources/Unum/README.md").example(in: "### Tokens")
+  }
+
+  @Test func `the commands of the documents work, and a change of tokens counts at once`() async throws {
+    let (setup, console) = try TokenTests.example()
+    try #require(setup.commands.count == 2)
+    let shell = try Shell()
+    #expect(try await shell.run(setup.commands[0]).status == 0)
+    #expect(setup.commands[1] == "unum --token-file tokens")
+    let (node, http) = try await start(shell)
+    let exchanges = console.exchanges
+    #expect(exchanges.count == 3 && console.commands.count == 3)
+    for (command, output) in exchanges {
+      let said = try await shell.run(command.replacing("localhost:8080", with: http), at: http)
+      let shown = output.joined(separator: "\n")
+      #expect(said.standardOutput.trimmingCharacters(in: .newlines) == shown, "\(command): \(said.standardError)")
+    }
+    #expect(try await shell.run("unum set 7", at: http).status == 1)
+    #expect(try await shell.run("unum get", at: http).standardOutput == "6\n")
+
+    // The old token is worth nothing any more, and a broken file changes nothing.
+    let old = try await token(in: shell)
+    #expect(try await shell.run("mv tokens old; (umask 077; sed 's/ ./ -/' old > tokens)").status == 0)
+    node.send(SIGHUP)
+    _ = try await eventually("the new token counts") {
+      try await shell.run("UNUM_TOKEN_FILE=tokens unum set 8", at: http).status == 0 ? true : nil
+    }
+    #expect(try await shell.run("UNUM_TOKEN_FILE=old unum set 9", at: http).status == 1)
+    #expect(try await shell.run("cp -p tokens new; echo write > tokens").status == 0)
+    node.send(SIGHUP)
+    _ = try await eventually("an explanation") {
+      node.standardError.contains("the tokens stay as they are: --token-file ") ? true : nil
+    }
+    #expect(try await shell.run("UNUM_TOKEN_FILE=new unum set 10", at: http).standardOutput == "10\n")
+    // Once there is a token for reading, `keys` needs one.
+    #expect(try await shell.run("(umask 077; cat new; sed 's/^write ./read -/' new) > tokens").status == 0)
+    node.send(SIGHUP)
+    let refused = try await eventually("members are shown to nobody") {
+      let said = try await shell.run("unum keys", at: http)
+      return said.status == 1 ? said : nil
+    }
+    #expect(refused.standardError.hasPrefix("unum: This needs a token with the scope read"))
+    #expect(!node.standardError.contains(old))
+    node.send(SIGTERM)
+    #expect(try await node.outcome().status == 0)
+  }
+
+  @Test func `a file that others may read is refused`() async throws {
+    let shell = try Shell()
+    for (command, problem) in [
+      ("true", "cannot be read (No such file or directory)"),
+      (
+        "echo write abcdefghijklmnopqrstuvwxyz > tokens; chmod 644 tokens",
+        "every user of this machine may read or change it"
+      ),
+      ("rm tokens; mkfifo -m 600 tokens", "is not a regular file"),
+      ("rm tokens; (umask 077; echo write short > tokens)", "the token in line 1 has 5 characters"),
+    ] {
+      let outcome = try await shell.run("\(command); unum --token-file tokens")
+      #expect(outcome.status == 64)
+      #expect(outcome.complaints.count == 1 && outcome.standardError.contains(problem), "\(outcome.standardError)")
+      #expect(!outcome.standardError.contains("abcdefghijkl"))
+    }
+  }
+}

@@ -1,0 +1,125 @@
+// `unum top`: in a real terminal of the usual size, and as lines alone.
+
+import Foundation
+import Testing
+import UnumCore
+
+@testable import UnumCLI
+
+@Suite(.ownThreads) struct TopTests {
+  /// Runs a program in a terminal of 80 by 24 until all of these texts, with bars between them, are in one picture,
+  /// ends it by keys or a signal, and prints the last picture, whether the terminal is as it was, and the status.
+  private static let terminal = """
+    import fcntl, os, pty, select, signal, struct, subprocess, sys, termios
+    awaited, end, *command = sys.argv[1:]
+    ours, its = pty.openpty()
+    fcntl.ioctl(its, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
+    before = termios.tcgetattr(its)
+    program = subprocess.Popen(command, stdin=its, stdout=its, stderr=its, start_new_session=True)
+    seen = b""
+    while not seen.endswith(b"\\x1b[J") or any(
+            text.encode() not in seen.split(b"\\x1b[H")[-1] for text in awaited.split("|")):
+        seen += os.read(ours, 65536)
+    picture = seen.split(b"\\x1b[H")[-1]
+    if end.startswith("SIG"):
+        program.send_signal(signal.Signals[end])
+    else:
+        os.write(ours, end.encode())
+    status = program.wait()
+    while select.select([ours], [], [], 0)[0]:
+        seen += os.read(ours, 65536)
+    isRestored = all(seen.rfind(on) > seen.rfind(off) for on, off in [
+        (b"\\x1b[?1049l", b"\\x1b[?1049h"), (b"\\x1b[?25h", b"\\x1b[?25l"), (b"\\x1b[?7h", b"\\x1b[?7l")])
+    print(picture.decode().replace("\\x1b[K", "").replace("\\x1b[J", "").replace("\\r", ""), end="")
+    print("restored" if isRestored and termios.tcgetattr(its) == before else "NOT restored", status)
+    """
+
+  private func top(_ address: String, until text: String, then end: String) async throws -> [String] {
+    let program = Running.products.appendingPathComponent("unum").path
+    let outcome = try await Running(
+      ["-c", Self.terminal, text, end, program, "top", address], program: "/usr/bin/python3"
+    ).outcome(within: .seconds(300))
+    #expect(outcome.standardError == "")
+    return outcome.standardOutput.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map(String.init)
+  }
+
+  @Test func `a small terminal has the value, the members and the log, and q ends it`() async throws {
+    let first = try await RunningNode("first")
+    let second = try await RunningNode("second", join: [first.gossip])
+    _ = try await eventually("two members") { try await second.members().count == 2 ? true : nil }
+    _ = try await first.get("/set/-5")
+    let wanted = "live;|Value -5, generation 1, brought by first|2 of 2 active| ms  current| NewVal: -5"
+    let lines = try await top(second.http, until: wanted, then: "q")
+    #expect(lines.last == "restored 0")
+    #expect(lines.count <= 24 && lines.allSatisfy { $0.count <= 80 }, "\(lines)")
+    #expect(lines.first == "Unum at \(second.http), live; q quits")
+    #expect(lines.contains("Value -5, generation 1, brought by first"))
+    #expect(lines.contains { $0.hasPrefix("first ") && $0.hasSuffix(" ms  current") }, "\(lines)")
+    #expect(lines.contains { $0.hasPrefix("second ") && $0.hasSuffix("this node") }, "\(lines)")
+    #expect(lines.contains { $0.contains(" NewVal: -5 Gen: 1 Notifier: first") }, "\(lines)")
+    #expect(lines.contains { $0.hasPrefix("Round trips") && $0.contains("Local health") }, "\(lines)")
+  }
+
+  @Test(arguments: ["SIGINT", "SIGTERM", "SIGHUP", "\u{3}"])
+  func `the terminal is as it was after a signal, and after Ctrl-C`(end: String) async throws {
+    let node = try await RunningNode("one")
+    #expect(try await top(node.http, until: "one ", then: end).last == "restored 0")
+  }
+
+  // MARK: Lines
+
+  private func member(_ name: String, _ number: Int, _ status: String, _ copy: String) -> String {
+    """
+    {"name":"\(name)","address":"10.0.0.\(number):7946","http_port":8080,"status":"\(status)","incarnation":1,"generation":7,\
+    "value":5,"text":"5","last_heard_ms":12.000,"rtt_ms":\(number).040,"convergence":"\(copy)","self":false}
+    """
+  }
+
+  private func picture(_ members: [String]) -> ClusterPicture {
+    var picture = ClusterPicture(of: "node", at: .now)
+    let rest =
+      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"contested_writes":1,"lost_writes":1,"unknown_writes":1,"local_health":2"#
+    picture.take(members: "{\"members\":[\(members.joined(separator: ","))],\(rest)}", at: .now)
+    for second in 10...30 {
+      let reason =
+        "Member: n7 10.0.0.7:7946 is dead (was suspect): its port refuses connections, and it "
+        + "did not answer 4 pings"
+      let data = "{\"time\":\"2026-12-21T10:00:\(second).000Z\",\"level\":\"notice\",\"message\":\"\(reason)\"}"
+      picture.take(ServerEvent(name: "log", data: data, stamp: nil), at: .now)
+    }
+    return picture
+  }
+
+  @Test func `among fifty members the unhealthy ones get a line, and the log shows its last lines`() {
+    let names = (1...50).map { member("n\($0)", $0, $0 == 41 ? "suspect" : "alive", $0 == 44 ? "behind" : "current") }
+    let lines = picture(names).lines(rows: 24, columns: 80, at: .now)
+    #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })
+    #expect(lines[1] == "Value 5, generation 7")
+    #expect(lines[2] == "49 of 50 active members hold it")
+    #expect(lines.contains { $0.hasSuffix("3, 1 to 3 lost") })
+    #expect(
+      lines.contains { $0.hasPrefix("n41 ") && $0.contains(" suspect ") && $0.contains(" 41 ms ") })
+    #expect(lines.contains { $0.hasPrefix("n44 ") && $0.hasSuffix("behind") }, "\(lines)")
+    #expect(lines.contains("and 43 more, all alive"), "\(lines)")
+    // The newest line, and its reason to the last word.
+    let start = lines.firstIndex { $0.hasPrefix("10:00:30 Member: n7 ") } ?? 0
+    #expect(start > 0 && start <= 18 && lines[start + 1].hasSuffix("did not answer 4 pings"), "\(lines)")
+  }
+
+  @Test func `whatever the size, and whatever a stranger's name, lines fit and the copy is there`() {
+    let long = String(repeating: "long-", count: 12)
+    let members = [member(long, 1, "alive", "current"), member("\\u001b[2J", 2, "dead", "unheard")]
+    for columns in [20, 60, 80, 200] {
+      for rows in [1, 5, 10, 24, 60] {
+        let lines = picture(members).lines(rows: rows, columns: columns, at: .now)
+        #expect(lines.count <= max(rows - 1, 1) && lines.allSatisfy { $0.count <= columns && !$0.contains("\u{1B}") })
+        if rows >= 24, columns >= 60 { #expect(lines.contains { $0.hasSuffix("ms  current") }, "\(lines)") }
+      }
+    }
+  }
+
+  @Test func `a node that no longer answers is out of date`() {
+    let lines = picture([]).lines(rows: 24, columns: 80, at: .now + .seconds(60))
+    #expect(lines[0].contains("OUT OF DATE: no answer for "))
+  }
+}

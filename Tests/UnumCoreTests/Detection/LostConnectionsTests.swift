@@ -1,0 +1,30 @@
+// When a node connects again to a member whose connection ended.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct LostConnectionsTests {
+  /// As if it were behind a proxy that closes each connection after an answer.
+  @Test func `a member that cannot keep a connection gets one more and more rarely`() throws {
+    var sentinels = Sentinels.watching()
+    let restless = try #require(sentinels.watched.first)
+    sentinels.lostConnection(to: restless, Context.withPeers(5, at: .seconds(1)))
+    var turns: [Int] = []
+    for second in stride(from: 2, through: 320, by: 2) {
+      let context = Context.withPeers(5, at: .seconds(second))
+      let next = sentinels.next(at: context.time)
+      #expect(next != nil, "there are others to notify")
+      guard next == restless else { continue }
+      turns.append(second)
+      sentinels.lostConnection(to: restless, context)
+    }
+    #expect(turns == [2, 4, 8, 16, 32, 64, 128, 192, 256, 320])
+    // Once a connection has lasted for a minute, the next one comes at once again.
+    let (back, end) = (Context.withPeers(5, at: .seconds(384)), Context.withPeers(5, at: .seconds(444)))
+    let last = sentinels.next(at: back.time)
+    sentinels.lostConnection(to: restless, end)
+    let next = sentinels.next(at: end.time)
+    #expect(last == restless && next == restless)
+  }
+}

@@ -1,0 +1,117 @@
+// Pings that a helper sends for another member, and the acks and nacks that it returns.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct RelaysTests {
+  @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
+    var stage = Stage.settled(3)
+    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
+    stage.answering = []
+    let ping = try #require(stage.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
+    let acks = stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce).sent(.indirectAck)
+    #expect(acks.map(\.to) == [Peer(1).address])
+    #expect(acks.map(\.message.nonce) == [77])
+    #expect(acks[0].message.body == .indirectAck(target: Peer(2).address, incarnation: Peer(2).incarnation))
+  }
+
+  @Test func `a helper that considers the target dead sends a nack at once, and no ping`() {
+    var stage = Stage.settled(3)
+    stage.answering.removeAll { $0 == Peer(2) }
+    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
+    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
+    let sent = stage.receive(request, from: Peer(1), nonce: 77).sent
+    #expect(sent.filter { $0.to == Peer(2).address }.isEmpty)
+    #expect(sent.filter { $0.message.body == .nack }.map(\.message.nonce) == [77])
+  }
+
+  @Test func `a helper sends a nack at 80 % of the asker's deadline, and still relays a late ack`() throws {
+    var stage = Stage.settled(3)
+    stage.answering = []
+    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
+    let ping = try #require(stage.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
+    let nacks = stage.timeline(.milliseconds(400)).filter { ![$0.effect].sent(.nack).isEmpty }
+    #expect(nacks.map(\.at) == [160])
+    #expect([nacks[0].effect].sent[0].message.nonce == 77)
+    let late = stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
+    #expect(late.sent(.indirectAck, to: Peer(1).address).count == 1)
+  }
+
+  @Test func `unanswered relays expire, and make room for later ones`() {
+    var stage = Stage.settled(3)
+    stage.answering.removeAll { $0 == Peer(2) }
+    let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 100)
+    func isServed(_ asker: Peer = Peer(1)) -> Bool {
+      let before = stage.status.counters.dropped(.flood)
+      let pings = stage.receive(request, from: asker, nonce: 7).sent(.ping, to: Peer(2).address)
+      return !pings.isEmpty && stage.status.counters.dropped(.flood) == before
+    }
+    // More is a flood. It takes nothing from others, and the node keeps nothing of it for longer than a few seconds.
+    let served = (1...400).count { _ in isServed() }
+    #expect((20...60).contains(served), "\(served) of 400")
+    stage.pass(.milliseconds(100))
+    #expect(!isServed())
+    #expect(isServed(Peer(3)))
+    // The node still pings it, or it would have died of its silence by then.
+    stage.answering.append(Peer(2))
+    stage.pass(.seconds(6))
+    #expect(isServed())
+  }
+
+  @Test func `the relay that is due first sets the deadline, whichever was requested first`() {
+    let context = Context.withPeers(3)
+    for deadlines in [[100, 300], [300, 100]] as [[UInt16]] {
+      var relays = Relays()
+      var outbox = Outbox()
+      for (index, deadline) in deadlines.enumerated() {
+        let asker = Peer(index + 1).address
+        let dropReason = relays.accept(
+          Peer(3).address, for: asker, deadline: deadline, nonce: 1, context, into: &outbox)
+        #expect(dropReason == nil)
+      }
+      let share = Int64(100_000 * context.settings.nackShare)
+      #expect(relays.deadline == start + .microseconds(share))
+    }
+  }
+
+  @Test func `a helper without an answer sends a nack at four fifths of the time, and may still relay an ack`() {
+    var (relays, nacks) = (Relays(), [Int]())
+    var outbox = Outbox()
+    let dropReason = relays.accept(
+      Peer(2).address, for: Peer(1).address, deadline: 250, nonce: 9, Context.withPeers(3), into: &outbox)
+    #expect(dropReason == nil && outbox.sent.map(\.purpose) == [.relay(1)])
+    for millisecond in 0..<1_000 {
+      var later = Outbox()
+      let silent = relays.advance(at: Instant(microseconds: Int64(millisecond) * 1_000), into: &later)
+      if later.count > 0 { nacks.append(millisecond) }
+      #expect(silent == (later.count > 0 ? [Peer(2).address] : []))
+    }
+    #expect(nacks == [200])
+    var answer = Outbox()
+    relays.answered(1, by: Message.Sender(address: Peer(2).address, incarnation: 5), into: &answer)
+    #expect(answer.sent.map(\.to) == [Peer(1).address] && relays.count == 0)
+  }
+
+  @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
+    let context = Stage().joined([Peer(1), Peer(2), Peer(3)]).node.context
+    var (relays, outbox) = (Relays(), Outbox())
+    func ask(_ asker: Int, for target: Int) -> DropReason? {
+      relays.accept(
+        Peer(target).address, for: Peer(asker).address, deadline: 350, nonce: 1, context, into: &outbox)
+    }
+    #expect(ask(1, for: 1) == .notMember)
+    let accepted = (1...100).count { _ in ask(1, for: 2) == nil }
+    #expect(accepted == Relays.perMember)
+    #expect(ask(3, for: 2) == nil && ask(1, for: 3) == .flood)
+  }
+}
+
+extension Stage {
+  /// With these as members.
+  fileprivate func joined(_ peers: [Peer]) -> Stage {
+    var stage = self
+    stage.join(peers)
+    return stage
+  }
+}

@@ -1,0 +1,51 @@
+// What `Sentinels` decides after a connection ends, without a node. `SentinelTests` has the same part in a node.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct SentinelInquiryTests {
+  /// How often the sentinels ping a member before they decide, if its port gives this answer.
+  private func inquiry(isOpen: Bool?) throws -> (pings: Int, Sentinels.Decisions) {
+    var sentinels = Sentinels.watching()
+    let member = try #require(sentinels.watched.first)
+    sentinels.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
+    var pings = 0
+    for millisecond in 1000..<3000 {
+      var outbox = Outbox()
+      let context = Context.withPeers(5, at: .milliseconds(millisecond))
+      let decisions = sentinels.advance(pingsNeeded: 4, context, into: &outbox)
+      pings += outbox.sent.count { $0.to == member }
+      if outbox.emitted.contains(where: { if case .dial = $0 { true } else { false } }), let isOpen {
+        sentinels.portAnswered(member, isOpen: isOpen)
+      }
+      if !decisions.accused.isEmpty || !decisions.silent.isEmpty {
+        #expect(decisions.accused + decisions.silent == [member])
+        return (pings, decisions)
+      }
+    }
+    return (pings, Sentinels.Decisions())
+  }
+
+  @Test func `a silent member is accused after three pings if its port refuses, and otherwise probed sooner`() throws {
+    let refused = try inquiry(isOpen: false)
+    #expect(refused.pings == 3 && refused.1.accused.count == 1)
+    for isOpen in [true, nil] {
+      let other = try inquiry(isOpen: isOpen)
+      #expect(other.pings == 5 && other.1.accused.isEmpty && other.1.silent.count == 1)
+    }
+  }
+
+  @Test func `a member that answers is not asked again`() throws {
+    var sentinels = Sentinels.watching()
+    let context = Context.withPeers(5, at: .seconds(1))
+    let member = try #require(sentinels.watched.last)
+    sentinels.lostConnection(to: member, context)
+    #expect(sentinels.deadline == context.time)
+    sentinels.answered(member)
+    #expect(sentinels.deadline == .distantFuture)
+    // The next notify opens a connection to it again.
+    let next = sentinels.next(at: context.time)
+    #expect(next == member)
+  }
+}

@@ -1,0 +1,329 @@
+// How a node reacts to connections that end and ports that refuse. The test plays the kernels.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct SentinelTests {
+  /// A node that has known five peers for two seconds, and watches three of them.
+  private static func stage(_ change: (inout Settings) -> Void = { _ in }) -> Stage {
+    Stage.settled(5) {
+      $0.sentinels = 3
+      change(&$0)
+    }
+  }
+
+  private static func watched(by stage: Stage) -> [Address] { stage.node.sentinels.watched }
+
+  /// The number of the first peer that the node watches.
+  private static func victim(of stage: Stage) throws -> Peer {
+    let address = try #require(watched(by: stage).first)
+    return try #require((1...5).map { Peer($0) }.first { $0.address == address })
+  }
+
+  private static func dials(_ effects: [Effect]) -> [Address] {
+    effects.compactMap { if case .dial(let member, let http) = $0, http.port == 8080 { member } else { nil } }
+  }
+
+  // MARK: Whom to watch
+
+  @Test(arguments: [2, 4, 5, 20, 100])
+  func `every member has the same number of watchers`(count: Int) {
+    var watchers: [Address: Int] = [:]
+    for own in 0..<count {
+      var context = Context.withPeers(count - 1)
+      context = Context(
+        identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
+        now: context.now, members: context.members)
+      let chosen = Sentinels.choose(context)
+      #expect(Set(chosen).count == min(3, count - 1) && !chosen.contains(Peer(own).address))
+      for address in chosen { watchers[address, default: 0] += 1 }
+    }
+    #expect(watchers.count == count)
+    #expect(watchers.values.allSatisfy { $0 == min(3, count - 1) }, "\(watchers.values)")
+  }
+
+  @Test func `a member that goes changes the choice of its own watchers only`() {
+    let (before, after) = (Context.withPeers(49), Context.withPeers(48))
+    var changed = 0
+    for own in 0..<49 {
+      func choice(_ context: Context) -> [Address] {
+        Sentinels.choose(
+          Context(
+            identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
+            now: context.now, members: context.members))
+      }
+      let (old, new) = (choice(before), choice(after))
+      if old != new { changed += 1 }
+      #expect(old.contains(Peer(49).address) == (old != new))
+    }
+    #expect(changed == 3)
+  }
+
+  @Test func `members are posted to as soon as they are watched, and in turn from then on`() {
+    var stage = Stage { $0.sentinels = 3 }
+    let peers = (1...5).map { Peer($0) }
+    var effects = stage.join(peers)
+    effects += stage.pass(.milliseconds(150))
+    let watched = Self.watched(by: stage)
+    #expect(watched.count == 3 && effects.contains(.watch(watched)))
+    func posts(_ effects: [Effect]) -> [Address] {
+      effects.compactMap { if case .notify(.member(let member, _), _, _) = $0 { member } else { nil } }
+    }
+    #expect(Set(posts(effects)).isSuperset(of: watched))
+    let later = posts(stage.pass(.seconds(60)))
+    #expect(later.count == 60)
+    for member in watched { #expect(later.count { $0 == member } >= 10) }
+    // The others still get their share.
+    for peer in peers where !watched.contains(peer.address) { #expect(later.contains(peer.address)) }
+  }
+
+  @Test func `while the list changes all the time, a node chooses once a second`() {
+    var stage = Stage { $0.sentinels = 3 }
+    var choices: [Int] = []
+    for millisecond in 0..<2_600 {
+      var effects = stage.pass(.milliseconds(1))
+      if millisecond % 50 == 0 { effects += stage.join([Peer(1 + millisecond / 50)]) }
+      if effects.contains(where: { if case .watch = $0 { true } else { false } }) { choices.append(millisecond) }
+    }
+    #expect(choices.count == 2 && choices.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
+  }
+
+  // MARK: When our connection ends
+
+  @Test func `a member that answers after its connection ended is pinged once, and stays alive`() throws {
+    var stage = Self.stage()
+    let victim = try Self.victim(of: stage)
+    let effects = stage.handle(.connectionEnded(victim.address))
+    #expect(effects.sent(.ping, to: victim.address).count == 1 && Self.dials(effects) == [victim.address])
+    // Again, while it is asked.
+    #expect(stage.handle(.connectionEnded(victim.address)).isEmpty)
+    #expect(stage.handle(.portAnswered(victim.address, isOpen: false)).isEmpty)
+    #expect(stage.pass(.seconds(3)).changes(of: victim) == [])
+  }
+
+  @Test func `a member that is silent and whose port refuses is accused with evidence, and soon dead`() throws {
+    var stage = Self.stage()
+    let victim = try Self.victim(of: stage)
+    stage.answering.removeAll { $0 == victim }
+    _ = stage.handle(.connectionEnded(victim.address))
+    stage.pass(.milliseconds(1))
+    _ = stage.handle(.portAnswered(victim.address, isOpen: false))
+    let line = stage.timeline(.milliseconds(200))
+    let changes = line.filter { ![$0.effect].changes(of: victim).isEmpty }
+    #expect(changes.map { [$0.effect].changes(of: victim) } == [[.suspect], [.dead]])
+    #expect(changes.first?.at == 29 && changes.last?.at == 69, "\(changes)")
+    // The others hear of it at once, and with the evidence.
+    let told = line.filter { $0.at == 29 }.map(\.effect).told(of: victim.address)
+    #expect(told.count >= 3 && told.allSatisfy { $0.hasEvidence && $0.accuser == Peer(0).address })
+    // Without an answer from any of four pings.
+    #expect(
+      changes.last?.effect
+        == .report(
+          .memberChanged(
+            name: victim.name, victim.address, from: .suspect, to: .dead, because: .portRefused(unansweredPings: 4))))
+  }
+
+  @Test(arguments: [true, nil] as [Bool?])
+  func `a silent member whose port does not refuse is left to the usual probe`(isOpen: Bool?) throws {
+    var stage = Self.stage()
+    let victim = try Self.victim(of: stage)
+    stage.answering.removeAll { $0 == victim }
+    _ = stage.handle(.connectionEnded(victim.address))
+    if let isOpen { _ = stage.handle(.portAnswered(victim.address, isOpen: isOpen)) }
+    let start = stage.time
+    #expect(stage.pass(atMost: .seconds(5)) { $0.member(victim)?.status == .dead })
+    #expect(stage.time - start > 800_000)
+  }
+
+  @Test func `a port that is still open when the connection ends is tried again, twice`() throws {
+    var stage = Self.stage()
+    let victim = try Self.victim(of: stage)
+    stage.answering.removeAll { $0 == victim }
+    _ = stage.handle(.connectionEnded(victim.address))
+    for dials in [1, 1, 0] {
+      _ = stage.handle(.portAnswered(victim.address, isOpen: true))
+      #expect(Self.dials(stage.pass(.milliseconds(11))).count == dials)
+    }
+    _ = stage.handle(.portAnswered(victim.address, isOpen: false))
+    #expect(stage.pass(.milliseconds(100)).changes(of: victim) == [.suspect, .dead])
+  }
+
+  @Test func `the end of a connection to a member that we do not watch is ignored`() throws {
+    var stage = Self.stage()
+    let other = try #require((1...5).map { Peer($0).address }.first { !Self.watched(by: stage).contains($0) })
+    #expect(stage.handle(.connectionEnded(other)).isEmpty)
+    #expect(stage.handle(.connectionEnded(Peer(9).address)).isEmpty)
+    let victim = try Self.victim(of: stage)
+    #expect(stage.handle(.leaveRequested).contains(.watch([])))
+    #expect(stage.handle(.connectionEnded(victim.address)).isEmpty)
+  }
+
+  // MARK: When others have evidence
+
+  /// Another member says that this one has ended.
+  private static func accusation(of victim: Peer, incarnation: UInt64? = nil) -> Record {
+    var record = victim.record(.suspect, incarnation: incarnation, accuser: Peer(2).address)
+    record.hasEvidence = true
+    return record
+  }
+
+  @Test func `a node that hears of evidence tries the port once, and declares a death only after its own pings`() {
+    var stage = Self.stage()
+    stage.answering.removeAll { $0 == Peer(1) }
+    let effects = stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
+    #expect(Self.dials(effects) == [Peer(1).address] && effects.sent(.ping, to: Peer(1).address).count == 1)
+    _ = stage.handle(.portAnswered(Peer(1).address, isOpen: false))
+    let line = stage.timeline(.milliseconds(100))
+    #expect(Self.dials(line.map(\.effect)).isEmpty)
+    #expect(line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }?.at == 40)
+  }
+
+  @Test func `a suspect that answers once is judged in the usual time, whatever its port does`() {
+    var stage = Self.stage()
+    stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
+    _ = stage.handle(.portAnswered(Peer(1).address, isOpen: false))
+    stage.pass(.milliseconds(5))
+    stage.answering.removeAll { $0 == Peer(1) }
+    let effects = stage.pass(.milliseconds(400))
+    #expect(effects.changes(of: Peer(1)) == [] && effects.sent(.ping, to: Peer(1).address).count <= 10)
+  }
+
+  @Test func `a new process is not accused for the port of the one before`() throws {
+    var stage = Self.stage()
+    let victim = try Self.victim(of: stage)
+    stage.answering.removeAll { $0 == victim }
+    _ = stage.handle(.connectionEnded(victim.address))
+    _ = stage.handle(.portAnswered(victim.address, isOpen: false))
+    stage.pass(.milliseconds(25))
+    let other = try #require((1...5).map { Peer($0) }.first { $0 != victim })
+    stage.receive(from: other, rumours: [victim.record(incarnation: victim.incarnation + 1)])
+    #expect(stage.pass(.milliseconds(300)).changes(of: victim) == [])
+  }
+
+  @Test func `a far member has the time of its own round trip to answer`() throws {
+    var context = Context.withPeers(5)
+    let index = try #require(context.members.index(of: Peer(1).address))
+    for second in 1...4 {
+      context.members.answered(at: index, after: .milliseconds(80), at: context.time + .seconds(second))
+    }
+    for _ in 0..<40 {
+      context.members.answered(at: index + 1, after: .milliseconds(1), at: context.time + .seconds(5))
+    }
+    #expect(context.evidenceInterval(for: context.members[index]) >= .milliseconds(120))
+    #expect(context.evidenceInterval(for: context.members[index + 1]) == .milliseconds(10))
+  }
+
+  @Test func `a death with evidence makes the nodes that hear of it check for themselves`() {
+    var stage = Self.stage()
+    stage.answering.removeAll { $0 == Peer(1) }
+    var record = Peer(1).record(.dead, accuser: Peer(2).address)
+    record.hasEvidence = true
+    #expect(Self.dials(stage.receive(from: Peer(2), rumours: [record])) == [Peer(1).address])
+    _ = stage.handle(.portAnswered(Peer(1).address, isOpen: false))
+    #expect(stage.pass(.milliseconds(45)).changes(of: Peer(1)) == [.dead])
+  }
+
+  @Test func `a member that is silent without a refusal is probed next`() throws {
+    var stage = Self.stage()
+    let victim = try Self.victim(of: stage)
+    stage.answering.removeAll { $0 == victim }
+    _ = stage.handle(.connectionEnded(victim.address))
+    #expect(stage.pass(atMost: .milliseconds(450)) { $0.node.probe.attempt?.target == victim.address })
+  }
+
+  @Test func `evidence does not count against a member that answers, or whose port is open`() {
+    for isOpen in [false, true] {
+      var stage = Self.stage()
+      if isOpen { stage.answering.removeAll { $0 == Peer(1) } }
+      stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
+      _ = stage.handle(.portAnswered(Peer(1).address, isOpen: isOpen))
+      #expect(stage.pass(.milliseconds(450)).changes(of: Peer(1)) == [])
+    }
+  }
+
+  @Test func `a refusal that comes late is judged soon`() {
+    var stage = Self.stage()
+    stage.answering.removeAll { $0 == Peer(1) }
+    stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])
+    // No answer from the port: the pings soon become as rare as usual.
+    let pings = stage.pass(.milliseconds(400)).sent(.ping, to: Peer(1).address).count
+    #expect((16...21).contains(pings), "\(pings)")
+    _ = stage.handle(.portAnswered(Peer(1).address, isOpen: false))
+    #expect(stage.pass(.milliseconds(11)).changes(of: Peer(1)) == [.dead])
+  }
+
+  @Test func `a member that is already suspect is checked again when evidence arrives`() {
+    var stage = Self.stage()
+    stage.answering.removeAll { $0 == Peer(1) }
+    stage.accuse(Peer(1), by: Peer(3))
+    #expect(Self.dials(stage.pass(.milliseconds(5))).isEmpty)
+    #expect(Self.dials(stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(1))])) == [Peer(1).address])
+  }
+
+  @Test func `evidence against an earlier process, or an address that never answered, causes no dial`() {
+    var stage = Self.stage()
+    stage.accuse(Peer(1), by: Peer(3))
+    let old = Self.accusation(of: Peer(1), incarnation: Peer(1).incarnation - 1)
+    #expect(Self.dials(stage.receive(from: Peer(2), rumours: [old])).isEmpty)
+    #expect(Self.dials(stage.receive(from: Peer(2), rumours: [Self.accusation(of: Peer(9))])).isEmpty)
+  }
+
+  @Test func `a liar with evidence against everybody gets ten connections a second out of a node`() {
+    var stage = Stage { $0.sentinels = 3 }
+    let peers = (1...100).map { Peer($0) }
+    stage.join(peers)
+    stage.pass(.seconds(2))
+    stage.answering = []
+    var dials = 0
+    for peer in peers.dropFirst(2) {
+      dials += Self.dials(stage.receive(from: Peer(2), rumours: [Self.accusation(of: peer)])).count
+    }
+    #expect(dials == 64)
+    let later = Self.dials(stage.pass(.seconds(1))).count
+    #expect((5...10).contains(later), "\(later)")
+  }
+
+  @Test func `a suspect that answered earlier is dialled when evidence arrives`() {
+    var stage = Stage.settled(5)
+    stage.accuse(Peer(1), by: Peer(3))
+    stage.pass(.milliseconds(300))
+    stage.answering.removeAll { $0 == Peer(1) }
+    var record = Peer(1).record(.suspect, accuser: Peer(2).address)
+    record.hasEvidence = true
+    let effects = stage.receive(from: Peer(2), rumours: [record])
+    #expect(effects.contains { if case .dial(Peer(1).address, _) = $0 { true } else { false } })
+  }
+
+  // MARK: Loss
+
+  @Test func `the more datagrams get lost, the more pings it takes`() {
+    // Nobody knows yet.
+    #expect(Probe(at: Instant(microseconds: 0)).pingsNeeded(Settings()) == 7)
+    var stage = Self.stage()
+    #expect(stage.node.probe.pingsNeeded(Settings()) == 4)
+    // Of three pings, two are answered; and then one of two.
+    let answering = stage.answering
+    for (cycle, needed) in [(3, 8...14), (2, Int.max...Int.max)] {
+      var pings = 0
+      for _ in 0..<60_000 {
+        stage.answering = pings % cycle == 0 ? [] : answering
+        pings += stage.pass(.milliseconds(1)).sent(.ping).count
+      }
+      #expect(needed.contains(stage.node.probe.pingsNeeded(Settings())), "\(stage.node.probe.pingsNeeded(Settings()))")
+    }
+  }
+
+  // MARK: The wire
+
+  @Test func `evidence travels with an accusation, and with nothing else`() throws {
+    for state in Record.State.allCases {
+      var record = Peer(1).record(state, accuser: state == .suspect ? Peer(2).address : nil)
+      record.hasEvidence = true
+      let bytes = Wire.encode(Peer(2).message(.gossip, rumours: [record]), cluster: Stage.cluster)
+      let read = try Wire.decode(bytes, cluster: Stage.cluster).rumours.first
+      #expect(read?.hasEvidence == (state == .suspect || state == .dead))
+      #expect(read?.state == state)
+    }
+  }
+}

@@ -1,0 +1,52 @@
+// How a node answers datagrams that it cannot understand: with its ten-byte header, within the strangers' rate limit.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct ForeignAnswersTests {
+  /// A datagram of another version, with nothing that we can read behind its header.
+  private static let longOtherVersion = Header(version: 9, cluster: Stage.cluster).bytes + [UInt8](1...9)
+  private static let otherCluster = Wire.encode(Peer(1).message(.gossip), cluster: Hash.of("other"))
+
+  private static func datagrams(_ effects: [Effect], to address: Address) -> [[UInt8]] {
+    effects.compactMap { if case .send(let bytes, address) = $0 { bytes } else { nil } }
+  }
+
+  @Test func `a node that we cannot understand gets only our header, and a bare header gets no answer`() {
+    var stage = Stage()
+    let stranger = Peer(7).address
+    for bytes in [Self.longOtherVersion, Self.otherCluster] {
+      let answers = Self.datagrams(stage.handle(.received(bytes, from: stranger)), to: stranger)
+      #expect(answers == [[Wire.version, 0] + Stage.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
+      #expect(stage.handle(.received(Header(cluster: 1).answer(to: bytes), from: stranger)) == [])
+    }
+    for header in [Header(version: 9, cluster: Stage.cluster), Header(cluster: 1), Header(cluster: Stage.cluster)] {
+      #expect(stage.handle(.received(header.bytes, from: stranger)) == [])
+    }
+    #expect(stage.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: stranger)) == [])
+    #expect(stage.status.counters.dropped(.version) == 2)
+    #expect(stage.status.counters.dropped(.cluster) == 4)
+    #expect(stage.status.counters.dropped(.malformed) == 2)
+  }
+
+  @Test func `a member at whose address another version starts gets a header, and one that understands us ignores it`()
+  {
+    var stage = Stage.settled(2)
+    let member = Peer(1).address
+    let header = Header(cluster: Stage.cluster).answer(to: Self.longOtherVersion)
+    #expect(Self.datagrams(stage.handle(.received(Self.longOtherVersion, from: member)), to: member) == [header])
+    #expect(stage.handle(.received(header, from: member)) == [])
+    #expect(stage.member(Peer(1))?.status == .alive)
+  }
+
+  @Test func `a flood of foreign datagrams is answered within the strangers' rate limit`() {
+    var stage = Stage()
+    var answers = 0
+    for number in 0..<5_000 {
+      let source = Address(ipv4: 0x6440_0000 | UInt32(number), port: 7946)
+      answers += Self.datagrams(stage.handle(.received(Self.longOtherVersion, from: source)), to: source).count
+    }
+    #expect(answers > 10 && answers <= 2 * stage.node.settings.strangerRate, "\(answers)")
+  }
+}

@@ -1,0 +1,221 @@
+import Testing
+
+@testable import UnumCore
+
+@Suite struct MembershipTests {
+  private static func list(_ records: [Record]) -> Membership {
+    var list = Membership(ourselves: MemberEntry(record: Peer(0).record(), since: Instant(microseconds: 0)))
+    for record in records { _ = list.insert(MemberEntry(record: record, since: Instant(microseconds: 0))) }
+    return list
+  }
+
+  @Test func `equal lists have equal digests in whatever order they were learnt`() {
+    var records = (1...50).map { Peer($0).record() }
+    let expected = Self.list(records)
+    var generator = Generator(seed: 1)
+    for _ in 0..<20 {
+      generator.shuffle(&records)
+      let list = Self.list(records)
+      #expect(list.digest == expected.digest)
+      #expect(list.buckets == expected.buckets)
+    }
+  }
+
+  @Test func `the digest is the sum of its buckets, and covers only active addresses and incarnations`() {
+    let records = (1...50).map { Peer($0).record() }
+    var list = Self.list(records)
+    let before = list.digest
+    #expect(list.buckets.reduce(0, &+) == before)
+    // Suspicions, names, ports and measurements differ between healthy nodes all the time.
+    var suspect = records[3]
+    suspect.state = .suspect
+    suspect.name = "other"
+    let position = list.index(of: suspect.address)!
+    list.update(at: position, to: suspect, since: Instant(microseconds: 1))
+    list.observe(at: position) { $0.spoke(at: Instant(microseconds: 9), durability: .stored) }
+    #expect(list.digest == before)
+    var dead = suspect
+    dead.state = .dead
+    list.update(at: position, to: dead, since: Instant(microseconds: 2))
+    #expect(list.digest != before)
+    #expect(list.digest == Self.list(records.filter { $0.address != dead.address }).digest)
+    list.remove(at: position)
+    #expect(list.digest == Self.list(records.filter { $0.address != dead.address }).digest)
+    var raised = records[5]
+    raised.incarnation += 1
+    list.update(at: list.index(of: raised.address)!, to: raised, since: Instant(microseconds: 3))
+    #expect(list.digest != Self.list(records.filter { $0.address != dead.address }).digest)
+    #expect(list.buckets.reduce(0, &+) == list.digest)
+  }
+
+  @Test func `a member takes 104 bytes`() {
+    // Ten thousand nodes of ten thousand members are a hundred million of these: eight bytes more are a gigabyte.
+    #expect(MemoryLayout<Member>.stride == 104)
+    #expect(MemoryLayout<RoundTrip>.size == 16)
+  }
+
+  @Test func `a member's record and observations are read back as they were stored`() {
+    let record = Peer(3).record()
+    var member = MemberEntry(record: record, since: Instant(microseconds: 5))
+    #expect(member.record == record && member.address == record.address && member.state == .alive)
+    #expect(member.heard == nil && member.stamp == nil && member.roundTrip.estimate == nil && !member.hasAnswered)
+    let highest = Stamp(generation: 1 << 53, value: .min)
+    for (heard, stamp) in [(Int64.min + 1, Stamp.initial), (0, highest), (.max, .initial)] {
+      member.forgetStamp()
+      member.spoke(at: Instant(microseconds: heard), durability: .inMemory)
+      member.showed(stamp)
+      #expect(member.heard == Instant(microseconds: heard) && member.stamp == stamp)
+    }
+    member.showed(highest)
+    member.showed(.initial)
+    #expect(member.stamp == highest, "an older datagram came late")
+    member.forgetStamp()
+    #expect(member.stamp == nil)
+    var other = Record(
+      address: record.address, incarnation: .max, state: .suspect, name: String(repeating: "n", count: 64),
+      httpPort: .max, accuser: Peer(1).address)
+    member.apply(other, at: Instant(microseconds: 6))
+    other.accuser = nil
+    #expect(member.record == other && member.isActive && member.since == Instant(microseconds: 6))
+  }
+
+  @Test func `a growing list reserves at most an eighth more room than it needs`() {
+    var list = Self.list([])
+    var most = 0.0
+    for number in 1...2000 {
+      _ = list.insert(MemberEntry(record: Peer(number).record(), since: Instant(microseconds: 0)))
+      if number > 100 { most = max(most, Double(list.capacity) / Double(list.count)) }
+    }
+    // Plus the rounding of the allocator.
+    #expect(most < 1.2)
+  }
+
+  @Test func `members are found whatever order they came in, and strangers are not`() {
+    var generator = Generator(seed: 2)
+    var numbers = Array(1...200)
+    generator.shuffle(&numbers)
+    var list = Self.list(numbers.filter { $0.isMultiple(of: 2) }.map { Peer($0).record() })
+    for number in 1...200 { #expect((list.index(of: Peer(number).address) != nil) == number.isMultiple(of: 2)) }
+    for index in 1..<list.count { #expect(list[index - 1].address < list[index].address) }
+    for number in numbers where number.isMultiple(of: 4) { list.remove(at: list.index(of: Peer(number).address)!) }
+    for number in 1...200 { #expect((list.index(of: Peer(number).address) != nil) == (number % 4 == 2)) }
+    #expect(list.activeCount == 51)
+  }
+
+  @Test func `the count of active members follows every change of state`() {
+    var list = Self.list((1...3).map { Peer($0).record() })
+    #expect(list.activeCount == 4)
+    for (state, live) in [(Record.State.suspect, 4), (.dead, 3), (.left, 3), (.alive, 4), (.left, 3), (.suspect, 4)] {
+      list.update(at: 1, to: Peer(1).record(state), since: Instant(microseconds: 1))
+      #expect(list.activeCount == live)
+      #expect(list.tombstones == 4 - live)
+    }
+  }
+
+  @Test func `the walk goes round in address order, and skips dead members and this node`() {
+    let dead = Peer(3).record(.dead)
+    let list = Self.list([1, 2, 4, 5].map { Peer($0).record() } + [dead])
+    let walked = (0..<6).map { list.active($0, after: Peer(0).address) }
+    #expect(walked == [1, 2, 4, 5, 1, 2].map { Peer($0).address })
+    #expect(list.active(1, after: Peer(4).address) == Peer(0).address)
+    #expect(list.active(1_000_000_000_001, after: Peer(2).address) == Peer(5).address)
+    #expect(Self.list([]).active(3, after: Peer(0).address) == nil)
+    #expect(Self.list([dead]).active(3, after: Peer(0).address) == nil)
+  }
+
+  @Test func `at any step of the walk all nodes reach different members, with or without tombstones`() {
+    let all = [1, 2, 4, 5].map { Peer($0).record() }
+    for others in [all, [Peer(1).record(), Peer(3).record(.dead), Peer(5).record()]] {
+      let list = Self.list(others)
+      let live = [Peer(0).address] + others.filter { $0.state < .dead }.map(\.address)
+      for places in UInt64(0)..<12 {
+        let targets = live.compactMap { list.active(places, after: $0) }
+        #expect(Set(targets) == Set(live))
+        #expect(zip(live, targets).allSatisfy { $0 != $1 })
+      }
+    }
+  }
+
+  @Test func `random members are distinct and eligible, and a short list yields all of them`() {
+    var generator = Generator(seed: 3)
+    let list = Self.list((1...60).map { Peer($0).record($0 % 20 == 0 ? .suspect : .alive) })
+    var counts: [Address: Int] = [:]
+    for _ in 0..<500 {
+      let chosen = list.random(3, using: &generator) { $0.state == .suspect }
+      #expect(chosen.sorted() == [20, 40, 60].map { Peer($0).address })
+      for address in list.random(3, using: &generator, where: { $0.state == .alive }) {
+        counts[address, default: 0] += 1
+      }
+    }
+    #expect(counts.count == 58)
+    #expect(counts.values.reduce(0, +) == 1_500)
+    // About 26 each; the seed is fixed.
+    #expect(counts.values.allSatisfy { (8...50).contains($0) })
+    #expect(list.random(3, using: &generator) { $0.state == .left }.isEmpty)
+  }
+
+  @Test func `buckets are chosen by address alone and fill evenly`() {
+    let used = (1...1280).map { Membership.bucket(of: Peer($0).address) }
+    let counts = (0..<Wire.buckets).map { bucket in used.count { $0 == bucket } }
+    #expect(counts.allSatisfy { (1...25).contains($0) })
+  }
+
+  @Test func `a stamp is held by all once every member that has not left showed it, but never on a lone node`() {
+    let stamp = Stamp(generation: 3, value: 1)
+    var list = Self.list((1...3).map { Peer($0).record() })
+    let ourselves = list.index(of: Peer(0).address)!
+    for number in 1...3 {
+      #expect(!list.allHold(stamp, except: ourselves))
+      list.observe(at: list.index(of: Peer(number).address)!) { $0.showed(stamp) }
+    }
+    #expect(list.allHold(stamp, except: ourselves))
+    let last = list.index(of: Peer(3).address)!
+    list.observe(at: last) { $0.showed(Stamp(generation: 4, value: 1)) }
+    #expect(!list.allHold(stamp, except: ourselves))
+    list.update(at: last, to: Peer(3).record(.left), since: Instant(microseconds: 1))
+    #expect(list.allHold(stamp, except: ourselves))
+    #expect(!Self.list([]).allHold(stamp, except: 0))
+  }
+
+  @Test(arguments: [(1, 0, true), (4, 1, false), (7, 1, false), (8, 1, true), (8, 2, false), (12, 2, true)])
+  func `a quarter of the others may be listed without having answered us, and one in a small cluster`(
+    others: Int, unreached: Int, mayList: Bool
+  ) {
+    var list = Self.list((1...others).map { Peer($0).record() })
+    for number in 1...others where number > unreached {
+      list.observe(at: list.index(of: Peer(number).address)!) { $0.learn(cookie: 1) }
+    }
+    #expect(list.mayListUnreached == mayList)
+  }
+
+  @Test func `a member's copy stays current, and is behind only if we heard it since our stamp changed`() {
+    let (ours, older) = (Stamp(generation: 3, value: 1), Stamp(generation: 2, value: 1))
+    func convergence(_ held: Stamp?, heardAt time: Int64, _ state: Record.State = .alive) -> Convergence? {
+      var member = MemberEntry(record: Peer(1).record(state), since: Instant(microseconds: 0))
+      member.spoke(at: Instant(microseconds: time), durability: .inMemory)
+      if let held { member.showed(held) }
+      return Convergence(of: member, against: ours, since: Instant(microseconds: 5))
+    }
+    #expect(convergence(ours, heardAt: 4) == .current && convergence(older, heardAt: 6) == .behind)
+    #expect(convergence(older, heardAt: 5) == .unheard && convergence(nil, heardAt: 6) == .unheard)
+    #expect(convergence(ours, heardAt: 6, .dead) == nil)
+  }
+
+  @Test func `removing a member moves the list's change counter`() throws {
+    var members = try #require(Membership(of: (0...3).map { Peer($0).record() }))
+    let before = members.changes
+    members.remove(at: 2)
+    #expect(members.changes != before)
+  }
+
+  @Test func `stamps above the ceiling are forgotten, and the greatest other one of an active member is returned`() {
+    var members = Context.withPeers(4).members
+    for (index, generation) in [(1, UInt64(7)), (2, 101), (3, 9), (4, 5)] {
+      members.observe(at: index) { $0.showed(Stamp(generation: generation, value: 1)) }
+    }
+    members.update(at: 3, to: Peer(3).record(.dead), since: start)
+    #expect(members.forgetStamps(above: 100) == Stamp(generation: 7, value: 1))
+    #expect((0...4).map { members[$0].stamp?.generation } == [nil, 7, nil, 9, 5])
+    #expect(members.forgetStamps(above: 4) == nil)
+  }
+}

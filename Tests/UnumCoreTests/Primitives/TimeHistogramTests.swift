@@ -1,0 +1,14 @@
+// Which range a duration is counted in.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct TimeHistogramTests {
+  @Test func `a duration is counted in the range that it falls into`() {
+    var histogram = TimeHistogram()
+    histogram.add(.zero)
+    histogram.add(.seconds(3600))
+    #expect(histogram.counts.first == 1 && histogram.counts.last == 1 && histogram.count == 2)
+  }
+}

@@ -1,0 +1,156 @@
+// Rules that grep can check. A rule that nobody checks is a wish.
+
+import Testing
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+@Suite struct TidyTests {
+  /// A source file: its path in the tree and its lines.
+  struct File {
+    var path: String
+    var lines: [Substring]
+  }
+
+  static let root = #filePath.components(separatedBy: "/Tests/")[0]
+
+  static func files(in folder: String) -> [File] {
+    let names = (try? FileManager.default.subpathsOfDirectory(atPath: "\(root)/\(folder)")) ?? []
+    return names.filter { $0.hasSuffix(".swift") }.sorted().compactMap { name in
+      guard let text = try? String(contentsOfFile: "\(root)/\(folder)/\(name)", encoding: .utf8) else { return nil }
+      return File(path: "\(folder)/\(name)", lines: text.split(separator: "\n", omittingEmptySubsequences: false))
+    }
+  }
+
+  /// The code of a line, without its comment and without the contents of its strings.
+  static func code(_ line: Substring) -> String {
+    var (code, isText, last) = ("", false, Character(" "))
+    for character in line {
+      if character == "\"" && last != "\\" { isText.toggle() }
+      if character == "/" && last == "/" && !isText {
+        code.removeLast()
+        return code
+      }
+      if !isText { code.append(character) }
+      last = character
+    }
+    return code
+  }
+
+  /// The sources and the code of each of their lines. It takes a second to find, so the rules share it.
+  static let sources = files(in: "Sources").map { file in (file: file, code: file.lines.map(code)) }
+
+  /// Expects that no line of code in these sources meets the condition.
+  static func expectNone(
+    _ folder: String, _ what: String, at location: SourceLocation = #_sourceLocation, where isWrong: (String) -> Bool
+  ) {
+    let sources = sources.filter { $0.file.path.hasPrefix("\(folder)/") }
+    #expect(sources.count > 0, "no files in \(folder)")
+    for (file, code) in sources {
+      for (number, line) in code.enumerated() where isWrong(line) {
+        Issue.record("\(what): \(file.path):\(number + 1): \(file.lines[number])", sourceLocation: location)
+      }
+    }
+  }
+
+  @Test func `the core imports nothing`() {
+    Self.expectNone("Sources/UnumCore", "an import") { $0.contains("import ") }
+  }
+
+  @Test func `the core has no dictionary and no set, whose order differs in every process`() {
+    let isCollection = { (code: String) in
+      code.contains("Dictionary") || code.contains("Set<") || code.contains("Set(") || code.contains("[:]")
+        || code.contains(/\[[A-Z]\w* ?: ?[A-Z]\w*\]/)
+    }
+    #expect(isCollection("let x: [Address: Int]") && isCollection("Set<Int>()") && !isCollection("[Int](repeating: 0)"))
+    Self.expectNone("Sources/UnumCore", "an unordered collection", where: isCollection)
+  }
+
+  @Test func `the core asks no clock, no global randomness and no scheduler`() {
+    let words = [
+      "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
+    ]
+    Self.expectNone("Sources/UnumCore", "not pure") { code in
+      words.contains { code.contains($0) } && !code.contains("effectiveClock") && !code.contains("latestClock")
+    }
+  }
+
+  @Test func `nothing in the sources imports Foundation`() {
+    Self.expectNone("Sources", "Foundation") { $0.contains("import Foundation") }
+  }
+
+  @Test func `nothing in the sources is left to be done`() {
+    let words = ["TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"]
+    for file in Self.files(in: "Sources") {
+      for (number, line) in file.lines.enumerated() where words.contains(where: line.contains) {
+        Issue.record("left to be done: \(file.path):\(number + 1): \(line)")
+      }
+    }
+  }
+
+  @Test func `nothing in the sources unwraps by force or hides from the checker`() {
+    let isForced = { (code: String) in
+      // The first condition is quick, and the expression is not.
+      (code.contains("!") && code.contains(/([\w\)\]]|\btry|\bas)!([.,\)\] ]|$)/))
+        || code.contains("@unchecked") || code.contains("nonisolated(unsafe)")
+    }
+    #expect(isForced("let a = b!") && isForced("c()!.d") && isForced("try! e()") && isForced("i! != j"))
+    #expect(!isForced("if !f, g != h {") && !isForced("k!=l"))
+    Self.expectNone("Sources", "by force", where: isForced)
+  }
+
+  @Test func `no function has 50 lines or more`() {
+    #expect(Self.sources.count > 30)
+    for (file, code) in Self.sources {
+      for (number, line) in file.lines.enumerated() {
+        let code = code[number]
+        guard code.contains("func") || code.contains("init"), !code.contains("}"),
+          code.contains(/(^|\s)(func|init\??)[ \(]/)
+        else { continue }
+        // A function ends with the first brace at its own indentation; the formatter sees to that.
+        let end = String(line.prefix { $0 == " " }) + "}"
+        guard let last = file.lines[number...].firstIndex(where: { $0 == end || $0.hasPrefix(end + " ") }) else {
+          continue
+        }
+        // A requirement of a protocol has no body, so the brace that we found belongs to a later type.
+        guard !file.lines[number..<last].contains("}") else { continue }
+        #expect(last - number < 50, "\(file.path):\(number + 1) has \(last - number + 1) lines")
+      }
+    }
+  }
+
+  /// `Stamp.swift` declares `Stamp`, and `Stamp+Text.swift` extends it.
+  @Test func `a file is named after the type in it`() {
+    let tests = Self.files(in: "Tests").map { file in (file: file, code: file.lines.map(Self.code)) }
+    for (file, code) in Self.sources + tests {
+      let parts = file.path.split(separator: "/").last!.dropLast(".swift".count).split(separator: "+")
+      let keywords: [Substring] = parts.count > 1 ? ["extension"] : ["struct", "class", "enum", "protocol"]
+      let isThere = code.contains { line in
+        let words = line.split { !$0.isLetter && !$0.isNumber }
+        return zip(words, words.dropFirst()).contains { keywords.contains($0) && $1 == parts[0] }
+      }
+      #expect(isThere, "\(file.path)")
+    }
+  }
+
+  @Test(arguments: ["Sources/UnumCore", "Sources/Unum"])
+  func `a target's page lists each file in the row of its folder`(target: String) throws {
+    let rows = try String(contentsOfFile: "\(Self.root)/\(target)/README.md", encoding: .utf8).split(separator: "\n")
+    let files = Self.files(in: target)
+    #expect(files.count > 50)
+    for file in files {
+      let path = file.path.dropFirst(target.count).split(separator: "/")
+      let (folder, name) = (path.dropLast().joined(separator: "/"), path[path.count - 1])
+      #expect(rows.contains { $0.hasPrefix("| `\(folder)` |") && $0.contains("`\(name)`") }, "\(file.path)")
+    }
+  }
+
+  @Test func `every file of the core says at its top what it is`() {
+    for file in Self.files(in: "Sources/UnumCore") {
+      #expect(file.lines.first?.hasPrefix("// ") == true, "\(file.path) opens with \(file.lines.first ?? "")")
+    }
+  }
+}

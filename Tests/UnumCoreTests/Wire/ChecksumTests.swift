@@ -1,0 +1,19 @@
+// The checksum at the end of each datagram.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct ChecksumTests {
+  /// The vectors of RFC 3720, appendix B.4, and the usual check value.
+  @Test(
+    arguments: [
+      ([UInt8](repeating: 0, count: 32), 0x8A91_36AA), ([UInt8](repeating: 0xFF, count: 32), 0x62A8_AB43),
+      ([UInt8](0..<32), 0x46DD_794E), ([UInt8]((0..<32).reversed()), 0x113F_DB5C),
+      ([UInt8]("123456789".utf8), 0xE306_9283),
+      ([], 0),
+    ] as [([UInt8], UInt32)])
+  func `the checksum is CRC-32C`(bytes: [UInt8], expected: UInt32) {
+    #expect(Checksum.crc32c(bytes[...]) == expected)
+  }
+}

@@ -1,0 +1,11 @@
+// The reasons to drop a datagram.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct DropReasonTests {
+  @Test func `each reason to drop a datagram has a counter of its own`() {
+    #expect(DropReason.allCases.map(\.index) == Array(DropReason.allCases.indices))
+  }
+}

@@ -1,0 +1,76 @@
+// Planted bugs in what a node keeps: answering and showing too early, and what programs do wrong with files.
+
+import UnumCore
+import UnumSimulation
+
+enum DiskPlants {
+  static let all: [Plant] = [
+    Plant("a write is answered before the disk has it", .writesAreStored, under: [.writes], onDisk: true, onlyIt: true)
+    {
+      bug in
+      var answered: [RequestID] = []
+      bug.plant { event, effects in
+        let late = effects.filter { effect in
+          guard case .answer(let request, _) = effect else { return true }
+          return !answered.contains(request)
+        }
+        guard case .setRequested(_, let request) = event, !effects.contains(where: \.isAnswer) else { return late }
+        for case .store(let stamp, _) in effects {
+          answered.append(request)
+          return late + [.answer(request, .accepted(stamp))]
+        }
+        return late
+      }
+    },
+    Plant("a write is shown before the disk has it", .writesAreStored, under: [.writes], onDisk: true) { bug in
+      bug.plant { event, effects in
+        guard case .setRequested = event else { return effects }
+        return effects + effects.compactMap { if case .store(let stamp, _) = $0 { .publish(stamp) } else { nil } }
+      }
+    },
+    onAllDisks("a failed sync is taken for a good one", under: .brokenDisk) { bug in
+      bug.event = { _, event in if case .storeFailed = event { .stored } else { event } }
+    },
+    onAllDisks("a failed sync is tried again", under: .brokenDisk) { bug in
+      bug.disk = { _, call in call == .sync ? [.sync, .sync] : [call] }
+    },
+    onAllDisks("there is one slot", under: .brokenDisk) { bug in
+      bug.disk = { _, call in if case .write(let slot, _) = call { [.write(slot, at: 0)] } else { [call] } }
+    },
+    onAllDisks("the first record is read, not the newest", under: .crash) { bug in
+      bug.file = { _, file in
+        let slot = file.prefix(StoreFile.slotSize)
+        return Array(slot + slot + slot)
+      }
+    },
+    onAllDisks("checksums are not looked at", under: .brokenDisk, for: .seconds(200)) { bug in
+      bug.file = { _, file in
+        var file = file
+        for start in stride(from: 0, to: file.count, by: StoreFile.slotSize / 2) where file[start..<start + 4] == magic
+        {
+          // As if it fitted.
+          let sum = SipHash.hash(of: file[start..<start + 504], key: SecretKey(low: 1, high: 2))
+          for byte in 0..<8 { file[start + 504 + byte] = UInt8(truncatingIfNeeded: sum >> UInt64(8 * byte)) }
+        }
+        return file
+      }
+    },
+    onAllDisks("the name of a new file is not synced", under: .crash) { bug in
+      bug.disk = { _, call in call == .syncDirectory ? [] : [call] }
+    },
+  ]
+
+  /// The bytes with which each record begins.
+  private static let magic = Array("unum".utf8)[...]
+
+  /// A bug that shows only when a machine ends at the wrong moment. All hosts have a disk and the bug, so that a few
+  /// seeds are enough. A disk that has failed often leaves half of a write.
+  private static func onAllDisks(
+    _ name: String, under kind: FaultKind, for duration: Duration = .seconds(40),
+    _ plant: @escaping @Sendable (inout Mutation) -> Void
+  ) -> Plant {
+    var bug = Plant(name, .writesAreStored, under: [kind, .writes], for: duration, plant)
+    bug.disks = Array(0..<Plant.hosts)
+    return bug
+  }
+}

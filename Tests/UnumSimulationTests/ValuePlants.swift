@@ -1,0 +1,245 @@
+// Planted bugs in the value: merging, publishing, answering, accounting.
+
+import UnumCore
+import UnumSimulation
+
+enum ValuePlants {
+  static let all: [Plant] = [
+    Plant("two threads publish in the wrong order", .stampsGrow, onlyIt: true) { bug in
+      var last = Stamp.initial
+      bug.plant { _, effects in
+        effects.flatMap { effect in
+          guard case .publish(let stamp) = effect else { return [effect] }
+          defer { last = stamp }
+          return [effect, .publish(last), effect]
+        }
+      }
+    },
+    Plant("merging takes what arrives last, not what is greater", .stampsGrow) { bug in
+      bug.plant { event, effects in
+        guard let (message, from) = event.message, Host.slot(of: from) != nil else { return effects }
+        return effects + [.publish(message.stamp)]
+      }
+    },
+    Plant("a stamp that the clock allows is given up", .stampsGrow) { bug in
+      bug.plant { _, effects in effects.contains(where: \.isPublish) ? effects + [.retract(.initial)] : effects }
+    },
+    Plant("a change that a member brought is not published", .publishedIsHeld, onlyIt: true) { bug in
+      bug.plant { event, effects in event.isReceived ? effects.filter { !$0.isPublish } : effects }
+    },
+    Plant("the value is written one too high on the wire", .stampsAreWritten) { bug in
+      bug.plant { _, effects in effects.retold { message, _ in message.stamp.value += 1 } }
+    },
+    Plant("a stamp is accepted from anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
+      var seen = SeenCookies()
+      bug.plant(hearing: { event in
+        guard let claimed = event.message?.message.sender.address else { return event }
+        let cookie = seen.cookie(of: claimed, after: event)
+        guard event.stranger != nil else { return event }
+        return event.retold(from: claimed) { message in
+          message.sender.cookie = cookie
+          message.body = .gossip
+          message.rumours = []
+        }
+      })
+    },
+    Plant("a client is told of one copy too many", .receiptsAreTrue, under: [.copies], onlyIt: true) { bug in
+      bug.plant(receipt: { $0.copies += 1 })
+    },
+    Plant("a rival counts as a copy", .receiptsAreTrue, under: [.copies]) { bug in
+      bug.plant(receipt: { if $0.outcome == .overwritten { ($0.isSuperseded, $0.copies) = (false, Plant.hosts) } })
+    },
+    Plant("a write that is kept is called overwritten", .receiptsAreTrue, under: [.copies]) { bug in
+      bug.plant(receipt: { $0.isSuperseded = true })
+    },
+    Plant(
+      "a majority is one of the members that a node knows", .majorityIsTrue, under: [.partition, .copies],
+      for: .seconds(30), hasSize: true, onlyIt: true
+    ) { $0.plant(setting: { $0.size = 1 }) },
+    Plant("members that are long gone count in a majority", .majorityIsReached, hasSize: true, onlyIt: true) { bug in
+      bug.plant(receipt: { $0.needed += 2 })
+    },
+    Plant("an answer is given twice", .answeredOnce, onlyIt: true) { bug in
+      bug.plant { _, effects in effects + effects.filter(\.isAnswer) }
+    },
+    Plant("a notify is not answered", .answeredOnce, under: [.notifies]) { bug in
+      bug.plant { _, effects in effects.filter { !$0.isAnswer } }
+    },
+    Plant("every second write is never answered", .answeredOnce, under: [.writes]) { bug in
+      var count = 0
+      bug.plant { event, effects in
+        guard case .setRequested = event else { return effects }
+        count += 1
+        return count % 2 == 0 ? effects.filter { !$0.isAnswer } : effects
+      }
+    },
+    Plant("a write is answered with the generation before it", .answersAreTrue, onlyIt: true) { bug in
+      bug.plant { event, effects in answers(event, effects) { $0.generation -= 1 } }
+    },
+    Plant("a write is answered with another value", .answersAreTrue) { bug in
+      bug.plant { event, effects in answers(event, effects) { $0.value += 1 } }
+    },
+    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
+      bug.effects = { _, _, effects in
+        effects.filter { if case .report(.writeContested) = $0 { false } else { true } }
+      }
+    },
+    Plant("a lost write is reported the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
+      bug.effects = { _, _, effects in
+        effects.map { effect in
+          guard case .report(.writeContested(let write, let winner)) = effect else { return effect }
+          return .report(.writeContested(winner, by: write))
+        }
+      }
+    },
+    Plant("a write is reported as lost to whatever follows it", .lossIsTrue, under: [.writes]) { bug in
+      bug.tellLosses { own, other in other.generation > own.generation }
+    },
+    Plant("a write is reported as lost to one that it won against", .lossIsTrue, under: [.writes]) { bug in
+      bug.tellLosses { own, other in other.generation == own.generation && other.value < own.value }
+    },
+    Plant("a lost write is counted twice", .lossesAreReal, under: [.writes], onlyIt: true) { bug in
+      bug.show { $0.lostWrites *= 2 }
+    },
+    Plant("a lost write is reported, and not counted", .lossesAreCounted, under: [.writes], onlyIt: true) { bug in
+      bug.show { $0.lostWrites = $0.restoredWrites }
+    },
+    Plant("lineages are forgotten on their way", .lossesAreCounted, under: [.writes]) { bug in
+      bug.event = { _, event in event.retold { $0.lineage = .unknown } }
+      bug.show { $0.unknownWrites = 0 }
+    },
+    Plant("a node vouches from its first moment", .vouchesForWhatIsKnown, under: [.writes], onlyIt: true) { bug in
+      bug.plant { _, effects in effects.retold { message, _ in message.sender.vouches = true } }
+    },
+    Plant("a restarted node writes at once", .vouchesForWhatIsKnown, under: [.crash, .writes]) { bug in
+      bug.plant(setting: { $0.joinTimeout = .zero })
+    },
+    Plant(
+      "a node stops waiting before its first look-up has ended", .vouchesForWhatIsKnown,
+      under: [.slowNames, .restartOfAll], for: .seconds(30)
+    ) { $0.plant(setting: { $0.lookUpTimeout = $0.joinTimeout }) },
+    Plant(
+      "a node that has met no majority goes on with 42", .vouchesForWhatIsKnown, under: [.outage, .crash],
+      for: .seconds(30), hasSize: true
+    ) { $0.plant(setting: { $0.startsAlone = true }) },
+    Plant("of two writes in one generation each node keeps its own", .oneValue, under: [.writes], onlyIt: true) { bug in
+      bug.hide { stamp, held in stamp.generation == held.generation && stamp.value != held.value }
+    },
+    Plant(
+      "the ceiling follows the local generation", .oneValue, under: [.writes, .highNotifies], for: .seconds(30)
+    ) { bug in
+      bug.hide(on: Plant.place) { stamp, held in stamp.generation > held.generation + 1000 }
+    },
+    Plant("what members bring is looked at after a while", .writesAreOnTop, for: .seconds(20), onlyIt: true) {
+      $0.hearLate()
+    },
+    Plant("a node with a disk looks after a while", .writesAreOnTop, for: .seconds(20), onDisk: true) { $0.hearLate() },
+    Plant(
+      "a node is deaf in its first four seconds", .writesAreOnTop, under: [.crash, .writes], for: .seconds(30)
+    ) { bug in
+      var now = Instant(microseconds: 0)
+      var started: Instant?
+      bug.settings = { host, settings in
+        if host == Plant.place { started = nil }
+        return settings
+      }
+      bug.clock = { host, clock in
+        guard host == Plant.place else { return clock }
+        now = clock.monotonic
+        started = started ?? now
+        return clock
+      }
+      bug.plant(hearing: { event in
+        let isYoung = started.map { now - $0 < .seconds(4) } ?? true
+        return isYoung && event.isReceived ? nil : event
+      })
+    },
+    Plant("a ceiling from a wrong clock refuses all writes", .writable, onlyIt: true) { bug in
+      bug.plant(hearing: { event in if case .setRequested = event { nil } else { event } })
+      bug.plant { event, effects in
+        guard case .setRequested(_, let request) = event else { return effects }
+        return [.answer(request, .aboveCeiling(0))]
+      }
+    },
+  ]
+
+  /// Changes the stamps in answers to writes.
+  private static func answers(
+    _ event: Event, _ effects: [Effect], _ change: (inout Stamp) -> Void
+  ) -> [Effect] {
+    guard case .setRequested = event else { return effects }
+    return effects.map { effect in
+      guard case .answer(let request, .accepted(var stamp)) = effect else { return effect }
+      change(&stamp)
+      return .answer(request, .accepted(stamp))
+    }
+  }
+}
+
+extension Mutation {
+  /// What members bring is looked at only after longer than stamps take to spread, and less than the second that each
+  /// write gets in the quiet time.
+  fileprivate mutating func hearLate() {
+    let delay: Duration = .milliseconds(800)
+    var now = Instant(microseconds: 0)
+    var first: [Stamp: Instant] = [:]
+    clock = { host, clock in
+      if host == Plant.place { now = clock.monotonic }
+      return clock
+    }
+    plant(hearing: { event in
+      event.retold { message in
+        let since = first[message.stamp] ?? now
+        first[message.stamp] = since
+        if now - since < delay { message.stamp = .initial }
+      }
+    })
+  }
+
+  /// Reports each node's own write as lost when it hears such a stamp, and not again when it really is lost.
+  fileprivate mutating func tellLosses(when isLost: @escaping (_ own: Stamp, _ other: Stamp) -> Bool) {
+    var own: [Int: Stamp] = [:]
+    var told: [Int: Stamp] = [:]
+    effects = { host, event, effects in
+      var lies: [Effect] = []
+      if let write = own[host], told[host] != write, let heard = event.message, Host.slot(of: heard.from) != nil,
+        isLost(write, heard.message.stamp)
+      {
+        lies = [.report(.writeContested(write, by: heard.message.stamp))]
+        told[host] = write
+      }
+      let isAccepted = effects.contains { if case .answer(_, .accepted) = $0 { true } else { false } }
+      for case .publish(let stamp) in effects { own[host] = isAccepted ? stamp : nil }
+      return lies
+        + effects.filter { effect in
+          if case .report(.writeContested(let write, _)) = effect { told[host] != write } else { true }
+        }
+    }
+  }
+
+  /// Changes what nodes show of themselves.
+  fileprivate mutating func show(_ change: @escaping (inout StatusSnapshot) -> Void) {
+    status = { _, status in
+      var status = status
+      change(&status)
+      return status
+    }
+  }
+
+  /// Hides some stamps from nodes, which see the first stamp instead.
+  fileprivate mutating func hide(on place: Int? = nil, where isHidden: @escaping (Stamp, _ held: Stamp) -> Bool) {
+    var held: [Int: Stamp] = [:]
+    effects = { host, _, effects in
+      for case .publish(let stamp) in effects { held[host] = stamp }
+      return effects
+    }
+    event = { host, event in
+      guard place == nil || host == place else { return event }
+      let own = held[host] ?? .initial
+      if case .notified(let stamp, let lineage, let notifier, let request) = event {
+        return .notified(isHidden(stamp, own) ? .initial : stamp, lineage, by: notifier, request)
+      }
+      return event.retold { message in if isHidden(message.stamp, own) { message.stamp = .initial } }
+    }
+  }
+}

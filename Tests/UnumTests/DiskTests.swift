@@ -1,0 +1,100 @@
+// A node's file on a real disk. Killed processes and failing system calls are for `Tests/Disk/run`.
+
+import Foundation
+import NIOPosix
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads) struct DiskTests {
+  private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
+    .path
+  private let loop = MultiThreadedEventLoopGroup.singleton.next()
+  private let stamp = Stamp(generation: 7, value: -5)
+  private let lineage = Lineage(recent: 1, older: 2)
+
+  private func open(cluster: String = "unum") throws(DiskError) -> Disk { try Disk(directory, cluster: cluster) }
+
+  /// Opens the file again. Another test may be starting a process, which holds all our files until its program runs.
+  private func reopen() async throws -> Disk {
+    var disk: Disk?
+    try await Support.eventually("nobody else has the directory") {
+      do throws(DiskError) { disk = try open() } catch {
+        guard case .inUse = error else { throw error }
+      }
+      return disk != nil
+    }
+    return try #require(disk)
+  }
+
+  private func close(_ disk: Disk, with latest: Write? = nil) async {
+    await disk.close(with: latest, within: .seconds(60), on: loop)
+  }
+
+  @Test func `a stored stamp survives a restart, and so does the one that the node held when it stopped`() async throws
+  {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let first = try open()
+    #expect(first.restored.stamp == .initial && !first.wasTorn)
+    let errors = Collected<String?>()
+    first.store(stamp, lineage) { errors.add($0) }
+    try await Support.eventually("it is stored") { errors.all.count == 1 }
+    #expect(errors.all == [nil])
+    await close(first)
+    let second = try await reopen()
+    #expect(second.restored == Write(stamp, lineage))
+    await close(second, with: Write(Stamp(generation: 9, value: 1)))
+    let third = try await reopen()
+    #expect(third.restored.stamp == Stamp(generation: 9, value: 1))
+    await close(third)
+  }
+
+  @Test func `a write that waited for the disk is in the log when it is answered, whatever others bring`() async throws
+  {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let log = Log()
+    let agent = try await Support.start(data: directory, log: log)
+    for generation in 1...20 as ClosedRange<UInt64> {
+      agent.notify(Stamp(generation: generation, value: 1), .unknown, by: "n2") { _ in }
+    }
+    let isLogged = Collected<Bool>()
+    agent.set(7) { _ in isLogged.add(log.contains("NewVal: 7 Gen: 21 Notifier: self")) }
+    try await Support.eventually("it is answered") { !isLogged.all.isEmpty }
+    #expect(isLogged.all == [true])
+    #expect(agent.published == Stamp(generation: 21, value: 7))
+    await agent.stop()
+  }
+
+  @Test func `a directory belongs to one node, and a file to one cluster`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let disk = try open()
+    #expect { try open() } throws: { "\($0)".contains("is in use by another process") }
+    await close(disk)
+    await close(try await reopen())
+    #expect { try open(cluster: "other") } throws: { ($0 as? DiskError)?.isDamage == true }
+    #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? DiskError)?.isDamage == false }
+  }
+
+  @Test func `members last seen are found again, and an empty list does not replace them`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let members = [
+      LastSeen(address: Address(ipv4: 0x0A00_0001, port: 7946), lost: nil),
+      LastSeen(address: Address(high: 0xFD00 << 48, low: 5, port: 7946), lost: 1_699_999_980_000_000),
+    ]
+    let first = try open()
+    first.keep(members)
+    await close(first)
+    let second = try await reopen()
+    #expect(second.lastSeen == members)
+    second.keep(members.reversed())
+    second.keep(members.map { LastSeen(address: $0.address, lost: nil) })
+    second.keep(members)
+    // A node that starts knows nobody yet.
+    second.keep([])
+    await close(second)
+    let third = try await reopen()
+    #expect(third.lastSeen == members)
+    await close(third)
+  }
+}

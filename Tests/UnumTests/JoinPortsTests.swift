@@ -1,0 +1,67 @@
+// The short-lived sockets from which joins leave.
+
+import NIOCore
+import NIOPosix
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads) struct JoinPortsTests {
+  private typealias Received = Collected<(bytes: [UInt8], from: Address)>
+
+  private func open() async throws -> (Datagrams, Received) {
+    let datagrams = try await Datagrams.bind(to: Support.loopback, loop: Support.group.next())
+    let received = Received()
+    datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
+    return (datagrams, received)
+  }
+
+  /// Whether the port can be bound again.
+  private func isFree(_ address: Address) async -> Bool {
+    await (try? Datagrams.bind(to: address, loop: Support.group.next()))?.close() != nil
+  }
+
+  @Test func `the first join to a seed and every third leave from the node's port, the others from new ones`()
+    async throws
+  {
+    let (seed, received) = try await open()
+    let agent = try await Support.start(seeds: ["\(seed.localAddress)"])
+    try await Support.eventually("four joins arrive", within: .seconds(60)) { received.all.count >= 4 }
+    await agent.stop()
+    #expect(received.all.prefix(4).map { $0.from == agent.datagramAddress } == [true, false, false, true])
+    for join in received.all { #expect(await isFree(join.from)) }
+    await seed.close()
+  }
+
+  @Test func `a batch shares a port, answers come back, and beyond the limit the usual socket sends`() async throws {
+    let (usual, answers) = try await open()
+    let (seed, received) = try await open()
+    let ports = JoinPorts(beside: usual, lifetime: .hours(1))
+    let batches = UInt8(JoinPorts.mostOpen + 1)
+    usual.loop.execute {
+      for number in 0..<batches { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }
+    }
+    try await Support.eventually("all arrive") { received.all.count == 2 * Int(batches) }
+    #expect(Set(received.all.map(\.from)).count == Int(batches))
+    #expect(received.all.filter { $0.from == usual.localAddress }.map(\.bytes) == [[batches - 1], [batches - 1]])
+    seed.send(received.all.map { ($0.bytes, $0.from) })
+    try await Support.eventually("all are answered") { answers.all.count == 2 * Int(batches) }
+    await ports.close()
+    await usual.close()
+    await seed.close()
+  }
+
+  @Test func `a port closes by itself`() async throws {
+    let (usual, _) = try await open()
+    let (seed, received) = try await open()
+    let ports = JoinPorts(beside: usual, lifetime: .milliseconds(1))
+    try await usual.loop.submit { ports.send([([1], seed.localAddress)]) }.get()
+    try await Support.eventually("it arrives") { !received.all.isEmpty }
+    // Timers fire in order, so the port's has by then.
+    try await usual.loop.scheduleTask(in: .milliseconds(2)) {}.futureResult.get()
+    #expect(await isFree(received.all[0].from))
+    await usual.close()
+    await seed.close()
+  }
+}

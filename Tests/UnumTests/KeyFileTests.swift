@@ -1,0 +1,121 @@
+// The file of keys, and the signatures that its keys make.
+
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads) struct KeyFileTests {
+  private static let texts = (1...3).map { number in Base64.text((0..<32).map { $0 &* 7 &+ UInt8(number) }) }
+
+  private func ring(_ text: String, mode: SealMode = .require) throws(SecretProblem) -> KeyRing<ClusterKey> {
+    try KeyFile.ring(in: Array(text.utf8), mode: mode)
+  }
+
+  @Test func `a file has a key on each line, and may name the mode`() throws {
+    let text = "\u{FEFF}# ours\n\n \(Self.texts[0])\t\r\n\(Self.texts[1])\n"
+    let keys = try ring(text)
+    let first = try ring(Self.texts[0]).first
+    #expect(keys.keys.count == 2 && keys.mode == .require && keys.first == first)
+    #expect(try ring(text + "prefer\n").mode == .prefer)
+    #expect(try ring(text, mode: .accept).mode == .accept)
+    #expect(try ring("require\n" + text.dropFirst(), mode: .accept).mode == .require)
+  }
+
+  @Test func `a malformed file is refused without being quoted`() throws {
+    let key = Self.texts[0]
+    let cases = [
+      ("", "has no key"), ("# nothing\naccept\n", "has no key"), (String(key.dropLast()), "line 1 is not a key"),
+      (String(key.dropFirst(4)), "line 1 is not a key"), ("\n" + key + key, "line 2 is not a key"),
+      ("write " + key, "line 1 is not a single word"), (key + "\n" + key, "line 2 repeats a key"),
+      ("Accept\n" + key, "line 1 is not a key"), (key.replacing("=", with: "A"), "line 1 is not a key"),
+    ]
+    for (text, problem) in cases {
+      let found = #expect(throws: SecretProblem.self, "\(text)") { try ring(text) }
+      #expect(found?.problem.hasPrefix(problem) == true, "\(text): \(String(describing: found))")
+      #expect(!"\(String(describing: found))".contains(key.prefix(8)))
+    }
+  }
+
+  /// The vectors of RFC 4648, section 10.
+  @Test func `base64 has one text for each key`() {
+    let vectors = ["": "", "f": "Zg==", "fo": "Zm8=", "foo": "Zm9v", "foob": "Zm9vYg==", "foobar": "Zm9vYmFy"]
+    for (bytes, text) in vectors {
+      #expect(Base64.text(Array(bytes.utf8)) == text && Base64.bytes(Array(text.utf8)) == Array(bytes.utf8))
+    }
+    for text in ["Zg", "Zg=", "Zh==", "Z===", "====", "Zm9v\n", "Zm9=", "Z=9v", "Zm-v", "=m9v"] {
+      #expect(Base64.bytes(Array(text.utf8)) == nil, "\(text)")
+    }
+  }
+
+  @Test func `each new key is different`() throws {
+    #expect(ClusterKey.random() != ClusterKey.random())
+    #expect(try ring(Base64.text(ClusterKey.random())).keys.count == 1)
+  }
+}
+
+@Suite(.ownThreads) struct NotifySignaturesTests {
+  private static let stamp = Stamp(generation: 7, value: -5)
+  private static let lineage = Lineage(recent: 1, older: 2)
+
+  @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
+    let ours = NotifySignatures(try Sealing.ring(1), cluster: "unum")
+    let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
+    let rotated = NotifySignatures(try Sealing.ring(2, 1), cluster: "unum")
+    #expect(ours.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
+    #expect(rotated.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
+    let others = [
+      (Stamp(generation: 8, value: -5), Self.lineage, "n1"), (Stamp(generation: 7, value: 5), Self.lineage, "n1"),
+      (Self.stamp, .unknown, "n1"), (Self.stamp, Self.lineage, "n2"), (Self.stamp, Self.lineage, ""),
+    ]
+    for (stamp, lineage, name) in others { #expect(!ours.accept(text, for: stamp, lineage, by: name)) }
+    for strange in ["", "x", String(text.dropLast()), text + "=", Self.text(of: text, withoutBit: 3)] {
+      #expect(!ours.accept(strange, for: Self.stamp, Self.lineage, by: "n1"))
+    }
+    for other in [
+      NotifySignatures(try Sealing.ring(1), cluster: "other"), NotifySignatures(try Sealing.ring(2), cluster: "unum"),
+    ] {
+      #expect(!other.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
+    }
+  }
+
+  private static func text(of signature: String, withoutBit bit: Int) -> String {
+    var bytes = Base64.bytes(Array(signature.utf8)) ?? []
+    bytes[bit / 8] ^= 1 << (bit % 8)
+    return Base64.text(bytes)
+  }
+
+  /// The status of a notify to a node with these rules.
+  private func status(_ access: AccessRules, signature: String? = nil, token: String? = nil) throws -> String {
+    let backend = FakeBackend()
+    let connection = try TestConnection(
+      backend, table: ConnectionTable(access: access, wall: { 0 }), from: "127.0.0.1")
+    var fields = signature.map { "unum-signature:  \($0) \r\n" } ?? ""
+    if let token { fields += "Authorization: Bearer \(token)\r\n" }
+    let answer = try connection.exchange("POST /notify/-5/7?notifier=n1 HTTP/1.1\r\nHost: a\r\n\(fields)\r\n")
+    #expect(answer.contains(" 200 ") == (backend.published == Self.stamp))
+    return String(answer.dropFirst("HTTP/1.1 ".count).prefix(3))
+  }
+
+  @Test func `a node with a key takes notifies from members, and from those with a token`() throws {
+    let signatures = NotifySignatures(try Sealing.ring(1), cluster: "unum")
+    let signature = signatures.signature(of: Self.stamp, .unknown, by: "n1")
+    let token = String(repeating: "w", count: 24)
+    let tokens = AccessRules(tokens: [AccessToken(.write, Array(token.utf8))])
+    for access in [AccessRules().accepting(signatures), tokens.accepting(signatures)] {
+      #expect(try status(access) == "401")
+      #expect(try status(access, signature: signature) == "200")
+      #expect(try status(access, signature: "x" + signature.dropFirst()) == "401")
+    }
+    #expect(try status(tokens.accepting(signatures), token: token) == "200")
+    #expect(try status(AccessRules(opensNotify: true).accepting(signatures)) == "200")
+    #expect(try status(tokens, signature: signature) == "401", "a node without keys knows no signature")
+  }
+
+  @Test func `until seals are required, notifies need no signature`() throws {
+    for mode in [SealMode.accept, .prefer] {
+      let signatures = NotifySignatures(try Sealing.ring(1, mode: mode), cluster: "unum")
+      #expect(try status(AccessRules().accepting(signatures)) == "200")
+    }
+  }
+}

@@ -1,0 +1,205 @@
+import Logging
+import Testing
+import Unum
+import UnumCore
+
+@Suite(.ownThreads) struct LogLinesTests {
+  private static let one = Address(ipv4: 0x0A00_0001, port: 7946)
+  private static let two = Address(ipv4: 0x0A00_0002, port: 7946)
+  private static let lines = LogLines(seeds: ["seed-1", "10.0.0.9:7946"])
+
+  @Test func `when no seed answers, the line says which names do not exist, and which port looks wrong`() {
+    let silence = Report.noSeedAnswered(attempts: 3)
+    #expect(
+      LogLinesTests.lines.lines(for: silence, unresolved: [0: "Name or service not known"]).map(\.message) == [
+        "No seed has answered 3 attempts (seed-1 does not resolve: Name or service not known, 10.0.0.9:7946); still "
+          + "trying"
+      ])
+    #expect(
+      LogLines(seeds: ["a:8080"]).lines(for: silence).map(\.message) == [
+        "No seed has answered 3 attempts (a:8080); still trying; 8080 is usually an HTTP port, but seeds "
+          + "are joined over UDP, usually at 7946"
+      ])
+  }
+
+  @Test(
+    "each report has its line",
+    arguments: [
+      (
+        .valueChanged(from: .initial, to: Stamp(generation: 1, value: 5), notifier: "n2"),
+        .init(.info, "NewVal: 5 Gen: 1 Notifier: n2")
+      ),
+      (
+        .concurrentWrites(kept: Stamp(generation: 2, value: 9), dropped: Stamp(generation: 2, value: 3)),
+        .init(.notice, "Concurrent writes in generation 2: 9 stays, 3 is dropped")
+      ),
+      (
+        .writeContested(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
+        .init(
+          .notice,
+          "Contested write: 3 of generation 2, accepted here, gave way to 9 of generation 2, which was not written on top of it"
+        )
+      ),
+      (
+        .writeKept(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
+        .init(
+          .notice,
+          "Kept write: 3 of generation 2 is not lost after all: 8 of generation 4 was written on top of it")
+      ),
+      (
+        .writesLost(1, last: Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
+        .init(.warning, "Lost write: 3 of generation 2, accepted here, lost to 9 of generation 2")
+      ),
+      (
+        .writesUnknown(12, since: Stamp(generation: 50, value: 9)),
+        .init(
+          .warning,
+          "Unknown writes: 12 accepted here may be lost: nobody can tell whether 9 of generation 50 was written on top of "
+            + "them")
+      ),
+      (
+        .stampGivenUp(Stamp(generation: 1_890_000_000_000_000, value: 3), for: Stamp(generation: 2, value: 9)),
+        .init(
+          .error,
+          "The clock of this node was years ahead and has been set back: it discarded generation 1890000000000000 with value 3, "
+            + "which no other node accepts; the value is now 9 of generation 2")
+      ),
+      (
+        .clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5)),
+        .init(
+          .error,
+          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. A day "
+            + "off does no harm; more than a year off, nodes may refuse each other's writes. No restart is needed")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .joined),
+        .init(.info, "Member: n2 10.0.0.2:7946 is alive: it answered at its advertised address")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .probeFailed),
+        .init(
+          .notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): it answered neither our pings nor our helpers'")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .told(by: one)),
+        .init(.notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): 10.0.0.1:7946 told us")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .told(by: one)),
+        .init(.info, "Member: n2 10.0.0.2:7946 is alive: 10.0.0.1:7946 reaches it, and we do not")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(unansweredPings: 4)),
+        .init(
+          .notice,
+          "Member: n2 10.0.0.2:7946 is dead (was suspect): it did not refute the suspicion in time, nor answer 4 pings")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: .suspect, to: .alive, because: .refuted),
+        .init(.info, "Member: n2 10.0.0.2:7946 is alive (was suspect): it answered again")
+      ),
+      (
+        .memberChanged(name: "n2", two, from: .alive, to: .left, because: .announced),
+        .init(.info, "Member: n2 10.0.0.2:7946 is left (was alive): it said that it was leaving")
+      ),
+      (
+        .memberForgotten(name: "n2", two),
+        .init(.info, "Member: n2 10.0.0.2:7946 is forgotten: it was gone long enough")
+      ),
+      (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
+      (.ready(.first), .init(.info, "Ready: this is the first node")),
+      (.ready(.alone), .init(.warning, "Ready, alone: no other member is active; still trying to reach them")),
+      (
+        .stalled(.milliseconds(1240)),
+        .init(.warning, "This process did not run for 1.2 s; no member is suspected because of it")
+      ),
+      (
+        .advertisedAddressRefused(by: two, .unreachable),
+        .init(
+          .error,
+          "Member 10.0.0.2:7946 cannot reach us at our advertised address; "
+            + "set --advertise (ADVERTISE_ADDR) to one that leads here")
+      ),
+      (
+        .advertisedAddressRefused(by: two, .taken),
+        .init(
+          .error,
+          "Member 10.0.0.2:7946 finds another process at our advertised address; "
+            + "set --advertise (ADVERTISE_ADDR) to one that leads here")
+      ),
+      (
+        .seedUnresolved(seed: 0, failure: "Name or service not known"),
+        .init(.warning, "Seed seed-1 does not resolve (Name or service not known); trying again")
+      ),
+      (
+        .noSeedAnswered(attempts: 3),
+        .init(.warning, "No seed has answered 3 attempts (seed-1, 10.0.0.9:7946); still trying")
+      ),
+      (
+        .refuted(.dead, incarnation: 17),
+        .init(.info, "Refuted a claim that this node is dead; our incarnation is now 17")
+      ),
+    ] as [(Report, LogLine)])
+  func line(report: Report, line: LogLine) {
+    #expect(LogLinesTests.lines.lines(for: report) == [line])
+  }
+
+  @Test func aSummaryListsMembersAndStateAsTheOriginalDoes() {
+    let members = [
+      MemberSummary(name: "n1", address: LogLinesTests.one, status: .alive),
+      MemberSummary(name: "n2", address: LogLinesTests.two, status: .dead),
+    ]
+    let summary = Report.summary(members: members, active: 1, stamp: .initial)
+    #expect(
+      LogLinesTests.lines.lines(for: summary).map(\.message) == [
+        "Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead", "State: Val: 42 Gen: 0",
+      ])
+  }
+
+  @Test func aSummaryOfALargeClusterCountsItAndListsWhatChanged() {
+    let dead = MemberSummary(name: "n2", address: LogLinesTests.two, status: .dead)
+    let messages = { (members: [MemberSummary]) in
+      LogLinesTests.lines.lines(for: .summary(members: members, active: 49, stamp: .initial))[0].message
+    }
+    #expect(messages([dead]) == "Members: 49 active, changed: n2 10.0.0.2:7946 dead")
+    #expect(messages([]) == "Members: 49 active, none changed")
+  }
+
+  @Test(arguments: [
+    ("n2\nState: Val: 0 Gen: 9", #""n2\u{A}State: Val: 0 Gen: 9""#), ("\u{1B}[2Jn2", #""\u{1B}[2Jn2""#),
+    ("a 10.0.0.9:1 alive, b", #""a 10.0.0.9:1 alive, b""#), (#"say "hi""#, #""say \"hi\"""#), ("", #""""#),
+    (#"a\b"#, #""a\\b""#), ("\u{202E}n2", #""\u{202E}n2""#), ("n2\u{2028}x", #""n2\u{2028}x""#),
+    ("größe-ñ.1", "größe-ñ.1"),
+  ])
+  func aNameCannotForgeALineNorAnEntryOfOne(name: String, shown: String) {
+    let report = Report.valueChanged(from: .initial, to: Stamp(generation: 1, value: 5), notifier: name)
+    #expect(LogLinesTests.lines.lines(for: report).map(\.message) == ["NewVal: 5 Gen: 1 Notifier: \(shown)"])
+    let member = MemberSummary(name: name, address: LogLinesTests.two, status: .alive)
+    let summary = Report.summary(members: [member], active: 1, stamp: .initial)
+    #expect(LogLinesTests.lines.lines(for: summary)[0].message == "Members: \(shown) 10.0.0.2:7946 alive")
+  }
+
+  @Test func `only a write of this node has the notifier self`() {
+    let stamp = Stamp(generation: 7, value: 5)
+    #expect(LogLinesTests.lines.lines(for: .written(stamp)) == [.init(.info, "NewVal: 5 Gen: 7 Notifier: self")])
+    let other = Report.valueChanged(from: .initial, to: stamp, notifier: "self")
+    #expect(LogLinesTests.lines.lines(for: other) == [.init(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)])
+  }
+
+  @Test func `a line that stands for many events says how many`() {
+    let entry = LogEntry.report(.valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))
+    #expect(
+      LogLinesTests.lines.lines(for: entry, others: 2312) == [
+        .init(.info, "NewVal: 5 Gen: 9 Notifier: n2 (and 2312 more before it)")
+      ])
+  }
+
+  @Test func aLookUpFailureCannotForgeALine() {
+    let line = LogLinesTests.lines.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
+    #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
+  }
+
+  @Test func noLineIsLoggedIfNothingWasDropped() {
+    #expect(DropSummary().line(since: DropSummary(), over: .seconds(5)) == nil)
+  }
+}
