@@ -47,7 +47,7 @@ let package = Package(
   name: "unum",
   // Only macOS has versions to name. This one has `Span`; nobody has tried Unum there yet.
   platforms: [.macOS("26.0")],
-  products: [.executable(name: "unum", targets: ["UnumCLI"])],
+  products: [.executable(name: "unum", targets: ["UnumCLI"]), .library(name: "UnumClient", targets: ["UnumClient"])],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
@@ -91,10 +91,26 @@ let package = Package(
       ],
       swiftSettings: strict
     ),
+    .target(
+      name: "UnumClient",
+      dependencies: [
+        "UnumCore",
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
+        .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
+        .product(name: "NIOCore", package: "swift-nio"),
+        .product(name: "NIOHTTP1", package: "swift-nio"),
+        .product(name: "NIOPosix", package: "swift-nio"),
+        .product(name: "SystemPackage", package: "swift-system"),
+      ],
+      swiftSettings: strict
+    ),
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
         "Unum",
+        "UnumClient",
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
+        .product(name: "SystemPackage", package: "swift-system"),
         "UnumCore",
         "UnumSimulation",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -130,9 +146,19 @@ let package = Package(
       swiftSettings: strict
     ),
     .testTarget(
+      name: "UnumClientTests",
+      dependencies: [
+        "UnumClient", "UnumCore",
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
+        .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
+        .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
+      ],
+      swiftSettings: strict
+    ),
+    .testTarget(
       name: "UnumCLITests",
       dependencies: [
-        "UnumCLI", "Unum", "UnumCore", "UnumSimulation",
+        "UnumCLI", "Unum", "UnumClient", "UnumCore", "UnumSimulation",
         .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
         .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
       ],

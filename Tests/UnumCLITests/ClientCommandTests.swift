@@ -3,14 +3,13 @@
 import Foundation
 import Testing
 
-@testable import UnumCLI
-
 @Suite(.ownThreads) struct ClientCommandTests {
   private func run(_ arguments: String...) async throws -> Outcome { try await Running.run(arguments) }
 
   @Test func `a value is written on one node and read on another, and a session never goes back`() async throws {
     let one = try await RunningNode("one")
-    let two = try await RunningNode("two", cluster: "another one, which is behind")
+    // It has the cluster's name, but the two never meet.
+    let two = try await RunningNode("two")
     let session = FileManager.default.temporaryDirectory.appendingPathComponent("session-\(UUID().uuidString)").path
     defer { try? FileManager.default.removeItem(atPath: session) }
     #expect(try await run("set", "-5", one.http, "--session", session).standardOutput == "-5\n")
@@ -22,8 +21,14 @@ import Testing
     #expect(lonely.status == 1 && lonely.standardError.hasPrefix("unum: The value is written here, as generation 2"))
     #expect(
       try await run("get", two.http, "--session", session, "--json").standardOutput
-        == "{\"value\":6,\"generation\":2,\"text\":\"6\"}\n")
+        == "{\"generation\":2,\"text\":\"6\",\"value\":6}\n")
     #expect(try await run("members", one.http).standardOutput.contains("this node"))
+    let other = try await RunningNode("other", cluster: "another")
+    for command in [["get"], ["set", "7"], ["watch"]] {
+      let outcome = try await Running.run(command + [other.http, "--session", session])
+      #expect(outcome.status == 1 && outcome.standardError.contains("one file for each cluster"), "\(outcome)")
+    }
+    #expect(try await other.get("/get") == "42")
   }
 
   @Test func `the next node is asked when one does not answer, and the status says how it ended`() async throws {
@@ -34,11 +39,12 @@ import Testing
     let nobody = try await run("get", silent)
     #expect(nobody.status == 2 && nobody.complaints.count == 1 && nobody.standardError.contains("no node answered"))
     #expect(try await run("watch", silent).status == 2)
-    for wrong in [["set", "x"], ["set"], ["get", "a b"], ["set", "5", "--wait", "a&b"]] {
+    for wrong in [
+      ["set", "x"], ["set"], ["get", "a b"], ["set", "5", "--wait", "most"], ["trace", "--last", "soon"],
+    ] {
       let outcome = try await Running.run(wrong)
       #expect(outcome.status == 64 && outcome.complaints.count == 1, "\(wrong): \(outcome.standardError)")
     }
-    #expect(try await run("set", "5", node.http, "--wait", "most").status == 1)
   }
 
   @Test func `changes are shown as they come, and a session remembers them`() async throws {
@@ -51,13 +57,13 @@ import Testing
     _ = try await eventually("the member") {
       members.standardOutput == "\"one two\" \(node.gossip) alive\n" ? true : nil
     }
-    _ = try await eventually("the first value") { watch.standardOutput.hasPrefix("{\"value\":42,") ? true : nil }
+    _ = try await eventually("the first value") { watch.standardOutput.hasSuffix("\"value\":42}\n") ? true : nil }
     _ = try await node.get("/set/5")
     _ = try await eventually("the next value") {
-      watch.standardOutput.split(separator: "\n").last?.hasPrefix("{\"value\":5,") == true ? true : nil
+      watch.standardOutput.split(separator: "\n").last?.hasSuffix("\"value\":5}") == true ? true : nil
     }
     _ = try await eventually("the session") {
-      (try? String(contentsOfFile: session, encoding: .utf8)) == "1.5\n" ? true : nil
+      (try? String(contentsOfFile: session, encoding: .utf8))?.contains("\"value\":5}") == true ? true : nil
     }
   }
 
@@ -71,8 +77,8 @@ import Testing
     let documented = try await run("trace", node.http, "--about", "n3", "--last", "4s")
     #expect(documented.status == 0 && documented.standardOutput.hasSuffix("the node's own state.\n"), "\(documented)")
     let about = try await run("trace", node.http, "--about", "n3", "--last", "600s", "--json")
-    #expect(about.standardOutput.hasPrefix("{\"events\":") && about.standardOutput.contains("\"exact\":true"))
-    let wrong = try await run("trace", node.http, "--last", "soon")
+    #expect(about.standardOutput.hasPrefix("{\"lines\":") && about.standardOutput.contains("\"exact\":true"))
+    let wrong = try await run("trace", node.http, "--last", "1h")
     #expect(wrong.status == 1 && wrong.standardError.hasPrefix("unum: last= is a time"))
   }
 
@@ -108,12 +114,12 @@ import Testing
 
   /// The second node is behind the first one. What it has meanwhile is older than what was shown.
   @Test func `a watcher that changes nodes does not go back`() async throws {
-    let first = try await RunningNode("first", cluster: "of the first")
-    let second = try await RunningNode("second", cluster: "of the second")
+    let first = try await RunningNode("first")
+    let second = try await RunningNode("second")
     for value in [5, 6] { _ = try await first.get("/set/\(value)") }
     _ = try await second.get("/set/7")
     let watch = try Running(["watch", first.http, second.http])
-    _ = try await eventually("the value is shown") { watch.standardOutput == "6\n" ? true : nil }
+    _ = try await eventually("the value is shown") { watch.standardOutput.hasSuffix("6\n") ? true : nil }
     first.process.send(SIGKILL)
     _ = try await eventually("the second node is watched") {
       try await second.get("/metrics")?.contains("unum_http_watchers 1\n") == true ? true : nil
@@ -121,11 +127,17 @@ import Testing
     for value in [3, 9] { _ = try await second.get("/set/\(value)") }
     _ = try await eventually("the next value is shown") { watch.standardOutput.hasSuffix("9\n") ? true : nil }
     // Generation 2 with the value 3 comes before generation 2 with the value 6.
-    #expect(watch.standardOutput == "6\n9\n")
+    #expect(watch.standardOutput.hasSuffix("6\n9\n"))
   }
 
-  @Test(arguments: [(nil, 5), ("500ms", 10), ("8s", 18), ("300s", 310)] as [(String?, Int)])
-  func `a client waits longer than the node that it asks`(timeout: String?, seconds: Int) {
-    #expect(SetCommand.longestSilence(timeout: timeout) >= .seconds(seconds))
+  @Test func `a write whose node dies before it answers is unknown`() async throws {
+    let (one, two) = (try await RunningNode("one"), try await RunningNode("two"))
+    _ = try await eventually("readiness") { try await one.get("/readyz") }
+    let set = try Running(["set", "5", one.http, two.http, "--wait", "2", "--timeout", "300s"])
+    _ = try await eventually("the write") { try await one.get("/get") == "5" ? true : nil }
+    one.process.send(SIGKILL)
+    let outcome = try await set.outcome(within: .seconds(60))
+    #expect(outcome.status == 3 && outcome.standardError.contains("unknown"), "\(outcome)")
+    #expect(try await two.get("/get") == "42")
   }
 }

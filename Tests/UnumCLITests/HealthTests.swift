@@ -26,21 +26,6 @@ import UnumCore
     }
   }
 
-  @Test(arguments: [
-    ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nready: it is\n", true, "ready: it is"),
-    ("HTTP/1.1 200 OK\r\n\r\n", true, "ready"),
-    ("HTTP/1.1 503 Service Unavailable\r\n\r\nnot ready: starting\n", false, "not ready: starting"),
-    ("HTTP/1.1 404 Not Found\r\n\r\n", false, "not ready: status 404"),
-    ("HTTP/1.1 200 OK\r\n\r\nready\u{1B}[2J\n", true, "ready\\u{1B}[2J"),
-    ("SSH-2.0-OpenSSH\r\n", false, "not ready: the answer is not HTTP: SSH-2.0-OpenSSH"),
-    ("HTTP/1.1 20", false, "not ready: status 20"),
-    ("HTTP/1.1", false, "not ready: the answer is not HTTP: HTTP/1.1"),
-    ("", false, "not ready: the answer is not HTTP: "),
-  ])
-  func theStatusDecidesAndTheBodySaysWhy(answer: String, isReady: Bool, line: String) {
-    #expect(Health.finding(from: answer) == Health.Finding(isReady: isReady, line: line))
-  }
-
   @Test func aReadyNodeIsHealthyBothByOptionAndByEnvironment() async throws {
     let node = try await RunningNode("healthy")
     _ = try await eventually("readiness") { try await node.get("/readyz") }

@@ -2,6 +2,7 @@
 
 import Foundation
 import Testing
+import UnumClient
 import UnumCore
 
 @testable import UnumCLI
@@ -75,24 +76,25 @@ import UnumCore
     """
   }
 
-  private func picture(_ members: [String]) -> ClusterPicture {
+  private func picture(_ members: [String]) throws -> ClusterPicture {
     var picture = ClusterPicture(of: "node", at: .now)
     let rest =
-      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"contested_writes":1,"lost_writes":1,"unknown_writes":1,"local_health":2"#
-    picture.take(members: "{\"members\":[\(members.joined(separator: ","))],\(rest)}", at: .now)
+      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"contested_writes":1,"lost_writes":1,"restored_writes":0,"unknown_writes":1,"local_health":2"#
+    let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)}"
+    picture.take(try JSONDecoder().decode(MemberList.self, from: Data(list.utf8)), at: .now)
     for second in 10...30 {
       let reason =
         "Member: n7 10.0.0.7:7946 is dead (was suspect): its port refuses connections, and it "
         + "did not answer 4 pings"
       let data = "{\"time\":\"2026-12-21T10:00:\(second).000Z\",\"level\":\"notice\",\"message\":\"\(reason)\"}"
-      picture.take(ServerEvent(name: "log", data: data, stamp: nil), at: .now)
+      picture.take(try JSONDecoder().decode(NodeEvent.LogLine.self, from: Data(data.utf8)))
     }
     return picture
   }
 
-  @Test func `among fifty members the unhealthy ones get a line, and the log shows its last lines`() {
+  @Test func `among fifty members the unhealthy ones get a line, and the log shows its last lines`() throws {
     let names = (1...50).map { member("n\($0)", $0, $0 == 41 ? "suspect" : "alive", $0 == 44 ? "behind" : "current") }
-    let lines = picture(names).lines(rows: 24, columns: 80, at: .now)
+    let lines = try picture(names).lines(rows: 24, columns: 80, at: .now)
     #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })
     #expect(lines[1] == "Value 5, generation 7")
     #expect(lines[2] == "49 of 50 active members hold it")
@@ -106,20 +108,20 @@ import UnumCore
     #expect(start > 0 && start <= 18 && lines[start + 1].hasSuffix("did not answer 4 pings"), "\(lines)")
   }
 
-  @Test func `whatever the size, and whatever a stranger's name, lines fit and the copy is there`() {
+  @Test func `whatever the size, and whatever a stranger's name, lines fit and the copy is there`() throws {
     let long = String(repeating: "long-", count: 12)
     let members = [member(long, 1, "alive", "current"), member("\\u001b[2J", 2, "dead", "unheard")]
     for columns in [20, 60, 80, 200] {
       for rows in [1, 5, 10, 24, 60] {
-        let lines = picture(members).lines(rows: rows, columns: columns, at: .now)
+        let lines = try picture(members).lines(rows: rows, columns: columns, at: .now)
         #expect(lines.count <= max(rows - 1, 1) && lines.allSatisfy { $0.count <= columns && !$0.contains("\u{1B}") })
         if rows >= 24, columns >= 60 { #expect(lines.contains { $0.hasSuffix("ms  current") }, "\(lines)") }
       }
     }
   }
 
-  @Test func `a node that no longer answers is out of date`() {
-    let lines = picture([]).lines(rows: 24, columns: 80, at: .now + .seconds(60))
+  @Test func `a node that no longer answers is out of date`() throws {
+    let lines = try picture([]).lines(rows: 24, columns: 80, at: .now + .seconds(60))
     #expect(lines[0].contains("OUT OF DATE: no answer for "))
   }
 }

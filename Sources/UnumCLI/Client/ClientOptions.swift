@@ -1,14 +1,23 @@
-// What `unum get`, `set`, `watch` and `members` share. They are the HTTP interface for shells.
+// What the commands that ask nodes share. They are `UnumClient` for shells.
 //
-// They do what curl cannot: they try the next node when one does not answer, and keep a session file, so that a client
-// that switches nodes never sees an older value. The user names that file. Rejected: a default session file, through
-// which a new cluster at the same address would get back the value of the old one.
+// The user names the session file. Rejected: a default one, through which a new cluster at the same address would get
+// back the value of the old one.
 
 import ArgumentParser
+import AsyncHTTPClient
+import NIOPosix
+import NIOSSL
 import Unum
+import UnumClient
 import UnumCore
 
-/// The options that all of them have.
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// The options of `get`, `set`, `watch` and `members`.
 struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON, as the node sends it.") var json = false
   @Option(
@@ -18,58 +27,139 @@ struct ClientOptions: ParsableArguments {
   private var session: String?
 
   static let statuses = """
-    Addresses are host or host:port; the next one is asked when one does not answer.
-    Default: UNUM_ADDR, else 127.0.0.1:8080. If nodes want a token, UNUM_TOKEN_FILE
-    names a file with one, as in --token-file. UNUM_SESSION stands in for --session.
+    An address is host, host:port, or an http or https URL. If a node does not answer,
+    the others are used. Default: UNUM_ADDR, else 127.0.0.1:8080. If nodes want a
+    token, UNUM_TOKEN_FILE names a file with one, as in --token-file. For https with
+    a private CA, UNUM_CA_FILE names its certificate (PEM). UNUM_SESSION stands in
+    for --session.
 
-    The exit status is 0 on success, 1 if a node refuses, and 2 if no node answers.
+    The exit status is 0 on success, 1 if a node refuses or is not ready, and 2 if no
+    node answers.
     """
 
-  private var sessionFile: SessionFile? {
-    guard let path = session ?? CurrentProcess.variable("UNUM_SESSION"), !path.isEmpty else { return nil }
-    return SessionFile(path: path)
+  var sessionFile: SessionFile? {
+    (session ?? CurrentProcess.variable("UNUM_SESSION")).flatMap { $0.isEmpty ? nil : SessionFile(path: $0) }
   }
 
-  /// The stamp in the session file; nil without one. If the session file cannot be used, this fails before a node is
-  /// asked.
-  func seen() throws -> Stamp? { try sessionFile?.merge(nil) }
-
-  /// The path, with these parameters and the session's stamp.
-  func target(_ path: String, _ parameters: [String] = []) throws -> String {
-    let all = parameters + (try seen().map { ["seen=\($0.text)"] } ?? []) + (json ? ["format=json"] : [])
-    return all.isEmpty ? path : path + "?" + all.joined(separator: "&")
-  }
-
-  /// Keeps a stamp, unless the session has a greater one.
-  func keep(_ stamp: Stamp?) throws { if let stamp { try sessionFile?.merge(stamp) } }
-
-  /// Sends the request, prints the answer, and exits with the right status.
-  func run(_ client: NodeClient, _ method: String, _ target: String, within time: Duration = .seconds(5)) async throws {
-    let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
-      try await client.ask(method, target, within: time)
+  /// Runs a command with a client that continues the session. If the file cannot be used, no node is asked.
+  func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {
+    let session = try sessionFile?.merge(nil)
+    try await ClusterClient.run(addresses, session: session, json: json) { client in
+      do {
+        try await command(client)
+      } catch ClientError.refused(let refusal) where refusal.reason == "other_cluster" && !json {
+        throw sessionFile.flatMap { file in session.map { file.belongs(to: $0.cluster) } }
+          ?? ClientError.refused(refusal)
+      }
     }
-    // Even if too few members hold the write, it is written.
+  }
+
+  /// The value, or with `--json` all that the node said about it.
+  func line(_ stamp: Stamp, _ answer: some Encodable) throws -> String { json ? try answer.json() : "\(stamp.value)" }
+}
+
+extension Encodable {
+  /// JSON as a node writes it.
+  func json() throws -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    return String(decoding: try encoder.encode(self), as: UTF8.self)
+  }
+}
+
+extension ClusterClient {
+  /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
+  /// - Parameter given: the addresses as typed; if there are none, `UNUM_ADDR`, or else this machine.
+  static func run(
+    _ given: [String], session: Session? = nil, json: Bool = false, _ command: (ClusterClient) async throws -> Void
+  ) async throws {
+    let variable = CurrentProcess.variable("UNUM_ADDR") ?? ""
+    let listed = (given.isEmpty ? [variable] : given).flatMap { $0.split(separator: ",") }.map(String.init)
+    let addresses = listed.isEmpty ? ["127.0.0.1"] : listed
     do {
-      try keep(head.stamp)
-    } catch {
-      if method == "POST" { Terminal.complain("the value is written, but the session does not know it") }
-      throw error
-    }
-    let text = body.hasSuffix("\n") ? String(body.dropLast()) : body
-    guard head.status == 200 else {
-      if json { Terminal.say(text) } else { Terminal.complain(text) }
-      throw ExitCode(1)
-    }
-    try Terminal.answer(text)
-  }
-
-  /// Runs the request. If no node answers, says so and exits.
-  static func orEnd<Result>(_ ask: () async throws(ClientFailure) -> Result) async throws -> Result {
-    do {
-      return try await ask()
-    } catch {
+      try await command(try configured(addresses, session: session))
+    } catch ClientError.invalid(let problem) {
+      throw ConfigurationError(
+        given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: problem,
+        remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
+    } catch let error as ClientError {
+      if json, let refusal = error.refusal { Terminal.say(refusal.body) } else { Terminal.complain(error.advice) }
+      throw ExitCode(error.status)
+    } catch let error as NodeFailure {
       Terminal.complain(error.description)
       throw ExitCode(2)
+    } catch let error as TooFewFiles {
+      Terminal.complain("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
+      throw ExitCode(2)
+    } catch let error as SessionFile.Mismatch {
+      Terminal.complain(error.description)
+      throw ExitCode(1)
     }
+  }
+
+  /// A client with the token and the certificates that the environment names.
+  static func configured(_ addresses: [String], session: Session? = nil) throws -> ClusterClient {
+    try ClusterClient(addresses: addresses, token: token(), session: session, httpClient: HTTPClient.ofProcess.get())
+  }
+
+  /// The token with the widest scope, from a file in the same format as a node's; nil if no file is named.
+  private static func token() throws(ConfigurationError) -> String? {
+    guard let path = CurrentProcess.variable("UNUM_TOKEN_FILE"), !path.isEmpty else { return nil }
+    let file = SecretFile(kind: .tokens, given: "UNUM_TOKEN_FILE=\(path)", path: path)
+    let tokens = try file.read { text throws(SecretProblem) in try TokenFile.tokens(in: text) }
+    let best = AccessScope.allCases.reversed().lazy.compactMap { scope in tokens.first { $0.scope == scope } }.first
+    return best.map { String(decoding: $0.bytes, as: UTF8.self) }
+  }
+}
+
+extension HTTPClient {
+  /// The process's one client. It is never shut down: the end of the process does that more quickly.
+  static let ofProcess = Result {
+    try System.prepareToAsk()
+    var configuration = Configuration()
+    configuration.connectionPool.retryConnectionEstablishment = false
+    if let path = CurrentProcess.variable("UNUM_CA_FILE"), !path.isEmpty {
+      guard let certificates = try? NIOSSLCertificate.fromPEMFile(path) else {
+        throw ConfigurationError(
+          given: "UNUM_CA_FILE=\(path)", problem: "no certificate can be read from it",
+          remedy: "name a file in PEM format")
+      }
+      configuration.tlsConfiguration = .makeClientConfiguration()
+      configuration.tlsConfiguration?.trustRoots = .certificates(certificates)
+    }
+    // Not NIO's shared loops: there is one for each processor, and each takes three of the files that may be open.
+    return HTTPClient(eventLoopGroup: MultiThreadedEventLoopGroup(numberOfThreads: 1), configuration: configuration)
+  }
+}
+
+extension ClientError {
+  fileprivate var status: Int32 {
+    switch self {
+    case .unavailable(let failures): failures.contains(where: \.isFromNode) ? 1 : 2
+    case .unknown: 3
+    case .invalid, .refused, .unconfirmed, .cancelled: 1
+    }
+  }
+
+  fileprivate var advice: String { status == 2 ? "\(self); name others, or set UNUM_ADDR" : description }
+
+  /// The last error that a node sent.
+  fileprivate var refusal: Refusal? {
+    switch self {
+    case .refused(let refusal), .unconfirmed(_, let refusal): refusal
+    case .unknown(let failure): failure.refusal
+    case .unavailable(let failures): failures.compactMap(\.refusal).last
+    case .invalid, .cancelled: nil
+    }
+  }
+}
+
+extension Quantity {
+  /// The time of an option that goes to a node, which reads a bare number as seconds.
+  static func time(_ flag: String, _ text: String) throws(ConfigurationError) -> Duration {
+    guard let time = time(text) ?? time(text + "s") else {
+      throw ConfigurationError(given: "\(flag) \(text)", problem: "not a time", remedy: "give one such as 500ms or 30s")
+    }
+    return time
   }
 }

@@ -5,37 +5,11 @@
 // /members, cut at the edge, which loses the very columns that change.
 
 import Unum
+import UnumClient
 import UnumCore
 
 /// What `unum top` shows.
 struct ClusterPicture: Sendable {
-  /// A member, as events and `/members` describe it.
-  private struct Row {
-    var address: String
-    var status: String
-    var copy: String
-    var roundTrip: Double?
-    /// The cells of its line.
-    var cells: [String]
-
-    init?(_ data: String) {
-      func text(_ name: String) -> String? { JSONText.string(name, in: data) }
-      guard let address = text("address"), let status = text("status") else { return nil }
-      (self.address, self.status) = (address, status)
-      copy = data.contains("\"self\":true") ? "this node" : text("convergence") ?? "-"
-      roundTrip = JSONText.number("rtt_ms", in: data)
-      cells = [
-        text("name").map { ForeignText.name($0) } ?? "-", address, status, text("text") ?? "-",
-        JSONText.number("generation", in: data).map(Figures.whole) ?? "-", roundTrip.map(Figures.inMilliseconds) ?? "-",
-        copy,
-      ]
-    }
-
-    /// Whether it counts among the members that may hold the value.
-    var isActive: Bool { status == "alive" || status == "suspect" }
-    var isNoteworthy: Bool { status != "alive" || copy == "behind" }
-  }
-
   private static let titles = ["NAME", "ADDRESS", "STATUS", "VALUE", "GENERATION", "RTT", "COPY"]
   /// The columns that a narrow terminal drops, in this order. The rest show a member's health.
   private static let dispensable = ["GENERATION", "ADDRESS", "VALUE"]
@@ -46,7 +20,7 @@ struct ClusterPicture: Sendable {
   let node: String
   private var figures = Figures()
   private var stamp: Stamp?
-  private var members: [Row] = []
+  private var members: [MemberList.Member] = []
   /// The log's last lines, newest first.
   private var log: [(time: String, message: String)] = []
   /// When the last value came.
@@ -64,44 +38,23 @@ struct ClusterPicture: Sendable {
   }
 
   /// Takes an event of `/watch?members&log`.
-  mutating func take(_ event: ServerEvent, at now: ContinuousClock.Instant) {
+  mutating func take(_ event: NodeEvent, at now: ContinuousClock.Instant) {
     answered = now
-    switch event.name {
-    case "value": take(event.stamp, at: now)
-    case "member":
-      guard let row = Row(event.data) else { return }
-      let place = members.firstIndex { $0.address == row.address }
-      if row.status == "forgotten" {
-        if let place { members.remove(at: place) }
-      } else if let place {
-        members[place] = row
-      } else {
-        members.append(row)
-      }
-    case "log":
-      guard let time = JSONText.string("time", in: event.data), let text = JSONText.string("message", in: event.data)
-      else {
-        return
-      }
-      log = [(String(time.dropFirst(11).prefix(8)), text)] + log.prefix(99)
-    default: break
-    }
+    take(event.stamp, at: now)
+    if let line = event.logLine { take(line) }
+    guard let member = event.member else { return }
+    let place = members.firstIndex { $0.address == member.address }.map { $0..<$0 + 1 }
+    members.replaceSubrange(place ?? members.count..<members.count, with: member.status == .forgotten ? [] : [member])
   }
 
-  /// Takes the answer to `/members?format=json`.
-  mutating func take(members text: String, at now: ContinuousClock.Instant) {
-    // Quotes inside a member's strings are escaped, so these delimiters cannot occur there.
-    guard let end = text.firstRange(of: "],\"stamp\":") else { return }
-    let rest = String(text[end.upperBound...])
-    answered = now
-    take(
-      JSONText.string("text", in: rest).flatMap { Int64($0) }.flatMap { value in
-        JSONText.number("generation", in: rest).flatMap { UInt64(exactly: $0) }.map {
-          Stamp(generation: $0, value: value)
-        }
-      }, at: now)
-    members = text[..<end.lowerBound].split(separator: "{\"name\":").dropFirst().compactMap { Row("{\"name\":" + $0) }
-    figures.take(members: rest, roundTrips: members.filter(\.isActive).compactMap(\.roundTrip))
+  mutating func take(_ line: NodeEvent.LogLine) {
+    log = [(String(line.time.dropFirst(11).prefix(8)), line.message)] + log.prefix(99)
+  }
+
+  mutating func take(_ list: MemberList, at now: ContinuousClock.Instant) {
+    (answered, members) = (now, list.members)
+    take(list.stamp, at: now)
+    figures.take(list)
   }
 
   /// Takes the answer to `/metrics`.
@@ -154,7 +107,7 @@ struct ClusterPicture: Sendable {
   }
 
   private var active: Int { members.count { $0.isActive } }
-  private var holders: Int { members.count { $0.isActive && ($0.copy == "current" || $0.copy == "this node") } }
+  private var holders: Int { members.count { $0.isActive && ($0.convergence == .current || $0.isSelf) } }
 
   private var holdersLine: String {
     guard active > 1 else { return "No other active member is known" }
@@ -205,5 +158,18 @@ struct ClusterPicture: Sendable {
       }
     }
     return lines + [line]
+  }
+}
+
+extension MemberList.Member {
+  fileprivate var isNoteworthy: Bool { status != .alive || convergence == .behind }
+
+  /// The cells of its line.
+  fileprivate var cells: [String] {
+    [
+      name.map { ForeignText.name($0) } ?? "-", address, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
+      stamp.map { "\($0.generation)" } ?? "-", roundTrip.map(Figures.inMilliseconds) ?? "-",
+      isSelf ? "this node" : convergence?.rawValue ?? "-",
+    ]
   }
 }

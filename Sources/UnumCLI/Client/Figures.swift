@@ -1,6 +1,6 @@
 // A node's own figures, as the page shows them: how well it hears the others, and how much it sends.
 
-import UnumCore
+import UnumClient
 
 /// What `/members` and `/metrics` say about the node that answers.
 struct Figures: Sendable {
@@ -16,20 +16,18 @@ struct Figures: Sendable {
   /// The samples of the last minute, one every five seconds.
   private var samples: [Sample] = []
   private static let kept = 13
-  private var roundTrips: [Double] = []
-  private var health = 0.0
-  private var writes = 0.0
+  private var roundTrips: [Duration] = []
+  private var health = 0
+  private var writes: UInt64 = 0
   /// How many writes are lost; a range if some are in doubt.
   private var lost = "0"
 
-  /// - Parameter rest: what follows the members in the answer.
-  mutating func take(members rest: String, roundTrips: [Double]) {
-    func number(_ name: String) -> Double { JSONText.number(name, in: rest) ?? 0 }
-    self.roundTrips = roundTrips.sorted()
-    (health, writes) = (number("local_health"), number("sets"))
-    let least = max(number("lost_writes") - number("restored_writes"), 0)
-    let most = least + number("contested_writes") + number("unknown_writes")
-    lost = Figures.whole(least) + (most > least ? " to \(Figures.whole(most))" : "")
+  mutating func take(_ list: MemberList) {
+    roundTrips = list.members.filter(\.isActive).compactMap(\.roundTrip).sorted()
+    (health, writes) = (list.localHealth, list.sets)
+    let least = list.lostWrites - min(list.restoredWrites, list.lostWrites)
+    let most = least &+ list.contestedWrites &+ list.unknownWrites
+    lost = most > least ? "\(least) to \(most)" : "\(least)"
   }
 
   mutating func take(metrics text: String, at now: ContinuousClock.Instant) {
@@ -53,9 +51,9 @@ struct Figures: Sendable {
         "\(Figures.inMilliseconds(roundTrips[roundTrips.count / 2])), longest \(Figures.inMilliseconds(longest))"
       } ?? "-"
     return [
-      Figures.line("Round trips", trips, "Local health", "\(Figures.whole(health)) (0 is healthy)"),
+      Figures.line("Round trips", trips, "Local health", "\(health) (0 is healthy)"),
       Figures.line(
-        "Pings unanswered", unanswered, "Writes here", "\(Figures.whole(writes)), \(lost) lost"
+        "Pings unanswered", unanswered, "Writes here", "\(writes), \(lost) lost"
       ),
       Figures.line("Datagrams a second", rates, "", ""),
     ]
@@ -80,21 +78,22 @@ struct Figures: Sendable {
   private var rates: String {
     guard samples.count > 1, let last = samples.last else { return "-" }
     let before = samples[samples.count - 2]
-    let seconds = Double((last.time - before.time).microseconds) / 1_000_000
+    let seconds = (last.time - before.time) / .seconds(1)
     guard seconds > 0 else { return "-" }
     return "\(Figures.tenths((last.sent - before.sent) / seconds)) sent, "
       + "\(Figures.tenths((last.received - before.received) / seconds)) received"
   }
 
   /// `0.4 ms`, `120 ms`.
-  static func inMilliseconds(_ time: Double) -> String { "\(time < 10 ? tenths(time) : whole(time)) ms" }
+  static func inMilliseconds(_ time: Duration) -> String {
+    let count = time / .milliseconds(1)
+    return count < 10 ? "\(tenths(count)) ms" : "\(rounded(count)) ms"
+  }
 
   static func tenths(_ number: Double) -> String {
     let tenths = rounded(number * 10)
     return "\(tenths / 10).\(tenths % 10)"
   }
-
-  static func whole(_ number: Double) -> String { "\(rounded(number))" }
 
   /// None of these figures is negative.
   private static func rounded(_ number: Double) -> UInt64 { UInt64(exactly: number.rounded()) ?? 0 }

@@ -1,6 +1,7 @@
 // `unum get`: a read from a shell.
 
 import ArgumentParser
+import UnumClient
 
 /// Prints the value.
 struct GetCommand: AsyncParsableCommand {
@@ -12,7 +13,10 @@ struct GetCommand: AsyncParsableCommand {
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
-    let client = try NodeClient(addresses)
-    try await options.run(client, "GET", try options.target("/get"))
+    try await options.withClient(addresses) { client in
+      let stamp = try await client.get()
+      try options.sessionFile?.merge(client.session)
+      try Terminal.answer(try options.line(stamp, stamp))
+    }
   }
 }

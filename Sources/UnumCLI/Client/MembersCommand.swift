@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Unum
+import UnumClient
 
 /// Prints the members.
 struct MembersCommand: AsyncParsableCommand {
@@ -15,20 +16,32 @@ struct MembersCommand: AsyncParsableCommand {
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
-    let client = try NodeClient(addresses)
-    guard watch else {
-      return try await options.run(client, "GET", options.json ? "/members?format=json" : "/members")
-    }
-    try await Follower(client: client, target: "/watch?members").run(from: nil) { event in
-      guard event.name == "member" else { return nil }
-      return options.json ? event.data : MembersCommand.row(event.data)
+    try await options.withClient(addresses) { client in
+      guard !watch else { return try await follow(client) }
+      try Terminal.answer(try await client.members(as: options.json ? .json : .text))
     }
   }
 
-  /// `node1 10.0.0.1:7946 alive`, from the event's JSON.
-  private static func row(_ data: String) -> String {
-    let name = JSONText.string("name", in: data).map { ForeignText.name($0) }
-    return [name, JSONText.string("address", in: data), JSONText.string("status", in: data)].compactMap(\.self).joined(
-      separator: " ")
+  /// Prints the changes for as long as somebody reads them. If a stream ends, the first node that answers continues.
+  private func follow(_ client: ClusterClient) async throws {
+    var wasAnswered = false
+    while true {
+      do {
+        let events = try await client.events()
+        wasAnswered = true
+        for try await event in events {
+          guard let member = event.member else { continue }
+          let words = [member.name.map { ForeignText.name($0) }, member.address, member.status.rawValue]
+          guard try Terminal.answer(options.json ? event.data : words.compactMap(\.self).joined(separator: " ")) else {
+            return
+          }
+        }
+      } catch ClientError.unavailable where wasAnswered {
+        // At the start, somebody may have mistyped the address. Later, the nodes will come back.
+      } catch let failure as NodeFailure {
+        Terminal.complain("\(failure); trying again")
+      }
+      try await Task.sleep(for: .seconds(1))
+    }
   }
 }

@@ -1,51 +1,94 @@
-// The greatest stamp that a user's commands have seen, in a file that they share.
+// The greatest stamp that a user's commands have seen, and the name of its cluster, in a file that they share.
 //
 // Commands may run at the same time, such as `unum watch` beside `unum set`. So each compares and writes under a lock.
 // Rejected: renaming a new file into place (the slower command would bring back an older stamp).
 
+import SystemPackage
 import Unum
+import UnumClient
 import UnumCore
 
-/// A file that holds a stamp, such as `7.5`. An empty one has seen nothing yet.
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#endif
+
+/// A file that holds a `Session` as JSON. An empty one has seen nothing yet.
 struct SessionFile {
+  /// The file cannot be used with this cluster.
+  struct Mismatch: Error, CustomStringConvertible {
+    var description: String
+  }
+
   let path: String
 
-  /// Keeps the greater of this stamp and the file's, and returns it. Creates the file if there is none.
-  /// - Throws: `OutputFailure` if the file cannot be written, and `ConfigurationError` if it holds something else.
+  /// In bytes. A stamp and a cluster's name fit many times.
+  private static let longest = 4096
+
+  /// Keeps the greater of this session and the file's, and returns it. Creates the file if there is none.
+  /// - Parameter isReset: whether to keep this session even if it is older.
+  /// - Throws: `OutputFailure` if the file cannot be written, `ConfigurationError` if it holds something else, and
+  ///   `Mismatch`.
   @discardableResult
-  func merge(_ stamp: Stamp?) throws -> Stamp? {
-    do {
-      let file = try StoredFile(sharing: path)
-      defer { file.shut() }
-      guard try file.kind().isRegular else { throw notAStamp }
-      let bytes = try file.content(limit: SessionFile.longest)
-      let held = try parse(bytes)
-      guard let stamp, held.map({ $0 < stamp }) ?? true else { return held }
-      let line = Array("\(stamp.text)\n".utf8)
-      // Empty lines cover the rest of a longer stamp, in case this process ends before it truncates the file.
-      try file.write(line + bytes.dropFirst(line.count).map { _ in UInt8(ascii: "\n") }, at: 0)
-      try file.truncate(to: line.count)
-      return stamp
-    } catch let error as SystemError {
-      throw OutputFailure(output: "session file \(path)", error: error)
+  func merge(_ session: Session?, isReset: Bool = false) throws -> Session? {
+    try locked { file in
+      var bytes = [UInt8](repeating: 0, count: SessionFile.longest)
+      let size = unsafe try bytes.withUnsafeMutableBytes { unsafe try file.read(fromAbsoluteOffset: 0, into: $0) }
+      let held = try parse(bytes.prefix(size))
+      guard let session else { return held }
+      if let held, held.cluster != session.cluster { throw belongs(to: held.cluster) }
+      if let held, held.stamp >= session.stamp, !isReset { return held }
+      let line = Array(try (session.json() + "\n").utf8)
+      // Empty lines cover the rest of a longer session, in case this process ends before it shortens the file.
+      try file.writeAll(toAbsoluteOffset: 0, line + repeatElement(UInt8(ascii: "\n"), count: max(size - line.count, 0)))
+      try file.resize(to: Int64(line.count))
+      return session
     }
   }
 
-  /// Reads the stamp. A file that holds anything more is not ours.
-  private func parse(_ bytes: [UInt8]) throws(ConfigurationError) -> Stamp? {
+  /// Opens the file, and keeps all other commands out of it meanwhile.
+  func locked<Result>(_ use: (FileDescriptor) throws -> Result) throws -> Result {
+    do {
+      let file = try FileDescriptor.open(
+        FilePath(path), .readWrite, options: [.create, .closeOnExec], permissions: .ownerReadWrite)
+      defer { try? file.close() }
+      guard try file.stat().type == .regular else { throw notASession }
+      while flock(file.rawValue, LOCK_EX) != 0 {
+        guard errno == EINTR else { throw Errno(rawValue: errno) }
+      }
+      return try use(file)
+    } catch let error as Errno {
+      throw OutputFailure(output: "session file \(path)", error: SystemError(error.rawValue))
+    }
+  }
+
+  func belongs(to cluster: String) -> any Error {
+    Mismatch(
+      description: "session file \(path): it belongs to the cluster \(ForeignText.name(cluster)), and the node is in "
+        + "another one; use one file for each cluster")
+  }
+
+  private func parse(_ bytes: ArraySlice<UInt8>) throws -> Session? {
     let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
-    guard lines.count <= 1, bytes.count < SessionFile.longest else { throw notAStamp }
+    guard bytes.count < SessionFile.longest else { throw notASession }
     guard let line = lines.first else { return nil }
-    guard let stamp = Stamp(text: String(line)) else { throw notAStamp }
-    return stamp
+    if lines.count == 1, Stamp(text: String(line)) != nil {
+      throw Mismatch(
+        description: "session file \(path): it holds a stamp without the name of its cluster, and could overwrite "
+          + "another cluster's value; remove the file to begin a new session")
+    }
+    guard let session = try? JSONDecoder().decode(Session.self, from: Data(bytes)) else { throw notASession }
+    return session
   }
 
-  private var notAStamp: ConfigurationError {
+  private var notASession: ConfigurationError {
     ConfigurationError(
-      given: "session file \(path)", problem: "is not a file with just a stamp, such as 7.5",
-      remedy: "name another file")
+      given: "session file \(path)", problem: "is not a file with a session", remedy: "name another file")
   }
-
-  /// In bytes: two numbers of 20 characters fit.
-  private static let longest = 64
 }

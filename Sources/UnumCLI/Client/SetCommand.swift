@@ -1,14 +1,20 @@
 // `unum set`: a write from a shell, which may wait for copies.
 
 import ArgumentParser
+import UnumClient
+import UnumCore
 
 /// Writes a value.
 struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Write a value to a running node.",
-    discussion: ClientOptions.statuses
-      + " With --wait\nit is also 1 if a concurrent write has replaced the value, or if too few members\nconfirm in time; then the value is written anyway."
-  )
+    discussion: """
+      \(ClientOptions.statuses)
+
+      It is 3 if nobody can tell whether the value was written: read it before you write
+      again. With --wait it is also 1 if a concurrent write has replaced the value, or if
+      too few members confirm in time; then the value is written anyway.
+      """)
 
   // A negative number looks like an option.
   @Argument(
@@ -29,24 +35,50 @@ struct SetCommand: AsyncParsableCommand {
       throw ConfigurationError(
         given: words.first ?? "", problem: "not a value", remedy: "give a 64-bit integer first, as in unum set 5")
     }
-    let client = try NodeClient(Array(words.dropFirst()))
-    let parameters = [wait.map { "wait=\($0)" }, timeout.map { "timeout=\($0)" }].compactMap(\.self)
-    for (option, text) in [("--wait", wait), ("--timeout", timeout)] {
-      guard let text, !text.utf8.allSatisfy({ (0x30...0x39).contains($0) || (0x61...0x7A).contains($0) }) else {
-        continue
+    let (goal, time) = (try goal(), try Quantity.time("--timeout", timeout ?? "2s"))
+    try await options.withClient(Array(words.dropFirst())) { client in
+      let line: String
+      do {
+        line = try await write(value, waitFor: goal, within: time, with: client)
+      } catch {
+        // Even if too few members hold the write, it is written.
+        try keepSession(of: client)
+        throw error
       }
-      throw ConfigurationError(
-        given: "\(option) \(text)", problem: "not understood",
-        remedy: "give majority, all or 3, and a time such as 500ms")
+      try keepSession(of: client)
+      try Terminal.answer(line)
     }
-    let target = try options.target("/set/\(value)", parameters)
-    try await options.run(client, "POST", target, within: SetCommand.longestSilence(timeout: timeout))
   }
 
-  /// How long a node may be silent: longer than the 4 s that a node holds back a write just after its start, and
-  /// longer than it waits for copies, which is five minutes at most.
-  static func longestSilence(timeout: String?) -> Duration {
-    guard let timeout else { return .seconds(5) }
-    return Quantity.time(timeout).map { $0 + .seconds(10) } ?? .seconds(310)
+  private func goal() throws(ConfigurationError) -> CopyGoal? {
+    guard let wait else {
+      guard let timeout else { return nil }
+      throw ConfigurationError(given: "--timeout \(timeout)", problem: "nothing to wait for", remedy: "add --wait")
+    }
+    guard let goal = ["majority": CopyGoal.majority, "all": .all][wait] ?? Int(wait).map(CopyGoal.count) else {
+      throw ConfigurationError(given: "--wait \(wait)", problem: "not understood", remedy: "give majority, all or 3")
+    }
+    return goal
+  }
+
+  /// Writes the value, and returns the line to print.
+  private func write(
+    _ value: Int64, waitFor goal: CopyGoal?, within time: Duration, with client: ClusterClient
+  ) async throws -> String {
+    guard let goal else {
+      let stamp = try await client.set(value)
+      return try options.line(stamp, stamp)
+    }
+    let receipt = try await client.set(value, waitFor: goal, timeout: time)
+    return try options.line(receipt.stamp, receipt)
+  }
+
+  private func keepSession(of client: ClusterClient) throws {
+    do {
+      try options.sessionFile?.merge(client.session)
+    } catch {
+      Terminal.complain("the value may be written, but the session does not know it")
+      throw error
+    }
   }
 }

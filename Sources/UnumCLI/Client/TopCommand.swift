@@ -8,7 +8,7 @@ import ArgumentParser
 import NIOConcurrencyHelpers
 import UnixSignals
 import Unum
-import UnumCore
+import UnumClient
 
 /// Fills the terminal with what a node knows.
 struct TopCommand: AsyncParsableCommand {
@@ -20,33 +20,34 @@ struct TopCommand: AsyncParsableCommand {
   var addresses: [String] = []
 
   func run() async throws {
-    let client = try NodeClient(addresses)
-    // If nobody answers, exit before we take over the terminal.
-    let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
-      try await client.ask("GET", "/members", within: TopCommand.answerTimeout)
+    try await ClusterClient.run(addresses) { client in
+      // If nobody answers, exit before we take over the terminal.
+      let text = try await client.members(as: .text)
+      let nodes = try client.addresses.map { Node(name: $0, client: try .configured([$0])) }
+      guard let screen = Screen() else {
+        try Terminal.answer(text)
+        return
+      }
+      // Trap the signals first: one that ended the process later would leave the terminal without a cursor.
+      let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
+      screen.take()
+      await show(nodes, on: screen, until: signals)
     }
-    let text = String(body.dropLast())
-    guard head.status == 200 else {
-      Terminal.complain(text)
-      throw ExitCode(1)
-    }
-    guard let screen = Screen() else {
-      try Terminal.answer(text)
-      return
-    }
-    // Trap the signals first: one that ended the process later would leave the terminal without a cursor.
-    let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
-    screen.take()
-    await show(client, on: screen, until: signals)
+  }
+
+  /// A picture is one node's view, so each address has a client of its own.
+  private struct Node {
+    var name: String
+    var client: ClusterClient
   }
 
   /// Draws until somebody types q, or a signal comes.
-  private func show(_ client: NodeClient, on screen: Screen, until signals: UnixSignalsSequence) async {
-    let picture = Shared(ClusterPicture(of: client.nodes[0].text, at: .now))
+  private func show(_ nodes: [Node], on screen: Screen, until signals: UnixSignalsSequence) async {
+    let picture = Shared(ClusterPicture(of: nodes[0].name, at: .now))
     let isOver = NIOLockedValueBox(false)
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { await TopCommand.follow(client, picture) }
-      tasks.addTask { await TopCommand.look(client, picture) }
+      tasks.addTask { await TopCommand.follow(nodes, picture) }
+      tasks.addTask { await TopCommand.look(nodes, picture) }
       tasks.addTask {
         for await _ in signals {
           isOver.withLockedValue { $0 = true }
@@ -60,7 +61,7 @@ struct TopCommand: AsyncParsableCommand {
       // Only the last two return.
       await tasks.next()
       screen.giveBack()
-      // An attempt to connect cannot be cancelled, and a user who typed q does not want to wait for it.
+      // The drawing task may hang in a write, and a user who sent a signal does not want to wait for it.
       CurrentProcess.end(0)
     }
   }
@@ -68,47 +69,37 @@ struct TopCommand: AsyncParsableCommand {
   private typealias Shared = NIOLockedValueBox<ClusterPicture>
 
   /// Follows the events of one node; if they end, those of the next one.
-  private static func follow(_ client: NodeClient, _ picture: Shared) async {
+  private static func follow(_ nodes: [Node], _ picture: Shared) async {
     while !Task.isCancelled {
-      for node in client.nodes {
-        var isFirst = true
-        _ = try? await client.follow("/watch?members&log", of: node, after: nil) { event in
-          picture.withLockedValue {
-            // Until another node says something, the old picture is better than none.
-            if isFirst { $0 = ClusterPicture(of: node.text, at: .now) }
-            $0.take(event, at: .now)
-          }
-          isFirst = false
-        }
-      }
+      for node in nodes { try? await follow(node, picture) }
       try? await Task.sleep(for: .seconds(1))
     }
   }
 
+  private static func follow(_ node: Node, _ picture: Shared) async throws {
+    let events = try await node.client.events(includesLog: true)
+    // Until another node answers, the old picture is better than none.
+    picture.withLockedValue { $0 = ClusterPicture(of: node.name, at: .now) }
+    for try await event in events { picture.withLockedValue { $0.take(event, at: .now) } }
+  }
+
   /// Polls the displayed node for the data that no event carries.
-  private static func look(_ client: NodeClient, _ picture: Shared) async {
+  private static func look(_ nodes: [Node], _ picture: Shared) async {
     var measured: ContinuousClock.Instant?
     while !Task.isCancelled {
       let (name, asked) = (picture.withLockedValue(\.node), ContinuousClock.now)
-      let client = client.nodes.first { $0.text == name }.map(client.alone) ?? client
-      if let text = await answer(client, "/members?format=json") {
+      let client = nodes.first { $0.name == name }?.client
+      if let list = try? await client?.members() {
         // The picture may have switched to another node meanwhile.
-        picture.withLockedValue { if $0.node == name { $0.take(members: text, at: .now) } }
+        picture.withLockedValue { if $0.node == name { $0.take(list, at: .now) } }
       }
-      if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = await answer(client, "/metrics") {
+      if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = try? await client?.metrics() {
         picture.withLockedValue { if $0.node == name { $0.take(metrics: text, at: .now) } }
         measured = asked
       }
       // A new value may come meanwhile, and shorten the pause.
       repeat { try? await Task.sleep(for: tick) } while .now - asked < picture.withLockedValue { $0.pause(at: .now) }
     }
-  }
-
-  private static func answer(_ client: NodeClient, _ target: String) async -> String? {
-    guard let (head, body) = try? await client.ask("GET", target, within: answerTimeout), head.status == 200 else {
-      return nil
-    }
-    return body
   }
 
   private static func draw(_ picture: Shared, on screen: Screen, until isOver: NIOLockedValueBox<Bool>) async {
@@ -126,6 +117,4 @@ struct TopCommand: AsyncParsableCommand {
   private static let tick: Duration = .milliseconds(100)
   /// The page measures rates over the same time.
   private static let timeBetweenFigures: Duration = .seconds(5)
-  /// How long a node may be silent.
-  private static let answerTimeout: Duration = .seconds(5)
 }

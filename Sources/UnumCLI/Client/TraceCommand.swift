@@ -1,8 +1,7 @@
 // `unum trace`: what a node did lately, and why.
 
 import ArgumentParser
-import Unum
-import UnumCore
+import UnumClient
 
 /// Prints a node's last minutes.
 struct TraceCommand: AsyncParsableCommand {
@@ -23,26 +22,11 @@ struct TraceCommand: AsyncParsableCommand {
   @Flag(help: "Print JSON, as the node sends it.") var json = false
 
   func run() async throws {
-    let client = try NodeClient(addresses)
-    var target = "/trace?last=\(TraceCommand.encoded(last))"
-    if let about { target += "&about=\(TraceCommand.encoded(about))" }
-    let (head, body) = try await ClientOptions.orEnd { () throws(ClientFailure) in
-      try await client.ask("GET", target + (json ? "&format=json" : ""), within: .seconds(60))
+    let time = try Quantity.time("--last", last)
+    try await ClusterClient.run(addresses) { client in
+      for try await line in try await client.trace(last: time, about: about, as: json ? .json : .text) {
+        guard try Terminal.answer(line) else { return }
+      }
     }
-    let text = body.hasSuffix("\n") ? String(body.dropLast()) : body
-    guard head.status == 200 else {
-      Terminal.complain(text)
-      throw ExitCode(1)
-    }
-    try Terminal.answer(text)
-  }
-
-  /// A value in the query of a URL (RFC 3986, section 2.1).
-  static func encoded(_ text: String) -> String {
-    text.utf8.map { byte in
-      let isPlain = (0x30...0x39).contains(byte) || (0x61...0x7A).contains(byte | 0x20) || "-._~:".utf8.contains(byte)
-      return isPlain
-        ? String(Unicode.Scalar(byte)) : "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16, uppercase: true)
-    }.joined()
   }
 }

@@ -1,0 +1,140 @@
+// What can go wrong, sorted by what the caller should do next. Above all: was the value written?
+
+import AsyncHTTPClient
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import SystemPackage
+public import UnumCore
+
+/// Why a call failed. Descriptions may quote what a server sent, so escape them before they reach a terminal.
+public enum ClientError: Error, CustomStringConvertible {
+  /// An argument of the client cannot be used; the text says which.
+  case invalid(String)
+  /// No node could serve the request; here is what each address did. Nothing was written, so it is safe to try again.
+  case unavailable([NodeFailure])
+  /// A node refused the request itself, for example its token. Nothing was written, and trying again will not help.
+  case refused(Refusal)
+  /// The value was written, but too few members confirmed it in time, or a concurrent write replaced it.
+  case unconfirmed(Receipt, Refusal)
+  /// The value may have been written. Read it before you write again: a second write could undo somebody else's.
+  case unknown(NodeFailure)
+  /// The task was cancelled. Nothing was written.
+  case cancelled
+
+  /// What this failure means for a write; nil if the write certainly was not taken, and the next node may get it.
+  init?(endingWrite failure: NodeFailure) {
+    guard failure.wasSent, failure.refusal?.status != 503 else { return nil }
+    guard let refusal = failure.refusal else {
+      self = .unknown(failure)
+      return
+    }
+    if ["overwritten", "too_few_copies"].contains(refusal.reason) {
+      self = Receipt(json: refusal.body).map { .unconfirmed($0, refusal) } ?? .unknown(failure)
+    } else {
+      self = refusal.status < 500 && refusal.reason != nil ? .refused(refusal) : .unknown(failure)
+    }
+  }
+
+  /// One line for people.
+  public var description: String {
+    switch self {
+    case .invalid(let problem): problem
+    case .unavailable(let failures):
+      "no node \(failures.contains(where: \.isFromNode) ? "can do that now" : "answered") (\(failures.inWords))"
+    case .refused(let refusal), .unconfirmed(_, let refusal): refusal.detail
+    case .unknown(let failure):
+      "the outcome of the write is unknown (\(failure)); read the value before you write again"
+    case .cancelled: "the request was cancelled"
+    }
+  }
+}
+
+/// A node's own error: its problem details (RFC 9457).
+public struct Refusal: Equatable, Sendable {
+  /// The HTTP status.
+  public let status: Int
+  /// A fixed word for programs, such as `token_needed`; nil if the request asked for text.
+  public let reason: String?
+  /// A sentence for people.
+  public let detail: String
+  /// The answer as the node sent it.
+  public let body: String
+  /// The stamp of a write that the node took in spite of the error.
+  let written: Session?
+
+  init(status: Int, body: String, head: Head) {
+    struct Details: Decodable {
+      var reason: String?
+      var detail: String
+    }
+    let details = Details(json: body)
+    (self.status, self.body, reason) = (status, body, details?.reason)
+    detail = details?.detail ?? String(body.prefix { !$0.isNewline })
+    written = head.tag.flatMap(head.session)
+  }
+}
+
+/// What one address did in place of answering.
+public struct NodeFailure: Error, Equatable, CustomStringConvertible {
+  /// The kinds of failure.
+  public enum Cause: Equatable, Sendable {
+    /// The connection was refused.
+    case nobodyListens
+    /// Nothing came for this long.
+    case silence(Duration)
+    /// The answer has no `Unum-State`, so it comes from a proxy or some other server.
+    case notANode(status: Int)
+    /// The node does not know yet what the cluster holds.
+    case unready
+    /// The node answered with an error.
+    case refused(Refusal)
+    /// Anything else, such as a cut answer or a certificate that is not trusted, in words.
+    case broken(String)
+  }
+
+  /// One of ``ClusterClient/addresses``.
+  public let address: String
+  /// What happened.
+  public let cause: Cause
+  /// False only if the request certainly never left.
+  var wasSent = true
+
+  init(_ node: Endpoint, _ cause: Cause) { (address, self.cause) = (node.name, cause) }
+
+  init(_ node: Endpoint, _ error: any Error) {
+    switch error {
+    case let error as NodeFailure: self = error
+    case let error as NIOConnectionError:
+      self = error.connectionErrors.first.map { Self(node, $0.error) } ?? Self(node, .broken("its name is not known"))
+    case let error as IOError:
+      let code = Errno(rawValue: error.errnoCode)
+      self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
+    case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
+      self.init(node, .broken("the connection ended before the answer was complete"))
+    case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
+    default: self.init(node, .broken("\(error)"))
+    }
+  }
+
+  /// The node's own error, if that is the cause.
+  public var refusal: Refusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  /// Whether a node answered at this address, though not as wanted.
+  public var isFromNode: Bool { refusal != nil || cause == .unready }
+
+  /// The address and the cause, for people.
+  public var description: String {
+    switch cause {
+    case .nobodyListens: "nobody listens at \(address)"
+    case .silence(let time): "no answer from \(address) within \(time)"
+    case .notANode(let status): "\(address): status \(status), but not from a Unum node"
+    case .unready: "\(address): the node is not ready"
+    case .refused(let refusal): "\(address): \(refusal.detail)"
+    case .broken(let words): "\(address): \(words)"
+    }
+  }
+}
+
+extension [NodeFailure] {
+  var inWords: String { map(\.description).joined(separator: "; ") }
+}

@@ -1,0 +1,261 @@
+// A client of the HTTP interface, for applications that run no node of their own.
+//
+// It adds three things to plain HTTP. It believes only a complete answer of a node. It goes on to the next address when
+// that is safe. And it carries the greatest stamp that it has seen from node to node, so that it never goes back.
+// Rejected: repeating a write whose answer was lost. The first one may have arrived, and the second one would then undo
+// whatever others wrote in between.
+
+public import AsyncHTTPClient
+import NIOConcurrencyHelpers
+import NIOCore
+public import UnumCore
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// The greatest stamp that a client has seen. Give it to the next client, and that one never reads an older value.
+///
+/// A node merges this stamp before it answers. So a cluster that has started over under the same name gets the old value
+/// back. A cluster with another name refuses the request.
+public struct Session: Codable, Equatable, Sendable {
+  /// The stamp.
+  public var stamp: Stamp
+  /// The name of the cluster that it came from.
+  public var cluster: String
+
+  /// Joins a stamp and the name of its cluster.
+  public init(stamp: Stamp, cluster: String) { (self.stamp, self.cluster) = (stamp, cluster) }
+}
+
+/// Reads, writes and watches the value of a cluster over HTTP.
+///
+/// ```swift
+/// let client = try ClusterClient(addresses: ["10.0.0.1", "https://example.com/unum"])
+/// try await client.set(5)
+/// for try await case .value(let stamp) in client.watch() { print(stamp.value) }
+/// ```
+public final class ClusterClient: Sendable {
+  /// The addresses, in the order in which they are asked. Errors name them in this form.
+  public var addresses: [String] { nodes.map(\.name) }
+  /// What this client has seen; nil before its first value. Each read and write sends it to the node.
+  public var session: Session? { seen.withLockedValue { $0 } }
+
+  let nodes: [Endpoint]
+  let timeout: Duration
+  /// Where the connections and their timers run.
+  let loop: any EventLoop
+  private let httpClient: HTTPClient
+  private let token: String?
+  private let statedCluster: String?
+  private let seen: NIOLockedValueBox<Session?>
+
+  /// Makes a client. It connects to nobody yet.
+  /// - Parameters:
+  ///   - addresses: `host` (port 8080), `host:port`, or an `http` or `https` URL, whose path is where the routes are
+  ///     mounted.
+  ///   - token: sent with each request, for nodes that want one.
+  ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first value decides.
+  ///   - session: what an earlier client has seen.
+  ///   - timeout: how long one node may take to answer. A node holds back a write for up to 4 s after its start.
+  ///   - httpClient: decides which certificates are trusted. Redirects are never followed, whatever it says. The shared
+  ///     one retries a failed connection, so a dead address costs 2 s, and the error does not say why. To avoid both,
+  ///     pass one without `retryConnectionEstablishment`.
+  /// - Throws: ``ClientError/invalid(_:)``.
+  public init(
+    addresses: [String], token: String? = nil, cluster: String? = nil, session: Session? = nil,
+    timeout: Duration = .seconds(5), httpClient: HTTPClient = .shared
+  ) throws(ClientError) {
+    guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
+    guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
+      throw .invalid("the token has a space or a character outside ASCII")
+    }
+    if let cluster, let session, session.cluster != cluster {
+      throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
+    }
+    nodes = try addresses.map(Endpoint.init)
+    (self.token, statedCluster, self.timeout, self.httpClient) = (token, cluster, timeout, httpClient)
+    loop = httpClient.eventLoopGroup.any()
+    seen = NIOLockedValueBox(session)
+  }
+
+  /// Reads the value from the first node that is ready.
+  /// - Throws: ``ClientError/unavailable(_:)``, ``ClientError/refused(_:)`` or ``ClientError/cancelled``.
+  public func get() async throws(ClientError) -> Stamp {
+    try await first { node throws(NodeFailure) in
+      let answer = try await ask(node, Call("get", query: sessionQuery))
+      guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
+      let stamp: Stamp = try answer.decoded()
+      keep(answer.head.session(at: stamp))
+      return stamp
+    }
+  }
+
+  /// Writes a value, and returns its stamp as soon as one node holds it.
+  /// - Throws: ``ClientError/unknown(_:)`` if it may have been written. After any other error it was not.
+  @discardableResult
+  public func set(_ value: Int64) async throws(ClientError) -> Stamp {
+    try await write(value, query: [:], within: timeout) { $0 }
+  }
+
+  /// Writes a value, and waits until enough members hold it.
+  /// - Parameters:
+  ///   - value: what to write.
+  ///   - goal: how many members; a majority needs nodes that know the cluster's size.
+  ///   - timeout: how long the node waits for them, in whole milliseconds; five minutes at most.
+  /// - Throws: ``ClientError/unconfirmed(_:_:)`` if it was written, but too few hold it or another write replaced it;
+  ///   ``ClientError/unknown(_:)`` if nobody can tell. After any other error it was not written.
+  @discardableResult
+  public func set(
+    _ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)
+  ) async throws(ClientError) -> Receipt {
+    let wait =
+      switch goal {
+      case .majority: "majority"
+      case .all: "all"
+      case .count(let count): "\(count)"
+      }
+    return try await write(
+      value, query: ["wait": wait, "timeout": timeout.asParameter], within: self.timeout + timeout
+    ) {
+      (receipt: Receipt) in receipt.stamp
+    }
+  }
+
+  private func write<Result: Decodable>(
+    _ value: Int64, query: [String: String], within time: Duration, stamp: (Result) -> Stamp
+  ) async throws(ClientError) -> Result {
+    var failures: [NodeFailure] = []
+    // A hung node, or a proxy before a dead one, would leave the write unknown. So a read finds them first.
+    var turns = nodes.map { (node: $0, isInDoubt: nodes.count > 1) }[...]
+    while let (node, isInDoubt) = turns.popFirst() {
+      guard !Task.isCancelled else { throw .cancelled }
+      if isInDoubt, let failure = await obstacle(at: node) {
+        // A node that has just started may still take the write, if no other does.
+        if failure.refusal == nil { failures.append(failure) } else { turns.append((node, false)) }
+        continue
+      }
+      do throws(NodeFailure) {
+        let call = Call("set/\(value)", query: query.merging(sessionQuery) { $1 }, isWrite: true)
+        let answer = try await ask(node, call, within: time)
+        let result: Result = try answer.decoded()
+        keep(answer.head.session(at: stamp(result)))
+        return result
+      } catch {
+        keep(error.refusal?.written)
+        if let verdict = ClientError(endingWrite: error) { throw verdict }
+        failures.append(error)
+      }
+    }
+    throw Task.isCancelled ? .cancelled : .unavailable(failures)
+  }
+
+  /// Why this node is not ready; nil if it is.
+  private func obstacle(at node: Endpoint) async -> NodeFailure? {
+    do {
+      _ = try await ask(node, Call("readyz"))
+      return nil
+    } catch {
+      return error
+    }
+  }
+
+  // MARK: The session
+
+  var cluster: String? { statedCluster ?? session?.cluster }
+
+  private var sessionQuery: [String: String] {
+    session.map { ["seen": $0.stamp.text, "cluster": $0.cluster] } ?? [:]
+  }
+
+  /// Keeps the greater stamp; or this one in any case, if the cluster has started over.
+  func keep(_ session: Session?, isReset: Bool = false) {
+    guard let session else { return }
+    seen.withLockedValue { held in
+      if held.map({ $0.cluster == session.cluster && (isReset || $0.stamp < session.stamp) }) ?? true { held = session }
+    }
+  }
+
+  // MARK: Requests
+
+  /// Tries one node after another, until one answers or says that the request itself is wrong.
+  func first<Result>(_ attempt: (Endpoint) async throws(NodeFailure) -> Result) async throws(ClientError) -> Result {
+    var failures: [NodeFailure] = []
+    for node in nodes where !Task.isCancelled {
+      do {
+        return try await attempt(node)
+      } catch {
+        if let refusal = error.refusal, refusal.status < 500 { throw .refused(refusal) }
+        failures.append(error)
+      }
+    }
+    throw Task.isCancelled ? .cancelled : .unavailable(failures)
+  }
+
+  /// A node's whole answer.
+  func ask(_ node: Endpoint, _ call: Call, within time: Duration? = nil) async throws(NodeFailure) -> Answer {
+    let (head, lines) = try await open(node, call, within: time ?? timeout)
+    var text = ""
+    do {
+      for try await case .line(let line) in lines { text += text.isEmpty ? line : "\n" + line }
+    } catch {
+      throw NodeFailure(node, error)
+    }
+    // Cancelling ends the lines early, without an error.
+    guard !Task.isCancelled else { throw NodeFailure(node, CancellationError()) }
+    return Answer(node: node, head: head, text: text)
+  }
+
+  /// The head of a node's answer, and its lines as they come. Dropping them closes the connection.
+  func open(
+    _ node: Endpoint, _ call: Call, within time: Duration
+  ) async throws(NodeFailure) -> (Head, AsyncThrowingStream<Exchange.Part, any Error>) {
+    let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
+    let cancel = start(node, call, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
+    sink.onTermination = { if case .cancelled = $0 { cancel() } }
+    do {
+      for try await case .head(let head) in parts { return (head, parts) }
+      throw CancellationError()
+    } catch {
+      throw NodeFailure(node, error)
+    }
+  }
+
+  /// Begins an exchange, and returns a function that cancels it.
+  func start(
+    _ node: Endpoint, _ call: Call, within time: Duration, take: @escaping @Sendable (Exchange.Part) throws -> Void,
+    end: @escaping @Sendable (NodeFailure?) -> Void
+  ) -> @Sendable () -> Void {
+    var call = call
+    call.query["cluster"] = call.query["cluster"] ?? cluster
+    return Exchange(node, call, within: time, take: take, end: end).start(token: token, with: httpClient, on: loop)
+  }
+}
+
+/// A complete answer of a node, with status 200.
+struct Answer {
+  var node: Endpoint
+  var head: Head
+  var text: String
+
+  func decoded<Value: Decodable>() throws(NodeFailure) -> Value {
+    guard let value = Value(json: text) else {
+      throw NodeFailure(node, .broken("the answer is not the JSON of a node"))
+    }
+    return value
+  }
+}
+
+extension Decodable {
+  init?(json: String) {
+    guard let value = try? JSONDecoder().decode(Self.self, from: Data(json.utf8)) else { return nil }
+    self = value
+  }
+}
+
+extension Duration {
+  /// As nodes read it in `timeout=` and `last=`.
+  var asParameter: String { "\(microseconds / 1000)ms" }
+}

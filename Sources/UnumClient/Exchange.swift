@@ -1,0 +1,221 @@
+// One request to one address, and its answer line by line.
+//
+// This is the only place that decides whether an answer is a node's, and whether a request has left. It uses the
+// delegate API of async-http-client. Rejected: its async API, which does not say whether a request was sent, follows
+// redirects as the caller's client is configured, and needs a task for each open stream.
+
+import AsyncHTTPClient
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOHTTP1
+import UnumCore
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// Where a node's routes are.
+struct Endpoint: Sendable {
+  let name: String
+  private let base: URLComponents
+
+  /// A node's default port. URLs keep the default of their scheme.
+  private static let port = 8080
+
+  init(_ text: String) throws(ClientError) {
+    let isURL = text.contains("://")
+    let isBareIPv6 = !text.hasPrefix("[") && text.count { $0 == ":" } > 1
+    let url = isURL ? text : isBareIPv6 ? "http://[\(text)]" : "http://\(text)"
+    guard var base = URLComponents(string: url, encodingInvalidCharacters: false),
+      base.scheme == "http" || base.scheme == "https", let host = base.host, !host.isEmpty, !host.hasPrefix("-"),
+      (1...65535).contains(base.port ?? 1), base.user == nil, base.query == nil, base.fragment == nil
+    else { throw .invalid("'\(text)' is not the address of a node") }
+    while base.path.hasSuffix("/") { base.path.removeLast() }
+    if !isURL { base.port = base.port ?? Endpoint.port }
+    self.base = base
+    name = isURL ? text : String((base.string ?? url).dropFirst("http://".count))
+  }
+
+  func url(of call: Call) -> String {
+    var url = base
+    url.path += "/" + call.path
+    url.queryItems = call.query.isEmpty ? nil : call.query.sorted { $0.key < $1.key }.map(URLQueryItem.init)
+    // Many servers read a plus as a space.
+    url.percentEncodedQuery = url.percentEncodedQuery?.replacing("+", with: "%2B")
+    return url.string ?? ""
+  }
+}
+
+/// What to ask of a node.
+struct Call: Sendable {
+  var path: String
+  var query: [String: String]
+  var isWrite: Bool
+  var accept = "application/json"
+  /// Whether the time and the limit apply to each line, and not to the whole answer.
+  var isStream = false
+  /// In bytes. The members of the largest cluster take a tenth of this.
+  var limit = 4 << 20
+
+  init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
+    (self.path, self.query, self.isWrite) = (path, query, isWrite)
+  }
+}
+
+/// What a node says about itself in each answer. `alone` is ready, but cut off from all other members.
+enum NodeState: String, Decodable { case ready, alone, unready }
+
+/// The fields that only a node sends.
+struct Head: Sendable {
+  var state: NodeState
+  var cluster: String?
+  var tag: Stamp?
+
+  func session(at stamp: Stamp) -> Session? { cluster.map { Session(stamp: stamp, cluster: $0) } }
+}
+
+extension Head {
+  init?(_ fields: HTTPHeaders) {
+    guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init) else { return nil }
+    let name = fields.first(name: "Unum-Cluster").flatMap { URLComponents(string: "?name=" + $0)?.queryItems?.first }
+    self.init(state: state, cluster: name?.value, tag: fields.first(name: "ETag").flatMap(Stamp.init(text:)))
+  }
+}
+
+/// Passes on a node's answer with status 200. Everything else ends as a `NodeFailure`.
+final class Exchange: HTTPClientResponseDelegate {
+  enum Part: Sendable {
+    case head(Head)
+    case line(String)
+  }
+
+  private struct State {
+    var isSent = false
+    var isOver = false
+    /// When the time began to run.
+    var since = NIODeadline.now()
+    /// The head of a node's error, whose body is then collected whole.
+    var refusal: (status: Int, head: Head)?
+    /// The bytes that are not passed on yet, and how many count against the limit.
+    var rest: [UInt8] = []
+    var size = 0
+  }
+
+  /// Enough for one lost SYN, which the system sends again after a second.
+  private static let connectTime: Duration = .seconds(2)
+
+  private let node: Endpoint
+  private let call: Call
+  private let time: Duration
+  private let take: @Sendable (Part) throws -> Void
+  private let end: @Sendable (NodeFailure?) -> Void
+  private let state = NIOLockedValueBox(State())
+
+  /// - Parameters:
+  ///   - take: may throw to end the exchange.
+  ///   - end: is called once, with nil if the answer was complete.
+  init(
+    _ node: Endpoint, _ call: Call, within time: Duration, take: @escaping @Sendable (Part) throws -> Void,
+    end: @escaping @Sendable (NodeFailure?) -> Void
+  ) {
+    (self.node, self.call, self.time, self.take, self.end) = (node, call, time, take, end)
+  }
+
+  /// Sends the request, and returns a function that cancels it.
+  func start(token: String?, with client: HTTPClient, on loop: any EventLoop) -> @Sendable () -> Void {
+    var fields: HTTPHeaders = ["Accept": call.accept]
+    if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
+    do {
+      // Writes use POST, because proxies repeat GET and PUT.
+      let request = try HTTPClient.Request(
+        url: node.url(of: call), method: call.isWrite ? .POST : .GET, headers: fields)
+      // The connection shares the timer's loop, so a request cannot leave while we give it up as not sent.
+      let task = client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
+      task.futureResult.whenFailure { self.finish($0) }
+      loop.execute { self.checkTime(of: task) }
+      return { task.cancel() }
+    } catch {
+      finish(error)
+      return {}
+    }
+  }
+
+  private func checkTime(of task: HTTPClient.Task<Void>) {
+    let (isOver, isSent, since) = state.withLockedValue { ($0.isOver, $0.isSent, $0.since) }
+    guard !isOver else { return }
+    let allowed = isSent ? time : min(time, Exchange.connectTime)
+    let deadline = since + TimeAmount(allowed)
+    guard deadline > .now() else { return abort(task, NodeFailure(node, .silence(allowed))) }
+    task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }
+  }
+
+  private func abort(_ task: HTTPClient.Task<Void>, _ error: any Error) {
+    finish(error)
+    task.cancel()
+  }
+
+  private func finish(_ error: (any Error)?) {
+    let (wasOver, isSent) = state.withLockedValue { state in
+      defer { state.isOver = true }
+      return (state.isOver, state.isSent)
+    }
+    guard !wasOver else { return }
+    var failure = error.map { NodeFailure(node, $0) }
+    failure?.wasSent = isSent
+    end(failure)
+  }
+
+  func didSendRequestHead(task: HTTPClient.Task<Void>, _ head: HTTPRequestHead) {
+    state.withLockedValue { $0.isSent = true }
+  }
+
+  /// Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
+  func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ answer: HTTPResponseHead) {
+    state.withLockedValue { $0.isSent = true }
+    let status = Int(answer.status.code)
+    guard let head = Head(answer.headers), status == 200 || status >= 400 else {
+      return abort(task, NodeFailure(node, .notANode(status: status)))
+    }
+    guard status == 200 else { return state.withLockedValue { $0.refusal = (status, head) } }
+    do { try take(.head(head)) } catch { abort(task, error) }
+  }
+
+  func didReceiveBodyPart(task: HTTPClient.Task<Void>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
+    do {
+      for line in try state.withLockedValue({ try lines(completedBy: buffer, &$0) }) { try take(.line(line)) }
+    } catch {
+      abort(task, error)
+    }
+    return task.eventLoop.makeSucceededVoidFuture()
+  }
+
+  private func lines(completedBy buffer: ByteBuffer, _ state: inout State) throws -> [String] {
+    guard !state.isOver else { return [] }
+    var lines: [String] = []
+    for byte in buffer.readableBytesView {
+      state.size += 1
+      guard byte == UInt8(ascii: "\n"), state.refusal == nil else {
+        state.rest.append(byte)
+        continue
+      }
+      lines.append(String(decoding: state.rest, as: UTF8.self))
+      state.rest.removeAll(keepingCapacity: true)
+      if call.isStream { state.size = 0 }
+    }
+    guard state.size <= call.limit else { throw NodeFailure(node, .broken("the answer is too long")) }
+    if call.isStream, state.refusal == nil { state.since = .now() }
+    return lines
+  }
+
+  func didFinishRequest(task: HTTPClient.Task<Void>) throws {
+    let (rest, refusal) = state.withLockedValue { (String(decoding: $0.rest, as: UTF8.self), $0.refusal) }
+    if let (status, head) = refusal {
+      let body = rest.hasSuffix("\n") ? String(rest.dropLast()) : rest
+      throw NodeFailure(node, .refused(Refusal(status: status, body: body, head: head)))
+    }
+    if !rest.isEmpty { try take(.line(rest)) }
+    finish(nil)
+  }
+}

@@ -1,0 +1,211 @@
+// What a node knows and does, for people and tools that look after a cluster.
+//
+// A node that is not ready answers these calls too: they are how one finds out why.
+
+public import UnumCore
+
+extension ClusterClient {
+  /// The forms in which a node writes an answer.
+  public enum Format: Sendable {
+    /// For people.
+    case text
+    /// For programs.
+    case json
+
+    var mediaType: String { self == .json ? "application/json" : "text/plain" }
+  }
+
+  /// What the first node that answers knows about the members.
+  /// - Throws: ``ClientError/unavailable(_:)``, ``ClientError/refused(_:)`` or ``ClientError/cancelled``.
+  public func members() async throws(ClientError) -> MemberList {
+    try await first { node throws(NodeFailure) in try await ask(node, Call("members")).decoded() }
+  }
+
+  /// The same as the node writes it. It throws as ``members()`` does.
+  public func members(as format: Format) async throws(ClientError) -> String { try await page("members", as: format) }
+
+  /// The metrics of the first node that answers, in Prometheus' text format. It throws as ``members()`` does.
+  public func metrics() async throws(ClientError) -> String { try await page("metrics", as: .text) }
+
+  /// Why the first node that is ready says so, in one line.
+  /// - Throws: ``ClientError/unavailable(_:)`` if none is ready, with each node's reason.
+  public func readiness() async throws(ClientError) -> String { try await page("readyz", as: .text) }
+
+  private func page(_ path: String, as format: Format) async throws(ClientError) -> String {
+    var call = Call(path)
+    call.accept = format.mediaType
+    return try await first { node throws(NodeFailure) in try await ask(node, call).text }
+  }
+
+  /// What the first node that answers did lately, line by line. Nodes usually tell only their own machine.
+  ///
+  /// Lines that you have not read yet wait in memory, because a node serves one trace at a time.
+  /// - Parameters:
+  ///   - last: how far back, in whole milliseconds; ten minutes at most.
+  ///   - member: the name or address of the one member that is of interest.
+  ///   - format: with JSON, all lines together are one object.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the answer is cut.
+  public func trace(
+    last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
+  ) async throws(ClientError) -> some AsyncSequence<String, any Error> & Sendable {
+    var call = Call("trace", query: ["last": last.asParameter])
+    call.query["about"] = member
+    (call.accept, call.isStream, call.limit) = (format.mediaType, true, .max)
+    // A busy node may replay for a long time before it finds a line about that member.
+    let parts = try await first { node throws(NodeFailure) in try await open(node, call, within: .seconds(60)).1 }
+    return AsyncThrowingStream {
+      for try await case .line(let line) in parts { return line }
+      return nil
+    }
+  }
+
+  /// The events of the first node that answers, until it ends its stream: the value, each member, and their changes.
+  ///
+  /// This is one node's view, ready or not. To follow the cluster's value, use ``watch(followsReset:)``.
+  /// - Parameter includesLog: whether to add the lines of the node's log.
+  /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the node falls silent.
+  public func events(
+    includesLog: Bool = false
+  ) async throws(ClientError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
+    let call = Call.events(includesLog ? ["members", "log"] : ["members"])
+    let parts = try await first { node throws(NodeFailure) in try await open(node, call, within: Call.longestSilence).1
+    }
+    return AsyncThrowingStream {
+      var event = NodeEvent()
+      for try await case .line(let line) in parts { if let complete = event.add(line) { return complete } }
+      return nil
+    }
+  }
+}
+
+extension Call {
+  /// A node sends a sign of life every 4 s. A stream that has missed two is dead.
+  static let longestSilence: Duration = .seconds(9)
+
+  static func events(_ kinds: [String]) -> Call {
+    var call = Call("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
+    (call.accept, call.isStream) = ("text/event-stream, application/json", true)
+    return call
+  }
+}
+
+/// A server-sent event of `/watch`.
+public struct NodeEvent: Equatable, Sendable {
+  /// Its kind: `value`, `member` or `log`.
+  public private(set) var name = ""
+  /// Its JSON, as the node sent it.
+  public private(set) var data = ""
+
+  /// The node's stamp, if this is a `value`.
+  public var stamp: Stamp? { name == "value" ? Stamp(json: data) : nil }
+  /// The member that is new or has changed, if this is a `member`.
+  public var member: MemberList.Member? { name == "member" ? MemberList.Member(json: data) : nil }
+  /// The line, if this is a `log`.
+  public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
+
+  /// A line of a node's log.
+  public struct LogLine: Decodable, Equatable, Sendable {
+    /// In UTC, as in RFC 3339.
+    public let time: String
+    /// What happened.
+    public let message: String
+  }
+
+  /// Adds a line of the stream (WHATWG HTML, section 9.2.6). An empty one returns the event and begins the next.
+  mutating func add(_ line: String) -> NodeEvent? {
+    guard !line.isEmpty else {
+      defer { self = NodeEvent() }
+      return data.isEmpty ? nil : self
+    }
+    let field = line.prefix { $0 != ":" }
+    let value = String(line.dropFirst(field.count + 1).trimmingPrefix(" "))
+    // A node's JSON is one line.
+    if field == "event" { name = value } else if field == "data" { data = value }
+    return nil
+  }
+}
+
+/// A node's view of its cluster: the answer to `/members`.
+public struct MemberList: Decodable, Equatable, Sendable {
+  /// Every member that the node lists, itself included.
+  public let members: [Member]
+  /// The node's own stamp.
+  public let stamp: Stamp
+  /// How many writes the node has accepted since its start.
+  public let sets: UInt64
+  /// How many of them gave way to a concurrent write, and may still come back.
+  public let contestedWrites: UInt64
+  /// How many of them it counted as lost.
+  public let lostWrites: UInt64
+  /// How many of the lost ones came back after all.
+  public let restoredWrites: UInt64
+  /// How many of them may be lost.
+  public let unknownWrites: UInt64
+  /// How much the node doubts its own health; 0 is healthy.
+  public let localHealth: Int
+
+  private enum CodingKeys: String, CodingKey {
+    case members, stamp, sets
+    case contestedWrites = "contested_writes"
+    case lostWrites = "lost_writes"
+    case restoredWrites = "restored_writes"
+    case unknownWrites = "unknown_writes"
+    case localHealth = "local_health"
+  }
+
+  /// A member, as the node that answers sees it. What that node does not know is nil.
+  public struct Member: Decodable, Equatable, Sendable {
+    /// What a node believes about a member.
+    public enum Status: String, Decodable, Sendable {
+      /// It answers.
+      case alive
+      /// It did not answer, and may still object.
+      case suspect
+      /// It did not object.
+      case dead
+      /// It announced that it was leaving.
+      case left
+      /// It is dead, and a member with its name is alive at another address.
+      case replaced
+      /// It is no longer listed. Only events say so, and they name just its address.
+      case forgotten
+    }
+
+    /// The name that it chose, which may contain any character.
+    public let name: String?
+    /// Where it gossips, as `ip:port`.
+    public let address: String
+    /// Its HTTP port, if other machines can reach that.
+    public let httpPort: UInt16?
+    /// What the node believes about it.
+    public let status: Status
+    /// The name of the key that it seals its datagrams with.
+    public let key: String?
+    private let generation: UInt64?
+    private let value: Int64?
+    private let milliseconds: Double?
+    private let copy: String?
+    private let isAnswering: Bool?
+
+    /// The stamp that it held when it was last heard from.
+    public var stamp: Stamp? { generation.flatMap { held in value.map { Stamp(generation: held, value: $0) } } }
+    /// The time of a ping and its answer.
+    public var roundTrip: Duration? {
+      milliseconds.flatMap { Int64(exactly: ($0 * 1000).rounded()) }.map { .microseconds($0) }
+    }
+    /// Whether it holds the node's stamp.
+    public var convergence: Convergence? { copy.flatMap(Convergence.init(rawValue:)) }
+    /// Whether it is the node that answers.
+    public var isSelf: Bool { isAnswering == true }
+    /// Whether it is alive or suspect, and so may hold the value.
+    public var isActive: Bool { status == .alive || status == .suspect }
+
+    private enum CodingKeys: String, CodingKey {
+      case name, address, status, key, generation, value
+      case httpPort = "http_port"
+      case milliseconds = "rtt_ms"
+      case copy = "convergence"
+      case isAnswering = "self"
+    }
+  }
+}

@@ -1,0 +1,156 @@
+// The cluster's value as it changes.
+//
+// A watch follows all addresses at once, and shows the greatest stamp that a ready node holds. So a node that hangs or
+// is cut off costs no time at all. Rejected: following one node and moving on when it seems stale. That needs a rule for
+// each way of being stale, and each rule takes seconds.
+//
+// A watch never sends the session's stamp, so it never brings an old value into a cluster that has started over.
+
+import NIOConcurrencyHelpers
+import NIOCore
+public import UnumCore
+
+extension ClusterClient {
+  /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
+  ///
+  /// Each loop over it opens one connection to each address, and reconnects until the loop ends. It throws
+  /// ``ClientError/unavailable(_:)`` or ``ClientError/refused(_:)`` if no node accepts it at the start, and the latter
+  /// also if all nodes refuse its token later.
+  /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
+  ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
+  public func watch(followsReset: Bool = false) -> Watch { Watch(client: self, followsReset: followsReset) }
+}
+
+/// The sequence of ``ClusterClient/watch(followsReset:)``. It ends when its task is cancelled.
+public struct Watch: AsyncSequence, Sendable {
+  /// What a watch reports.
+  public enum Event: Equatable, Sendable {
+    /// The first stamp, or a greater one than the last.
+    case value(Stamp)
+    /// An older stamp, which replaces the last one and the client's session. Only with `followsReset`.
+    case reset(Stamp)
+    /// Something has been wrong for two seconds. It is reported once, until it ends and begins again.
+    case warning(Warning)
+  }
+
+  /// Why the last value may be stale, or an address is of no use.
+  public enum Warning: Equatable, Sendable, CustomStringConvertible {
+    /// No node of the cluster answers; here is what each address did.
+    case noAnswer([NodeFailure])
+    /// All ready nodes are behind the last stamp, and this is the greatest that they hold.
+    case behind(Stamp)
+    /// Each node that answers is cut off from the other members, or is not ready.
+    case cutOff
+    /// This address is ignored, because its node belongs to a cluster with another name.
+    case otherCluster(address: String)
+
+    /// One line for people.
+    public var description: String {
+      switch self {
+      case .noAnswer(let failures): "no node answers (\(failures.inWords)); still trying"
+      case .behind(let stamp):
+        "every node that answers is behind, with \(stamp.inWords) at most; the cluster may have started over"
+      case .cutOff: "every node that answers is cut off from the others or not ready, so the value may be stale"
+      case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
+      }
+    }
+  }
+
+  let client: ClusterClient
+  let followsReset: Bool
+
+  /// Connects to the nodes.
+  public func makeAsyncIterator() -> Iterator { Iterator(Streams(of: client, followsReset: followsReset)) }
+
+  /// One loop over a watch. Its connections close when it is released.
+  public final class Iterator: AsyncIteratorProtocol {
+    private let streams: Streams
+
+    fileprivate init(_ streams: Streams) {
+      self.streams = streams
+      streams.open()
+    }
+
+    deinit { streams.close() }
+
+    /// Waits for the next event; nil if the task is cancelled.
+    public func next() async throws(ClientError) -> Event? {
+      for await _ in streams.news {
+        guard !Task.isCancelled else { break }
+        if let event = try streams.nextEvent() { return event }
+      }
+      return nil
+    }
+  }
+}
+
+/// The connections of one loop over a watch. They run on the client's event loop, and need no tasks.
+private final class Streams: Sendable {
+  private struct State {
+    var view: WatchView
+    /// What ends each node's stream, by its place among the addresses; nil once the watch is closed.
+    var cancels: [Int: @Sendable () -> Void]? = [:]
+    var clock: RepeatedTask?
+  }
+
+  /// The pause before a node is asked again: quick enough for a restart, and no burden for a node that is full.
+  private static let pause: TimeAmount = .seconds(1)
+  /// Warnings depend on time alone, and may be this late.
+  private static let tick: TimeAmount = .milliseconds(250)
+
+  /// Has an element whenever there may be an event.
+  let news: AsyncStream<Void>
+  private let wake: AsyncStream<Void>.Continuation
+  private let client: ClusterClient
+  private let state: NIOLockedValueBox<State>
+
+  init(of client: ClusterClient, followsReset: Bool) {
+    self.client = client
+    (news, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    let view = WatchView(
+      of: client.nodes, cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
+    state = NIOLockedValueBox(State(view: view))
+  }
+
+  func open() {
+    let clock = client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() }
+    state.withLockedValue { $0.clock = clock }
+    for place in client.nodes.indices { follow(place) }
+  }
+
+  func close() {
+    let (clock, cancels) = state.withLockedValue { state in
+      defer { (state.clock, state.cancels) = (nil, nil) }
+      return (state.clock, state.cancels ?? [:])
+    }
+    clock?.cancel()
+    for cancel in cancels.values { cancel() }
+  }
+
+  func nextEvent() throws(ClientError) -> Watch.Event? {
+    let (result, session) = state.withLockedValue { state in
+      (Result { () throws(ClientError) in try state.view.nextEvent(at: .now) }, state.view.session)
+    }
+    guard let event = try result.get() else { return nil }
+    client.keep(session, isReset: session.map { event == .reset($0.stamp) } ?? false)
+    // Another event may be due already.
+    wake.yield()
+    return event
+  }
+
+  private func follow(_ place: Int) {
+    guard isOpen else { return }
+    let cancel = client.start(client.nodes[place], .events(["state"]), within: Call.longestSilence) { part in
+      defer { self.wake.yield() }
+      try self.state.withLockedValue { try $0.view.take(part, from: place) }
+    } end: { failure in
+      let isDue = self.state.withLockedValue { $0.view.end(place, with: failure) }
+      self.wake.yield()
+      if self.isOpen { self.client.loop.scheduleTask(in: isDue ? .zero : Self.pause) { self.follow(place) } }
+    }
+    state.withLockedValue { $0.cancels?[place] = cancel }
+    if !isOpen { cancel() }
+  }
+
+  private var isOpen: Bool { state.withLockedValue { $0.cancels != nil } }
+}

@@ -1,0 +1,138 @@
+// What the client believes, and where it sends a write, among servers that fail in every way.
+
+import NIOConcurrencyHelpers
+import Testing
+import UnumClient
+import UnumCore
+
+@Suite(.timeLimit(.minutes(2))) struct ClusterClientTests {
+  private static let cut = FakeNode.Reply.close(
+    FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
+
+  @Test(arguments: [
+    (cut, "ended before the answer was complete"), (.stranger(502), "status 502, but not from a Unum node"),
+    (.stranger(200), "status 200, but not"), (.value(42, state: "unready"), "not ready"),
+    (.node(200, "123"), "not the JSON"), (.problem(503, "behind"), "Because of behind."),
+    (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"), (.close(""), "ended before"),
+  ])
+  func `a read believes only a complete answer of a ready node`(reply: FakeNode.Reply, words: String) async throws {
+    let (bad, good) = (try await FakeNode(reply), try await FakeNode(.value(5)))
+    #expect(try await client(bad.address, good.address).get().value == 5)
+    let error = await #expect(throws: ClientError.self) { try await client(FakeNode.nobody, bad.address).get() }
+    let text = try #require(error).description
+    #expect(text.contains("nobody listens at \(FakeNode.nobody); \(bad.address): ") && text.contains(words), "\(text)")
+    #expect(bad.requests.count == 2 && good.requests.count == 1)
+  }
+
+  @Test(arguments: [cut, .close(""), .stranger(502), .stranger(503), .stranger(200), .problem(504, "unknown")])
+  func `a write that may have been taken goes to no other node`(reply: FakeNode.Reply) async throws {
+    let (first, second) = (try await FakeNode(reply), try await FakeNode(.value(5)))
+    let error = await #expect(throws: ClientError.self) { try await client(first.address, second.address).set(5) }
+    guard case .unknown = error else { throw try #require(error) }
+    #expect(first.requests.last?.hasPrefix("POST /set/5 ") == true && first.writes == 1 && second.writes == 0)
+  }
+
+  @Test func `a write that certainly was not taken goes to the next node`() async throws {
+    let (proxy, full) = (try await FakeNode { _ in .stranger(502) }, try await FakeNode(.problem(503, "overloaded")))
+    let good = try await FakeNode(.value(5))
+    #expect(try await client(FakeNode.nobody, proxy.address, full.address, good.address).set(5).value == 5)
+    #expect([proxy, full, good].map(\.writes) == [0, 1, 1])
+    let error = await #expect(throws: ClientError.self) { try await client(FakeNode.nobody).set(5) }
+    guard case .unavailable = error else { throw try #require(error) }
+  }
+
+  @Test func `a node that is not ready gets a write only if no other takes it`() async throws {
+    let starting = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
+    let good = try await FakeNode(.value(5))
+    try await client(starting.address, good.address).set(5)
+    #expect([starting, good].map(\.writes) == [0, 1])
+    try await client(starting.address, FakeNode.nobody).set(5)
+    #expect(starting.writes == 1)
+  }
+
+  @Test func `a hung node gets no write if there is another address`() async throws {
+    let hung = try await FakeNode { _ in .hold("") }
+    let error = await #expect(throws: ClientError.self) {
+      try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).set(5)
+    }
+    guard case .unavailable(let failures) = error else { throw try #require(error) }
+    #expect(failures.first?.cause == .silence(.milliseconds(300)) && hung.writes == 0)
+  }
+
+  @Test(arguments: [302, 307]) func `no redirect is followed`(status: Int) async throws {
+    let target = try await FakeNode(.value(5))
+    let proxy = try await FakeNode(.stranger(status, fields: "Location: http://\(target.address)/set/5\r\n"))
+    await #expect(throws: ClientError.self) { try await client(proxy.address).set(5) }
+    await #expect(throws: ClientError.self) { try await client(proxy.address).get() }
+    // A redirected request would be there before this one.
+    _ = try await client(target.address).get()
+    #expect(target.requests.count == 1 && proxy.requests.count == 2)
+  }
+
+  @Test(arguments: [(504, "too_few_copies"), (409, "overwritten")])
+  func `an unconfirmed write has its receipt, and is part of the session`(status: Int, reason: String) async throws {
+    let receipt = #","generation":3,"value":5,"copies":1,"wanted":2,"of":2,"on_disk":0,"waited_ms":1,"behind":[]"#
+    let node = try await FakeNode(.problem(status, reason, more: receipt, fields: "ETag: W/\"3.5\"\r\n"))
+    let client = try client(node.address)
+    let error = await #expect(throws: ClientError.self) { try await client.set(5, waitFor: .count(2)) }
+    guard case .unconfirmed(let receipt, _) = error else { throw try #require(error) }
+    #expect(receipt.copies == 1 && client.session?.stamp == Stamp(generation: 3, value: 5))
+    #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
+  }
+
+  @Test func `a request has the prefix, the token, and the session with its cluster`() async throws {
+    let node = try await FakeNode(.value(5))
+    let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret")
+    _ = try await client.get()
+    #expect(client.session == Session(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
+    try await client.set(-6)
+    #expect(node.requests.last?.hasPrefix("POST /unum/set/-6?cluster=a%20%26%2B&seen=1.5 ") == true, "\(node.requests)")
+    #expect(node.requests.allSatisfy { $0.contains("Authorization: Bearer secret\r\n") })
+  }
+
+  @Test func `a refused token ends a request at the first node`() async throws {
+    let (first, second) = (try await FakeNode(.problem(401, "token_needed")), try await FakeNode(.value(5)))
+    let client = try client(first.address, second.address)
+    for call in [{ try await client.get() }, { try await client.set(5) }] as [() async throws -> Stamp] {
+      let error = await #expect(throws: ClientError.self) { try await call() }
+      guard case .refused(let refusal) = error else { throw try #require(error) }
+      #expect(refusal.reason == "token_needed" && second.requests.isEmpty)
+    }
+  }
+
+  @Test func `addresses are hosts, ports and URLs`() throws {
+    #expect(
+      try client("a", "a:1", "::1", "[::1]:2", "https://a/b").addresses
+        == ["a:8080", "a:1", "[::1]:8080", "[::1]:2", "https://a/b"])
+    for text in ["", "a b", "a:0", "a:70000", "a:b", "ftp://a", "http://me:secret@a", "http://a?b", "--flag"] {
+      #expect(throws: ClientError.self, "\(text)") { try client(text) }
+    }
+    #expect(throws: ClientError.self) { try ClusterClient(addresses: ["a"], token: "a\r\nb") }
+  }
+
+  @Test func `a cut trace is an error after its lines`() async throws {
+    let head = FakeNode.Reply.head(state: "unready", "Transfer-Encoding: chunked\r\n")
+    let node = try await FakeNode(.close(head + "4\r\na\nb\n\r\n"))
+    var lines: [String] = []
+    await #expect(throws: NodeFailure.self) {
+      for try await line in try await client(node.address).trace(about: "n 1") { lines.append(line) }
+    }
+    #expect(lines == ["a", "b"] && node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)
+  }
+
+  @Test func `a watch reconnects, sends no stamp, and closes its connection when the loop ends`() async throws {
+    let count = NIOLockedValueBox(0)
+    let node = try await FakeNode { _ in
+      let number = count.withLockedValue { count in
+        count += 1
+        return count
+      }
+      let text = FakeNode.Reply.head() + ":\nevent: value\ndata: {\"generation\":\(number),\"value\":\(number)}\n\n"
+      return number < 3 ? .close(text) : .hold(text)
+    }
+    let client = try client(FakeNode.nobody, node.address)
+    for try await case .value(let stamp) in client.watch() where stamp.value == 3 { break }
+    #expect(client.session?.stamp.value == 3 && !node.requests.contains { $0.contains("seen=") })
+    for await _ in node.closings.prefix(3) {}
+  }
+}

@@ -1,0 +1,104 @@
+// A server that answers with whatever bytes a test gives it, so that it can also do what no HTTP library would.
+
+import AsyncHTTPClient
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import UnumClient
+
+final class FakeNode: Sendable {
+  enum Reply {
+    /// Sends this, and closes.
+    case close(String)
+    /// Sends this, and then nothing more.
+    case hold(String)
+
+    static func node(_ status: Int = 200, _ body: String, state: String = "ready", fields: String = "") -> Reply {
+      .close(head(status, state: state, "\(fields)Content-Length: \(body.utf8.count)\r\n") + body)
+    }
+
+    static func value(_ value: Int, generation: Int = 1, state: String = "ready") -> Reply {
+      .node(200, #"{"generation":\#(generation),"value":\#(value)}"#, state: state)
+    }
+
+    static func problem(_ status: Int, _ reason: String, more: String = "", fields: String = "") -> Reply {
+      .node(status, #"{"detail":"Because of \#(reason).","reason":"\#(reason)"\#(more)}"#, fields: fields)
+    }
+
+    static func stranger(_ status: Int, fields: String = "") -> Reply {
+      .close("HTTP/1.1 \(status) X\r\n\(fields)Connection: close\r\n\r\n" + #"{"generation":9,"value":9}"#)
+    }
+
+    static func head(_ status: Int = 200, state: String = "ready", _ fields: String = "") -> String {
+      "HTTP/1.1 \(status) X\r\nUnum-State: \(state)\r\nUnum-Cluster: a%20%26%2B\r\nConnection: close\r\n\(fields)\r\n"
+    }
+  }
+
+  /// The name in each answer.
+  static let cluster = "a &+"
+  /// Nobody listens here.
+  static let nobody = "127.0.0.1:1"
+  /// Like the shared client it would follow redirects, but it gives up a refused connection at once.
+  static let httpClient = {
+    var configuration = HTTPClient.Configuration(redirectConfiguration: .follow(max: 5, allowCycles: false))
+    configuration.connectionPool.retryConnectionEstablishment = false
+    return HTTPClient(eventLoopGroup: MultiThreadedEventLoopGroup.singleton, configuration: configuration)
+  }()
+
+  let address: String
+  /// Has an element for each connection that has ended.
+  let closings: AsyncStream<Void>
+  private let listener: any Channel
+  private let received = NIOLockedValueBox([String]())
+
+  /// The heads of all requests so far.
+  var requests: [String] { received.withLockedValue { $0 } }
+  var writes: Int { requests.count { $0.contains("/set/") } }
+
+  /// A node that gives this reply to everything but `/readyz`.
+  convenience init(_ reply: Reply) async throws {
+    try await self.init { $0.contains("/readyz") ? .node(200, "{}") : reply }
+  }
+
+  init(_ reply: @escaping @Sendable (String) -> Reply) async throws {
+    let (closings, closed) = AsyncStream.makeStream(of: Void.self)
+    self.closings = closings
+    listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+      .childChannelInitializer { [received] channel in
+        channel.closeFuture.whenComplete { _ in closed.yield() }
+        return channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(
+            Responder { request in
+              received.withLockedValue { $0.append(request) }
+              return reply(request)
+            })
+        }
+      }.bind(host: "127.0.0.1", port: 0).get()
+    address = "127.0.0.1:\(listener.localAddress?.port ?? 0)"
+  }
+
+  deinit { listener.close(promise: nil) }
+
+  private final class Responder: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+    private let reply: (String) -> Reply
+    private var request = ""
+
+    init(_ reply: @escaping (String) -> Reply) { self.reply = reply }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+      request += String(buffer: unwrapInboundIn(data))
+      guard request.hasSuffix("\r\n\r\n") else { return }
+      let channel = context.channel
+      switch reply(request) {
+      case .hold(let text): channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
+      case .close(let text):
+        channel.writeAndFlush(ByteBuffer(string: text)).whenComplete { _ in channel.close(promise: nil) }
+      }
+    }
+  }
+}
+
+func client(_ addresses: String..., timeout: Duration = .seconds(30)) throws -> ClusterClient {
+  try ClusterClient(addresses: addresses, timeout: timeout, httpClient: FakeNode.httpClient)
+}
