@@ -1,1 +1,1 @@
-../SimulationTests/OwnThreads.swift
+../UnumSimulationTests/OwnThreads.swift

@@ -1,1 +1,1 @@
-../ProgramTests/TestMachine.swift
+../UnumCLITests/TestMachine.swift
