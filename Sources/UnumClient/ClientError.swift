@@ -113,6 +113,9 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
       self.init(node, .broken("the connection ended before the answer was complete"))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
+    // BoringSSL says this in 250 characters, and has no type for it.
+    case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
+      self.init(node, .broken("its certificate is not trusted"))
     default: self.init(node, .broken("\(error)"))
     }
   }
