@@ -42,23 +42,37 @@ let isCounting = Context.environment["UNUM_COUNTERS"] != nil
 /// of what a build compiles.
 let isSanitized = Context.environment["UNUM_SANITIZED"] != nil
 
-// unum (program) -> Agent (sockets, HTTP, log) -> Platform (the C library) -> Gossip (pure) <- Simulation
+// The products of other packages that several targets use.
+let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
+let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
+let httpTypes: Target.Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
+let hummingbird: Target.Dependency = .product(name: "Hummingbird", package: "hummingbird")
+let hummingbirdCore: Target.Dependency = .product(name: "HummingbirdCore", package: "hummingbird")
+let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let locks: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
+let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
+let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
+let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
+let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
+let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
+let system: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
+
 let package = Package(
   name: "unum",
   // Only macOS has versions to name. This one has `Span`; nobody has tried Unum there yet.
   platforms: [.macOS("26.0")],
-  products: [.executable(name: "unum", targets: ["UnumCLI"])],
+  products: [
+    .executable(name: "unum", targets: ["UnumCLI"]),
+    .library(name: "Unum", targets: ["Unum"]),
+    .library(name: "UnumHTTP", targets: ["UnumHTTP"]),
+  ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-    // Pinned to a minor release: sending goes through `Channel._channelCore` (`SocketTransport`), which may change with
-    // the next. To move on, raise this and run `.ci/run tests counters`. If nodes cannot send, the tests fail; if they
-    // have to send another way, the counters fail.
-    .package(url: "https://github.com/apple/swift-nio", .upToNextMinor(from: "2.101.2")),
+    .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
     .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
-    .package(url: "https://github.com/apple/swift-nio-extras", from: "1.20.0"),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
     .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
@@ -67,45 +81,25 @@ let package = Package(
     .target(name: "UnumCore", exclude: ["README.md"], swiftSettings: strict + optimised),
     .target(
       name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
-    .systemLibrary(name: "CMalloc"),
     .target(
       name: "Unum",
-      dependencies: [
-        "UnumCore",
-        "CMalloc",
-        .product(name: "Crypto", package: "swift-crypto"),
-        .product(name: "Hummingbird", package: "hummingbird"),
-        .product(name: "AsyncHTTPClient", package: "async-http-client"),
-        .product(name: "SystemPackage", package: "swift-system"),
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-        .product(name: "NIOCore", package: "swift-nio"),
-        .product(name: "NIOHTTP1", package: "swift-nio"),
-        .product(name: "NIOPosix", package: "swift-nio"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ],
-      exclude: ["README.md", "Page/page.png"],
+      dependencies: ["UnumCore", crypto, lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
+      exclude: ["README.md"], swiftSettings: strict),
+    .target(
+      name: "UnumHTTP",
+      dependencies: ["Unum", "UnumCore", hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio, nioHTTP, nioPosix],
+      exclude: ["Page/page.png"],
       resources: [
         .embedInCode("Page/page.html"), .embedInCode("Page/page.css"), .embedInCode("Page/page.js"),
         .embedInCode("Page/openapi.json"),
       ],
-      swiftSettings: strict
-    ),
+      swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
-        "Unum",
-        "UnumCore",
-        "UnumSimulation",
-        .product(name: "ArgumentParser", package: "swift-argument-parser"),
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "NIOCore", package: "swift-nio"),
-        .product(name: "NIOPosix", package: "swift-nio"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-        .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+        "Unum", "UnumCore", "UnumHTTP", "UnumSimulation", arguments, lifecycle, locks, logging, nio, nioPosix, signals, system,
       ],
-      swiftSettings: strict
-    ),
+      swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
       name: "UnumSimulationTests",
@@ -126,7 +120,6 @@ let package = Package(
         .product(name: "NIOPosix", package: "swift-nio"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ],
-      exclude: ["Requests"],
       swiftSettings: strict
     ),
     .testTarget(

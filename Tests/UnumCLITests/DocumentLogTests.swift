@@ -150,7 +150,7 @@ import UnumCore
       #expect(rows.contains { $0[0] == "unum: \(failure)" }, "\(failure)")
     }
     let disk: [DiskError] = [
-      .inUse("/data"), .failed("/data/value", SystemError(13)), .damaged("/data/value", .unreadable),
+      .inUse("/data"), .failed("/data/value", Errno(rawValue: 13)), .damaged("/data/value", .unreadable),
       .damaged("/data/value", .otherCluster),
     ]
     for failure in disk { #expect(rows.contains { $0[0] == "unum: \(failure)" }, "\(failure)") }

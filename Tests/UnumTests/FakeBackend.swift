@@ -18,7 +18,7 @@ final class FakeBackend: Backend {
     var held: [@Sendable () -> Void] = []
     var notified: [(Stamp, String)] = []
     var members: [Member] = []
-    var shell: [ShellMetric] = []
+    var shell: [Metric] = []
     var lines: [LoggedLine] = []
     var losses: [LostWrite] = []
     var contestedWrites = 0
@@ -124,7 +124,7 @@ final class FakeBackend: Backend {
 
   func recentLines() -> [LoggedLine] { state.withLockedValue { $0.lines } }
 
-  func shellMetrics() -> [ShellMetric] { state.withLockedValue { $0.shell } }
+  func metrics() -> [Metric] { state.withLockedValue { $0.shell } }
 
   /// Answers the held writes, in order.
   func release() {

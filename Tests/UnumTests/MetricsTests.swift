@@ -114,7 +114,7 @@ private struct MetricsPage {
 }
 
 @Suite(.ownThreads) struct MetricsTests {
-  private func page(_ backend: FakeBackend, _ shell: [ShellMetric] = []) throws -> MetricsPage {
+  private func page(_ backend: FakeBackend, _ shell: [Metric] = []) throws -> MetricsPage {
     try MetricsPage(MetricsText.render(backend.status(), backend.readiness, shell: shell))
   }
 
@@ -180,7 +180,7 @@ private struct MetricsPage {
   @Test func `labels survive whatever they hold, and series of one name are grouped`() throws {
     let hostile = "a\"b\\c\nd} 7\u{1B}"
     let metric = { (name: String, label: String, value: Double) in
-      ShellMetric(name: name, help: "One\\two\nthree.", labels: [("host", label)], value: value)
+      Metric(name: name, help: "One\\two\nthree.", labels: [("host", label)], value: value)
     }
     let page = try page(
       FakeBackend(),
@@ -196,7 +196,7 @@ private struct MetricsPage {
     let page = try page(
       FakeBackend(),
       values.enumerated().map {
-        ShellMetric(name: "unum_x", help: "X.", labels: [("i", "\($0)")], isCounter: false, value: $1)
+        Metric(name: "unum_x", help: "X.", labels: [("i", "\($0)")], isCounter: false, value: $1)
       })
     for (index, value) in values.enumerated() { #expect(page.value("unum_x", ["i": "\(index)"]) == value) }
   }

@@ -19,20 +19,13 @@ struct AddressWatcher: Sendable {
   /// declare the old address dead.
   private static let interval: TimeAmount = .seconds(2)
 
-  /// The kernel may hold back the list for seconds while it removes a container's network. The protocol's loop must
-  /// not wait for that.
-  private static let thread: NIOThreadPool = {
-    let thread = NIOThreadPool(numberOfThreads: 1)
-    thread.start()
-    return thread
-  }()
-
   /// Schedules the next look, unless the operator has fixed the address.
   func watch(_ current: AdvertisedAddress) {
     guard let loop = agent?.loop, current.source != .configured, current.source != .bound else { return }
     loop.scheduleTask(in: AddressWatcher.interval) {
-      guard agent?.stopRequested.isOpen == false else { return }
-      AddressWatcher.thread.runIfActive(eventLoop: loop) { look(from: current) }.whenSuccess { next in
+      guard let agent, !agent.isLeaving else { return }
+      // The kernel may hold back the list for seconds while it removes a container's network.
+      agent.threads.runIfActive(eventLoop: loop) { look(from: current) }.whenSuccess { next in
         if let next { move(from: current.address, to: next.address, because: next.reason) }
         watch(next?.address ?? current)
       }
@@ -42,7 +35,7 @@ struct AddressWatcher: Sendable {
   /// Where to move, and why; nil to stay. If the system gives no list, that does not mean that the address is gone.
   private func look(from current: AdvertisedAddress) -> (address: AdvertisedAddress, reason: MoveReason)? {
     guard let agent, let machine = try? InterfaceAddress.all() else { return nil }
-    let isRefused = if case .unreachable = agent.readiness { true } else { false }
+    let isRefused = if case .unreachable = agent.shown.readiness { true } else { false }
     guard let reason = AddressChoice.reasonToMove(from: current, on: machine, isRefused: isRefused) else { return nil }
     // Name servers shuffle their answers, and a node must not follow that. Its present family comes first.
     let rank = { (address: Address) in (address.isIPv4 == current.address.isIPv4 ? 0 : 1, address) }
@@ -58,9 +51,9 @@ struct AddressWatcher: Sendable {
   }
 
   private func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
-    guard let agent, !agent.stopRequested.isOpen else { return }
+    guard let agent, !agent.isLeaving else { return }
     let identity = Identity(
-      address: new.address, name: agent.configuration.name, httpPort: new.httpPort(of: agent.httpAddress))
+      address: new.address, name: agent.configuration.name, httpPort: new.httpPort(of: agent.bindings.withLockedValue { $0.http }))
     agent.bindings.withLockedValue { $0.identity = identity }
     agent.eventLog.use(new)
     agent.log(LogLines.moved(from: old, to: new, because: reason))

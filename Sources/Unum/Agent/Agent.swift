@@ -7,95 +7,74 @@
 
 import Logging
 import NIOConcurrencyHelpers
-package import NIOCore
-import ServiceLifecycle
-package import UnumCore
+import NIOCore
+import NIOPosix
+import UnumCore
 
-/// One running node. `start` creates it, `run` waits for its end, and `stop` ends it.
-package final class Agent: Backend, Service {
-  package let configuration: AgentConfiguration
+/// The running part of a `UnumNode`. `open` creates it, `begin` lets it join, and `stop` ends it.
+final class Agent: Sendable {
+  let configuration: AgentConfiguration
   /// The address at which datagrams arrive.
-  package let datagramAddress: Address
+  let datagramAddress: Address
   let loop: any EventLoop
-  let clocks: Clocks
+  /// For calls that block.
+  let threads: NIOThreadPool
   let logger: Logger
   let nodeLog: NodeLog
   let lines: LogLines
   let eventLog: EventLog
-  let replayer: Replayer
+  let tracer: Tracer
   let datagrams: Datagrams
   let joinPorts: JoinPorts
   let seal: DatagramSeal
   /// The disk that stores the value, if there is one.
   let disk: Disk?
-  /// Metrics of the program that runs this agent, such as lost log lines.
-  let extraMetrics: @Sendable () -> [ShellMetric]
   let core: NIOLockedValueBox<AgentCore>
   /// What clients see, under its own lock.
-  let shown: NIOLockedValueBox<PublishedState>
+  let shown: Published
   let bindings: NIOLockedValueBox<Bindings>
-  package let stopRequested = Latch()
-  /// Opens once the node has found out whether it knows the cluster's value, or is asked to stop before that.
-  package let settled = Latch()
   let left = Latch()
   let stopped = Latch()
   let timer: NIOLoopBoundBox<NIOScheduledCallback?>
 
   init(
-    configuration: AgentConfiguration, datagrams: Datagrams, disk: Disk?, clocks: Clocks, logger: Logger,
-    extraMetrics: @escaping @Sendable () -> [ShellMetric]
+    configuration: AgentConfiguration, datagrams: Datagrams, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
+    advertised: AdvertisedAddress
   ) {
-    (self.configuration, self.datagrams, self.disk) = (configuration, datagrams, disk)
-    (self.clocks, self.logger, self.extraMetrics) = (clocks, logger, extraMetrics)
-    seal = DatagramSeal(configuration.keys, cluster: configuration.cluster)
-    core = NIOLockedValueBox(AgentCore(recorder: Recorder(limit: configuration.traceMemory)))
+    (self.configuration, self.datagrams, self.disk, self.threads) = (configuration, datagrams, disk, threads)
+    (nodeLog, logger, shown) = (log, log.logger, log.shown)
+    let keys = configuration.given.keys?.ring
+    seal = DatagramSeal(keys, cluster: configuration.cluster)
+    core = NIOLockedValueBox(AgentCore(recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
     lines = LogLines(seeds: configuration.seeds)
-    let shown = NIOLockedValueBox(PublishedState())
-    self.shown = shown
-    nodeLog = NodeLog(logger: logger, shown: shown, clocks: clocks)
-    eventLog = EventLog(lines: lines, log: nodeLog, loop: datagrams.loop, clocks: clocks)
-    replayer = Replayer(lines: lines, log: nodeLog, clocks: clocks)
-    let identity = Identity(address: configuration.bind, name: configuration.name, httpPort: configuration.http.port)
-    bindings = NIOLockedValueBox(Bindings(identity: identity, httpAddress: configuration.http))
+    eventLog = EventLog(lines: lines, log: log, loop: datagrams.loop)
+    tracer = Tracer(lines: lines, log: log)
+    let identity = Identity(address: advertised.address, name: configuration.name, httpPort: 0)
+    let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
+    bindings = NIOLockedValueBox(Bindings(identity: identity, found: advertised, signatures: signatures))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)
-    // Publish the restored stamp before any client can ask for it.
-    if let disk { shown.withLockedValue { _ = $0.publish(disk.restored.stamp, retractions: 0) } }
   }
 
   /// Who this node is.
-  package var identity: Identity { bindings.withLockedValue { $0.identity } }
+  var identity: Identity { bindings.withLockedValue { $0.identity } }
 
-  /// The address at which HTTP listens.
-  package var httpAddress: Address { bindings.withLockedValue { $0.httpAddress } }
+  var isLeaving: Bool { shown.readiness == .leaving }
 
-  // MARK: Backend
+  // MARK: What clients ask; each completion is called exactly once, on any thread
 
-  package var cluster: String { configuration.cluster }
-
-  package var published: Stamp { shown.withLockedValue { $0.stamp } }
-
-  package var readiness: ReadinessState { shown.withLockedValue { $0.readiness } }
-
-  package var size: Int? { configuration.settings.size }
-
-  package func recentLines() -> [LoggedLine] { shown.withLockedValue { $0.lines } }
-
-  package func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void) {
+  func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void) {
     request(completion, isWrite: true) { .setRequested(value, $0) }
   }
 
-  package func notify(
-    _ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void
-  ) {
+  func notify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void) {
     request(completion) { .notified(stamp, lineage, by: notifier, $0) }
   }
 
-  package func atNextChange(_ wake: @escaping @Sendable () -> Void) { shown.withLockedValue { $0.atNextChange(wake) } }
-
-  package func waitForCopies(
+  /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is withdrawn.
+  func waitForCopies(
     of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until withdrawal: Withdrawal,
     completion: @escaping @Sendable (Answer) -> Void
   ) {
@@ -103,24 +82,11 @@ package final class Agent: Backend, Service {
     withdrawal.whenWithdrawn { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
 
-  package func replay(_ wanted: ReplayWanted, completion: @escaping @Sendable (ReplayAnswer) -> Void) {
-    let copy = { [self] in core.withLockedValue { $0.copy(at: clocks.now().monotonic) } }
-    replayer.replay(wanted, of: copy, completion: completion)
-  }
-
-  package func status() -> StatusSnapshot {
-    let now = clocks.now()
-    if var status = core.withLockedValue({ $0.node?.status(at: now) }) {
-      seal.addKeys(to: &status.members)
-      return status
-    }
-    // HTTP listens for a moment before the node exists, because the node must know the port. Until then, a placeholder
-    // node answers.
-    let unused = SecretKey(low: 0, high: 0)
-    let restored = disk?.restored ?? .initial
-    return Node(
-      identity: identity, settings: configuration.settings, seed: 0, key: unused, now: now, restored: restored
-    ).status(at: now)
+  /// The node's whole state; nil before `begin`. It takes time in proportion to the members.
+  func status() -> StatusSnapshot? {
+    guard var status = core.withLockedValue({ $0.node?.status(at: .system) }) else { return nil }
+    seal.addKeys(to: &status.members)
+    return status
   }
 }
 
@@ -132,7 +98,7 @@ extension Agent {
 
   /// The same, and returns the outcome.
   private func take(_ event: Event, moreFollow: Bool) -> AgentCore.Outcome? {
-    let outcome = core.withLockedValue { $0.handle(event, clocks, moreFollow: moreFollow) }
+    let outcome = core.withLockedValue { $0.handle(event, moreFollow: moreFollow) }
     if let outcome { perform(outcome) }
     return outcome
   }
@@ -159,7 +125,7 @@ extension Agent {
     let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.Outcome, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
-      guard var outcome = core.handle(event(identity), clocks) else { return (identity, .init(), .overloaded) }
+      guard var outcome = core.handle(event(identity)) else { return (identity, .init(), .notReady(core.isOver ? .leaving : .starting)) }
       if let answer = outcome.takeAnswer(to: identity) { return (identity, outcome, answer) }
       core.waiting[identity] = client
       return (identity, outcome, nil)
@@ -190,34 +156,25 @@ extension Agent {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish(let stamp): publish(stamp, outcome.retractions)
-      case .retract:
-        showPresent { $0.retract(to: $1.stamp, retractions: $1.retractions) }
-        wakeListeners()
+      case .retract: showPresent(.value) { $0.retract(to: $1.stamp, retractions: $1.retractions) }
       case .answer(let request, let answer):
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client, outcome.retractions)
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
       case .watch(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
-        guard let clients = workers?.clients else { continue }
-        PortDialer.dial(http, on: clients).whenSuccess { [weak self] isOpen in
+        PortDialer.dial(http, on: loop).whenSuccess { [weak self] isOpen in
           self?.handle(.portAnswered(member, isOpen: isOpen))
         }
       case .store(let stamp, let lineage):
-        let clients = workers?.clients ?? loop
-        let tell = { @Sendable [weak self] (event: Event) in self?.handle(event) }
-        disk?.store(stamp, lineage) { failure in
-          clients.execute { tell(failure.map { .storeFailed($0) } ?? .stored) }
-        }
+        disk?.store(stamp, lineage) { [weak self] failure in self?.handle(failure.map { .storeFailed($0) } ?? .stored) }
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
-      case .readiness:
-        showPresent { $0.show($1.readinessState) }
-        if readiness != .starting { settled.open() }
+      case .readiness: showPresent(.readiness) { $0.show($1.readinessState) }
       case .report(let report): writeToLog(report)
       case .left: left.open()
       }
     }
-    if outcome.changedMembers { wakeListeners() }
+    if outcome.changedMembers { shown.change(.members) { $0.memberChanges += 1 } }
     dispatch(outgoing, mustArm: outcome.mustArm)
   }
 
@@ -242,21 +199,15 @@ extension Agent {
   }
 
   private func publish(_ stamp: Stamp, _ retractions: UInt64) {
-    let listeners = shown.withLockedValue { $0.publish(stamp, retractions: retractions) ? $0.takeListeners() : [] }
-    for wake in listeners { wake() }
-  }
-
-  /// Wakes the listeners: the members changed, or the stamp changed other than by growing.
-  func wakeListeners() {
-    for wake in shown.withLockedValue({ $0.takeListeners() }) { wake() }
+    shown.change(.value) { $0.publish(stamp, retractions: retractions) }
   }
 
   /// Publishes what the node says now, not what it said when the effect was made, because two threads may arrive here
   /// in the wrong order. It holds both locks, so that neither thread publishes an older state after a newer one.
-  private func showPresent(_ show: (inout PublishedState, Node) -> Void) {
+  private func showPresent(_ topic: Topics, _ show: (inout PublishedState, Node) -> Void) {
     core.withLockedValue { core in
       guard let node = core.node else { return }
-      shown.withLockedValue { show(&$0, node) }
+      shown.change(topic) { show(&$0, node) }
     }
   }
 
@@ -276,7 +227,7 @@ extension Agent {
 extension Agent: NIOScheduledCallbackHandler {
   /// Sets the timer to the deadline in `AgentCore.armed`. Runs on the loop.
   private func arm() {
-    let wait = core.withLockedValue { $0.armed } - clocks.now().monotonic
+    let wait = core.withLockedValue { $0.armed } - Instant.sinceBoot
     timer.value?.cancel()
     // A microsecond later than asked, because whole microseconds are rounded down, and a timer that fires too early
     // must fire twice. A deadline in the far future is checked once an hour.
@@ -284,11 +235,11 @@ extension Agent: NIOScheduledCallbackHandler {
     timer.value = try? loop.scheduleCallback(in: .microseconds(delay), handler: self)
   }
 
-  package func handleScheduledCallback(eventLoop: some EventLoop) {
+  func handleScheduledCallback(eventLoop: some EventLoop) {
     timer.value = nil
     let outcome = core.withLockedValue { core in
       core.armed = .distantFuture
-      return core.handle(.timePassed, clocks)
+      return core.handle(.timePassed)
     }
     if let outcome { perform(outcome) }
   }

@@ -1,74 +1,88 @@
-// The configuration of a node, once options and environment are merged and checked.
+// The configuration of a node, once its texts are read and checked.
+//
+// If a value is certainly wrong before a socket is opened, that is an error here. If only the network can tell, as with
+// a seed that does not resolve, it is not: the value may be right in a minute.
 
 package import UnumCore
 
 /// Everything that an `Agent` needs to know.
 package struct AgentConfiguration: Sendable {
   /// The address of the UDP socket. Port 0 takes any free one.
-  package var bind: Address
-  /// The address at which HTTP listens. Port 0 takes any free one.
-  package var http: Address
+  package let bind: Address
   /// The address at which peers reach the node; if nil, the agent finds it (see `AdvertisedAddress`).
-  package var advertise: GivenAddress?
-  /// The member's name.
-  package var name: String
-  /// Names under which browsers may reach the node, besides IP addresses, `localhost` and its own name.
-  package var allowedHosts: [String] = []
-  /// What clients may do.
-  package var access = AccessRules()
-  /// The keys that seal datagrams and sign notifies; nil for a node that does neither.
-  package var keys: KeyRing<ClusterKey>?
-  /// The directory in which the node keeps its value; if nil, it keeps the value in memory.
-  package var data: String?
-  /// Whether to forget the members that the directory lists, because it may be a copy from another cluster.
-  package var forgetsMembers = false
-  /// The signer of notifies, if there are keys.
-  var signatures: NotifySignatures? { keys.map { NotifySignatures($0, cluster: cluster) } }
+  package let advertise: GivenAddress?
+  package let name: String
   /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.
-  package var settings: Settings
-  /// The cluster's name.
+  package private(set) var settings: Settings
+  /// The rest needs no check.
+  package let given: UnumNode.Configuration
+
   package var cluster: String { settings.cluster }
-  /// Seeds as written: `host`, `host:port`, `[v6]:port`.
   package var seeds: [String] { settings.seeds }
-  /// More peers to post `/notify` to, as written: `host` or `host:port` (HTTP; the default port is 8080).
   package var notify: [String] { settings.notifyPeers }
-  /// How many bytes to spend on recording recent events for `/trace`; 0 records nothing.
-  package var traceMemory = AgentConfiguration.usualTraceMemory
-  /// Limits on what clients may cost.
-  package var limits = HTTPLimits()
-  /// How long a stop may take.
-  package var stopTimes = StopTimes()
 
-  /// Enough for ten minutes of a quiet node, or one second of a node under full load. With less, the minute before a
-  /// partition would be gone by the time somebody asks.
-  package static let usualTraceMemory = 8 << 20
+  /// More seeds or peers than this are a mistake: the address book must hold all seeds, and it has 64 entries.
+  private static let maximumHosts = 64
+  /// The largest cluster that has been tried, in the simulation.
+  private static let maximumSize = 10_000
+  /// Nobody wants log lines less often than once a day.
+  private static let longestInterval: Duration = .seconds(86_400)
 
-  package init(
-    bind: Address, http: Address, advertise: GivenAddress? = nil, name: String, cluster: String = "unum",
-    seeds: [String] = [], notify: [String] = [], settings: Settings = Settings()
-  ) {
-    self.bind = bind
-    self.http = http
-    self.advertise = advertise
-    self.name = name
-    self.settings = settings
-    (self.settings.cluster, self.settings.seeds, self.settings.notifyPeers) = (cluster, seeds, notify)
+  package init(_ given: UnumNode.Configuration) throws(StartError) {
+    self.given = given
+    bind = try Address(listening: given.bind, defaultPort: DefaultPort.gossip, for: .bind)
+    advertise = try given.advertise.map { [bind] text throws(StartError) in try GivenAddress(text, boundTo: bind) }
+    name = try AgentConfiguration.label(given.name ?? AgentConfiguration.cut(Machine.hostName), .name)
+    settings = given.tuning
+    settings.cluster = try AgentConfiguration.label(given.cluster, .cluster)
+    settings.seeds = try AgentConfiguration.hosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)
+    settings.notifyPeers = try AgentConfiguration.hosts(given.notifyPeers, .notifyPeers, defaultPort: DefaultPort.http)
+    settings.startsAlone = given.startsAlone
+    settings.reportInterval = min(max(given.reportInterval, .zero), AgentConfiguration.longestInterval)
+    settings.size = given.size
+    if let size = given.size, !(1...AgentConfiguration.maximumSize).contains(size) {
+      throw .wrong(.size, "\(size) is not a number of nodes", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
+    }
+    if let path = given.dataDirectory, path.isEmpty || !ForeignText.isVisible(path) {
+      throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
+    }
   }
-}
 
-/// The time of each step of a stop. All but the first are limits, which together are the promised five seconds. Tests
-/// allow more, so that they do not fail when the machine is busy.
-package struct StopTimes: Sendable {
-  /// How long the node keeps serving after `/readyz` has turned to 503. Load balancers need that long to send clients
-  /// elsewhere; a node without a load balancer needs none.
-  package var lameDuck: Duration = .zero
-  /// The limit for requests in progress. A client that needs longer is not just waiting for an integer.
-  package var drain: Duration = .seconds(2)
-  /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
-  package var leave: Duration = .seconds(2)
-  /// The limit for the last stamp to reach the disk, which takes milliseconds. A hung disk cannot delay the stop any
-  /// longer.
-  package var disk: Duration = .seconds(1)
+  /// A label for people: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
+  private static func label(_ text: String, _ setting: StartError.Setting) throws(StartError) -> String {
+    let remedy = "give 1 to \(Wire.maximumName) bytes of text in one line"
+    guard !text.allSatisfy({ $0 == " " }) else { throw .wrong(setting, "is blank", remedy) }
+    guard text.utf8.count <= Wire.maximumName else { throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy) }
+    guard ForeignText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
+    return text
+  }
 
-  package init() {}
+  /// The system's host name as a label. A name that is too long is nobody's mistake, so we cut it; an empty one becomes
+  /// "unnamed".
+  package static func cut(_ hostName: String) -> String {
+    var name = ""
+    for character in hostName where ForeignText.isVisible(String(character)) {
+      guard name.utf8.count + character.utf8.count <= Wire.maximumName else { break }
+      name.append(character)
+    }
+    return name.allSatisfy { $0 == " " } ? "unnamed" : name
+  }
+
+  /// The hosts in order, each once.
+  private static func hosts(_ list: [String], _ setting: StartError.Setting, defaultPort: UInt16) throws(StartError) -> [String] {
+    var hosts: [String] = []
+    for host in list where !hosts.contains(host) {
+      guard HostPort.isPlausible(host, defaultPort: defaultPort) else {
+        if let port = HostPort.impossiblePort(host) { throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535") }
+        throw .wrong(
+          setting, "'\(host)' is not a host that can be reached",
+          "give host, host:port or [ipv6]:port, such as node1:\(defaultPort)")
+      }
+      hosts.append(host)
+    }
+    guard hosts.count <= maximumHosts else {
+      throw .wrong(setting, "\(hosts.count) hosts", "give at most \(maximumHosts), a few are enough")
+    }
+    return hosts
+  }
 }

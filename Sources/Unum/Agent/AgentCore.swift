@@ -55,10 +55,10 @@ struct AgentCore {
 
   /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
   /// lock, so that the node never sees it go backwards.
-  mutating func handle(_ event: Event, _ clocks: Clocks, moreFollow: Bool = false) -> Outcome? {
+  mutating func handle(_ event: Event, moreFollow: Bool = false) -> Outcome? {
     // Do not compare the node with nil here: that copies it, at each event.
     guard !isOver else { return nil }
-    let now = clocks.now()
+    let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.note(event, at: now, moreFollow: moreFollow)
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }

@@ -12,19 +12,15 @@ struct PublishedState {
   private(set) var readiness = ReadinessState.starting
   /// `Node.retractions` when the last retraction was published.
   private var retractions: UInt64 = 0
+  /// How often the members have changed.
+  var memberChanges: UInt64 = 0
   /// The last lines of the log, oldest first.
   private(set) var lines: [LoggedLine] = []
-  /// Listeners that are each called once, at the next change.
-  private var listeners: [@Sendable () -> Void] = []
 
   /// Publishes a stamp that the node held after this number of retractions. This merges, because an older stamp may
   /// come later; a stamp from before a published retraction comes too late.
-  /// - Returns: whether that changed anything.
-  @discardableResult
-  mutating func publish(_ stamp: Stamp, retractions: UInt64) -> Bool {
-    guard self.stamp < stamp, self.retractions <= retractions else { return false }
-    self.stamp = stamp
-    return true
+  mutating func publish(_ stamp: Stamp, retractions: UInt64) {
+    if self.stamp < stamp, self.retractions <= retractions { self.stamp = stamp }
   }
 
   /// Publishes what the node holds now, even though it is less than what was published.
@@ -48,13 +44,4 @@ struct PublishedState {
   /// As many lines as a page shows. That is enough for a whole partition of a typical cluster; more would only take
   /// memory.
   private static let keptLines = 100
-
-  mutating func atNextChange(_ wake: @escaping @Sendable () -> Void) { listeners.append(wake) }
-
-  /// Removes and returns the listeners that waited for a change.
-  mutating func takeListeners() -> [@Sendable () -> Void] {
-    guard !listeners.isEmpty else { return [] }
-    defer { listeners = [] }
-    return listeners
-  }
 }

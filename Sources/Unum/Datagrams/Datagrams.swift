@@ -8,6 +8,7 @@
 import NIOConcurrencyHelpers
 package import NIOCore
 import NIOPosix
+package import SystemPackage
 package import UnumCore
 
 /// A bound UDP socket, which binds itself again if it ever closes. All its work is on one loop.
@@ -23,25 +24,17 @@ package final class Datagrams: Sendable {
   private let counts = NIOLockedValueBox(Counts())
 
   private struct State {
-    var channel: (any Channel)? {
-      didSet { transport = channel.flatMap { SocketTransport($0) } }
-    }
-    private(set) var transport: SocketTransport?
+    var channel: (any Channel)?
     var receiver: Receiver?
     var isClosed = false
     /// The datagram that we sent to ourselves and have not received yet.
     var greeting: [UInt8]?
-
-    init(_ channel: any Channel) {
-      self.channel = channel
-      transport = SocketTransport(channel)
-    }
   }
 
   /// What has gone wrong so far.
   package struct Counts: Equatable, Sendable {
     /// Datagrams that the system refused to send, by reason.
-    package var sendErrors: [SystemError: UInt64] = [:]
+    package var sendErrors: [Errno: UInt64] = [:]
     /// Errors while reading, which the socket survived.
     package var receiveErrors: UInt64 = 0
     /// How often a closed socket was bound again.
@@ -69,7 +62,7 @@ package final class Datagrams: Sendable {
   private init(channel: any Channel, localAddress: Address) {
     loop = channel.eventLoop
     self.localAddress = localAddress
-    state = .makeBoxSendingValue(State(channel), eventLoop: loop)
+    state = .makeBoxSendingValue(State(channel: channel), eventLoop: loop)
   }
 
   /// Binds the socket. Nothing is read before `open`.
@@ -85,17 +78,16 @@ package final class Datagrams: Sendable {
   /// Sends one datagram to this socket itself. If an update of NIO removed our path to the socket, or a firewall lets
   /// nothing out, we would otherwise see only a counter, on a node that thinks it is alone.
   /// - Returns: why it could not be sent; nil if it was. The receiver never sees this datagram.
-  package func sendToItself() async -> SystemError? {
+  package func sendToItself() async -> Errno? {
     let greeting = (0..<8).map { _ in UInt8.random(in: 0...255) }
     // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
     let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
-    let sending = loop.submit { [self] () -> SystemError? in
-      guard let transport = state.value.transport else { return .notConnected }
-      let failure = transport.withSocket {
+    let sending = loop.submit { [self] () -> Errno? in
+      let failure = state.value.channel?.withSocket {
         Sockets.transmit(greeting, to: target, on: $0, isV6: !localAddress.isIPv4)
       }
       if case .some(.none) = failure { state.value.greeting = greeting }
-      return failure ?? .notConnected
+      return failure ?? .socketNotConnected
     }
     // This fails only if the loop is gone.
     return (try? await sending.get()) ?? nil
@@ -131,19 +123,19 @@ package final class Datagrams: Sendable {
   package func send(_ datagrams: [(bytes: [UInt8], to: Address)]) {
     onLoop { [self] in
       guard !state.value.isClosed else { return }
-      transmit(datagrams, on: state.value.transport)
+      transmit(datagrams, on: state.value.channel)
     }
   }
 
   /// The same on any socket of our address family. Runs on the loop.
-  func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on transport: SocketTransport?) {
+  func transmit(_ datagrams: [(bytes: [UInt8], to: Address)], on channel: (any Channel)?) {
     let isV6 = !localAddress.isIPv4
-    let sent: Void? = transport?.withSocket { socket in
+    let sent: Void? = channel?.withSocket { socket in
       for (bytes, target) in datagrams {
         if let failure = Sockets.transmit(bytes, to: target, on: socket, isV6: isV6) { count(failure, times: 1) }
       }
     }
-    if sent == nil { count(.notConnected, times: datagrams.count) }
+    if sent == nil { count(.socketNotConnected, times: datagrams.count) }
   }
 
   package var currentCounts: Counts { counts.withLockedValue { $0 } }
@@ -157,7 +149,7 @@ package final class Datagrams: Sendable {
     if loop.inEventLoop { work() } else { loop.execute(work) }
   }
 
-  private func count(_ error: SystemError, times: Int) {
+  private func count(_ error: Errno, times: Int) {
     counts.withLockedValue { $0.sendErrors[error, default: 0] += UInt64(times) }
   }
 }

@@ -82,7 +82,7 @@ final class JoinPorts: Sendable {
         end.cancel()
         state.value.open.removeAll { $0 === channel }
       }
-      usual.transmit(batch, on: SocketTransport(channel))
+      usual.transmit(batch, on: channel)
     }
   }
 

@@ -10,8 +10,10 @@
 // inotify, which reports too late for the write that is under way.
 
 import NIOConcurrencyHelpers
-import NIOCore
+import protocol NIOCore.EventLoop
+import struct NIOCore.TimeAmount
 import NIOPosix
+import SystemPackage
 import UnumCore
 
 /// The store of one node: the file `value` in a directory that no other process uses.
@@ -37,46 +39,46 @@ package final class Disk: Sendable {
   let forgotten: Int
   let path: String
   private let directory: String
-  private let lock: StoredFile
-  private let file: StoredFile
+  private let lock: FileDescriptor
+  private let file: FileDescriptor
   private let state: NIOLockedValueBox<State>
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
   /// Opens the store in this directory, and creates both if they do not exist.
   /// - Parameter forgetsMembers: whether to remove the list of members.
-  package init(_ directory: String, cluster: String, forgetsMembers: Bool = false) throws(DiskError) {
+  package init(_ directory: String, cluster: String, forgetsMembers: Bool = false) throws(StartError) {
     self.directory = directory
     path = directory + "/value"
     lock = try Disk.lock(directory)
     let members = Disk.members(in: directory)
     (lastSeen, forgotten) = forgetsMembers ? ([], members.count) : (members, 0)
-    do throws(DiskError) {
+    do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster))
       (self.file, self.wasTorn) = (file, wasTorn)
       restored = Write(found.store.last.stamp, found.store.last.lineage)
       state = NIOLockedValueBox(found)
       if forgotten > 0 { try Disk.forgetMembers(in: directory) }
     } catch {
-      lock.shut()
+      try? lock.close()
       throw error
     }
     thread.start()
   }
 
-  private static func lock(_ directory: String) throws(DiskError) -> StoredFile {
-    try refusing(directory) { () throws(SystemError) in
+  private static func lock(_ directory: String) throws(StartError) -> FileDescriptor {
+    try refusing(directory) { 
       let isNew = try Directory.create(directory)
       // Sync it even if it is not new: the process that made it may have been killed before it did this.
-      do throws(SystemError) { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
+      do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
     }
     let path = directory + "/lock"
-    let lock = try refusing(path) { () throws(SystemError) in try StoredFile(path, isNew: true) }
+    let lock = try refusing(path) {  try FileDescriptor.own(path, isNew: true) }
     do {
       try lock.lock()
       return lock
     } catch {
-      lock.shut()
-      throw error == .wouldBlock ? .inUse(directory) : .failed(path, error)
+      try? lock.close()
+      throw error == .wouldBlock ? .directoryInUse(directory) : .unusable(path, error)
     }
   }
 
@@ -84,28 +86,28 @@ package final class Disk: Sendable {
   /// others are about to see it.
   private static func open(
     _ path: String, in directory: String, cluster: UInt64
-  ) throws(DiskError) -> (StoredFile, State, wasTorn: Bool) {
-    let file: StoredFile
+  ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
+    let file: FileDescriptor
     do {
-      file = try StoredFile(path, isNew: false)
+      file = try FileDescriptor.own(path, isNew: false)
     } catch {
-      guard error == .noFile else { throw .failed(path, error) }
-      let (file, store) = try refusing(path) { () throws(SystemError) in
+      guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
+      let (file, store) = try refusing(path) { 
         try create(path, in: directory, cluster: cluster)
       }
       return (file, State(store: store, content: store.image), false)
     }
-    var bytes = try refusing(path) { () throws(SystemError) in try content(of: file) }
+    var bytes = try refusing(path) {  try content(of: file) }
     var (store, wasTorn): (StoreFile, Bool)
     do {
       (store, wasTorn) = try StoreFile.reading(bytes, cluster: cluster)
     } catch {
-      file.shut()
+      try? file.close()
       throw .damaged(path, error)
     }
     let (offset, slot) = store.again()
-    try refusing(path) { () throws(SystemError) in
-      try file.write(slot, at: offset)
+    try refusing(path) { 
+      try file.overwrite(slot, at: offset)
       try file.sync()
       // Sync the name too: the process that made the file may have been killed before it did this.
       try Directory.sync(directory)
@@ -115,28 +117,28 @@ package final class Disk: Sendable {
   }
 
   /// Reads one byte more than a store has, so that a longer file shows.
-  private static func content(of file: StoredFile) throws(SystemError) -> [UInt8] {
+  private static func content(of file: FileDescriptor) throws -> [UInt8] {
     try file.content(limit: StoreFile.size + 1, page: StoreFile.slotSize)
   }
 
   /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
   private static func create(
     _ path: String, in directory: String, cluster: UInt64
-  ) throws(SystemError) -> (StoredFile, StoreFile) {
+  ) throws -> (FileDescriptor, StoreFile) {
     var system = SystemRandomNumberGenerator()
     let store = StoreFile(cluster: cluster, identityLow: system.next(), identityHigh: system.next())
-    let file = try StoredFile(path + ".new", isNew: true)
-    try file.write(store.image, at: 0)
+    let file = try FileDescriptor.own(path + ".new", isNew: true)
+    try file.overwrite(store.image, at: 0)
     try file.sync()
-    try Directory.rename(path + ".new", to: path)
+    try Directory.move(path + ".new", to: path)
     try Directory.sync(directory)
     return (file, store)
   }
 
   private static func refusing<Result>(
-    _ path: String, _ body: () throws(SystemError) -> Result
-  ) throws(DiskError) -> Result {
-    do { return try body() } catch { throw .failed(path, error) }
+    _ path: String, _ body: () throws -> Result
+  ) throws(StartError) -> Result {
+    do { return try body() } catch { throw .unusable(path, error) }
   }
 }
 
@@ -161,15 +163,15 @@ extension Disk {
     // The first check keeps us from writing into somebody's backup; the last one makes the confirmation true.
     if let reason = failure() { return reason }
     let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage) }
-    let start = SystemClock.sinceBoot
+    let start = Instant.sinceBoot
     do {
-      try file.write(slot, at: offset)
+      try file.overwrite(slot, at: offset)
       try file.sync()
     } catch {
-      return fail(error.words)
+      return fail("\(error)")
     }
     state.withLockedValue { state in
-      state.syncs.add(.microseconds(SystemClock.sinceBoot - start))
+      state.syncs.add(.sinceBoot - start)
       state.content.replaceSubrange(offset..<offset + slot.count, with: slot)
     }
     return failure()
@@ -183,9 +185,9 @@ extension Disk {
     do {
       guard try file.isAt(path) else { return fail("the data directory or its file 'value' was replaced") }
       let found = try Disk.content(of: file)
-      return Memory.isEqual(found, content) ? nil : fail("the file 'value' no longer holds what this node wrote")
+      return found.hasSameBytes(as: content) ? nil : fail("the file 'value' no longer holds what this node wrote")
     } catch {
-      return fail(error == .noFile ? "the data directory or its file 'value' was removed or renamed" : error.words)
+      return fail(error as? Errno == .noSuchFileOrDirectory ? "the data directory or its file 'value' was removed or renamed" : "\(error)")
     }
   }
 
@@ -195,11 +197,11 @@ extension Disk {
   }
 
   /// Counters for `/metrics`.
-  var metrics: [ShellMetric] {
+  var metrics: [Metric] {
     let (syncs, hasFailed) = state.withLockedValue { ($0.syncs, $0.failure != nil) }
     return [
-      ShellMetric(name: "unum_disk_sync_seconds", help: "How long it took to put a stamp on the disk.", syncs),
-      ShellMetric(
+      Metric(name: "unum_disk_sync_seconds", help: "How long it took to put a stamp on the disk.", syncs),
+      Metric(
         name: "unum_disk_failed", help: "Whether the disk failed, so that this node takes no writes.", isCounter: false,
         value: hasFailed ? 1 : 0),
     ]
@@ -217,8 +219,8 @@ extension Disk {
       guard work == .active else { return }
       let held = state.withLockedValue { $0.store.last.stamp }
       if let latest, held != latest.stamp { _ = put(latest.stamp, latest.lineage) }
-      file.shut()
-      lock.shut()
+      try? file.close()
+      try? lock.close()
       _ = isDone.open()
     }
     await isDone.wait()
@@ -246,17 +248,17 @@ extension Disk {
       // A directory that was replaced may be another node's.
       guard work == .active, (try? self.file.isAt(self.path)) == true else { return }
       let path = directory + "/members"
-      guard let file = try? StoredFile(path + ".new", isNew: true) else { return }
-      defer { file.shut() }
-      guard (try? file.write(Array(text.utf8), at: 0)) != nil else { return }
-      try? Directory.rename(path + ".new", to: path)
+      guard let file = try? FileDescriptor.own(path + ".new", isNew: true) else { return }
+      defer { try? file.close() }
+      guard (try? file.overwrite(Array(text.utf8), at: 0)) != nil else { return }
+      try? Directory.move(path + ".new", to: path)
     }
   }
 
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
   private static func members(in directory: String) -> [LastSeen] {
-    guard let file = try? StoredFile(directory + "/members", isNew: false) else { return [] }
-    defer { file.shut() }
+    guard let file = try? FileDescriptor.own(directory + "/members", isNew: false) else { return [] }
+    defer { try? file.close() }
     let bytes = (try? file.content(limit: mostMembers * 96)) ?? []
     return String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
@@ -269,9 +271,9 @@ extension Disk {
 
   /// Removes the list for good. If we only ignored it, one later start without `--join none` would lead a copy of the
   /// directory back to the original cluster, with everything that was written to the copy meanwhile.
-  private static func forgetMembers(in directory: String) throws(DiskError) {
+  private static func forgetMembers(in directory: String) throws(StartError) {
     let path = directory + "/members"
-    try refusing(path) { () throws(SystemError) in
+    try refusing(path) { 
       try Directory.remove(path)
       try Directory.sync(directory)
     }

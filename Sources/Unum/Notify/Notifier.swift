@@ -3,10 +3,11 @@
 //
 // This is the slow safety net beside the datagrams, and all that the original program understands. Each peer has at
 // most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it. Rejected:
-// a client library, which would bring ten megabytes and minutes of building for one kind of request.
+// a client library, whose pool would hide the end of a connection. That end is how we learn of a death.
 
 import NIOConcurrencyHelpers
 package import NIOCore
+package import NIOPosix
 package import UnumCore
 
 /// Posts stamps. All its work is on one loop.
@@ -38,6 +39,7 @@ package final class Notifier: Sendable {
   }
 
   private let loop: any EventLoop
+  private let threads: NIOThreadPool
   private let peers: [HostPort?]
   private let name: String
   /// Says who posts. It names the cluster, because a member's address may have gone to a node of another one.
@@ -98,17 +100,19 @@ package final class Notifier: Sendable {
   ///   - peers: the extra peers as configured.
   ///   - name: this node's name, for `notifier`.
   ///   - cluster: the name of its cluster.
+  ///   - threads: look up the names of peers.
   ///   - times: how long each step may take.
   ///   - signatures: show that the posts are ours; nil for a node without keys.
   ///   - report: called when a member's port refuses, and when a member answers.
   package init(
-    peers: [String], name: String, cluster: String, loop: any EventLoop, times: Times = Times(),
+    peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton, times: Times = Times(),
     signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
     self.name = name
-    query = "notifier=\(PercentEncoding.encode(name))&cluster=\(PercentEncoding.encode(cluster))"
+    query = "notifier=\(name.queryEncoded)&cluster=\(cluster.queryEncoded)"
     self.loop = loop
+    self.threads = threads
     self.times = times
     self.report = report
     state = .makeBoxSendingValue(State(signatures: signatures), eventLoop: loop)
@@ -142,9 +146,9 @@ package final class Notifier: Sendable {
   /// The number of posts with this outcome.
   package func count(of outcome: Outcome) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
 
-  package func metrics() -> [ShellMetric] {
+  package func metrics() -> [Metric] {
     Outcome.allCases.map { outcome in
-      ShellMetric(
+      Metric(
         name: "unum_notifies_sent_total", help: "Notifies posted to peers over HTTP, by outcome.",
         labels: [("outcome", outcome.rawValue)], value: Double(count(of: outcome)))
     }
@@ -211,7 +215,7 @@ extension Notifier {
     let addresses =
       switch place {
       case .address(let address): loop.makeSucceededFuture([address])
-      case .host(let host): NameResolver.lookUp(host, on: loop)
+      case .host(let host): NameResolver.lookUp(host, on: loop, threads: threads)
       }
     let loop = self.loop
     let times = self.times

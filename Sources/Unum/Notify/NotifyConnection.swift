@@ -6,6 +6,7 @@
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import SystemPackage
 import UnumCore
 
 /// A connection. Use it only on its loop.
@@ -67,7 +68,7 @@ final class NotifyConnection: Sendable {
 
   /// Whether the error means that nothing listens there.
   static func isRefusal(_ error: any Error) -> Bool {
-    (error as? IOError)?.errnoCode == SystemError.connectionRefused.number
+    (error as? IOError)?.errnoCode == Errno.connectionRefused.rawValue
   }
 
   var isOpen: Bool { channel.isActive && handler.value.isReusable }

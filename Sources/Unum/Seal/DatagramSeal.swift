@@ -41,7 +41,7 @@ package final class DatagramSeal: Sendable {
       do throws(DecodeError) {
         return .success(
           try seal?.open(
-            bytes, isFromHere: isOwn(source), at: DatagramSeal.now) ?? bytes)
+            bytes, isFromHere: isOwn(source), at: .sinceBoot) ?? bytes)
       } catch {
         return .failure(error)
       }
@@ -59,9 +59,7 @@ package final class DatagramSeal: Sendable {
   }
 
   /// Notes that this datagram, which the node has handled, answered one of the node's requests.
-  func prove(_ bytes: [UInt8]) { seal.withLockedValue { $0?.prove(bytes, at: DatagramSeal.now) } }
-
-  private static var now: Instant { Instant(microseconds: SystemClock.sinceBoot) }
+  func prove(_ bytes: [UInt8]) { seal.withLockedValue { $0?.prove(bytes, at: .sinceBoot) } }
 
   /// Adds the key that sealed each member's last datagram, and the key that this node seals with.
   func addKeys(to members: inout [Member]) { seal.withLockedValue { $0?.keysInUse }?.add(to: &members) }

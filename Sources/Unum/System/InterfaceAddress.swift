@@ -2,6 +2,7 @@
 //
 // Rejected: NIO's list of devices, which does not tell whether an interface has a carrier or an address is temporary.
 
+package import SystemPackage
 package import UnumCore
 
 #if canImport(Glibc)
@@ -35,7 +36,7 @@ package struct InterfaceAddress: Equatable, Sendable {
   }
 
   /// All of them, in the system's order. It may block while the kernel changes interfaces.
-  package static func all() throws(SystemError) -> [InterfaceAddress] {
+  package static func all() throws(Errno) -> [InterfaceAddress] {
     var list: UnsafeMutablePointer<ifaddrs>?
     guard unsafe getifaddrs(&list) == 0 else { throw .last }
     defer { unsafe freeifaddrs(list) }
@@ -60,8 +61,8 @@ package struct InterfaceAddress: Equatable, Sendable {
   /// Reads Linux's table of IPv6 addresses; other systems have none. The path leads through `self`, because systemd's
   /// `ProcSubset=pid` hides `/proc/net`.
   private static func unstableAddresses() -> [Address: State] {
-    guard let file = try? StoredFile(reading: "/proc/self/net/if_inet6") else { return [:] }
-    defer { file.shut() }
+    guard let file = try? FileDescriptor.reading("/proc/self/net/if_inet6") else { return [:] }
+    defer { try? file.close() }
     // Room for a thousand addresses. Any beyond them count as stable.
     let table = (try? file.content(limit: 1 << 16)) ?? []
     var states: [Address: State] = [:]

@@ -1,7 +1,9 @@
 // Non-blocking sends and peeks on a socket's descriptor, for the places where NIO costs too much or closes the channel
 // on an error; and questions to the routing table.
 
-package import UnumCore
+package import NIOCore
+import SystemPackage
+import UnumCore
 
 #if canImport(Glibc)
   import Glibc
@@ -12,13 +14,6 @@ package import UnumCore
 #endif
 
 package enum Sockets {
-  /// Sends bytes on a connected socket.
-  /// - Returns: how many bytes the socket took; none on an error.
-  package static func transmit(_ bytes: UnsafeRawBufferPointer, on socket: CInt) -> Int {
-    let sent = unsafe send(socket, bytes.baseAddress, bytes.count, withoutWaiting)
-    return max(0, sent)
-  }
-
   /// Up to `count` unread bytes that have arrived on a connected socket. They stay in the socket.
   /// - Returns: nil if none have arrived yet.
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
@@ -34,18 +29,18 @@ package enum Sockets {
   /// Sends one datagram.
   /// - Parameter isV6: whether this is an IPv6 socket, which takes IPv4 addresses only in their mapped form.
   /// - Returns: why it failed; nil if the system took it.
-  package static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> SystemError? {
+  static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> Errno? {
     unsafe target.withSocketAddress(isV6: isV6 || !target.isIPv4) { address, size in
       unsafe bytes.withUnsafeBytes { buffer in
         let sent = unsafe sendto(socket, buffer.baseAddress, buffer.count, withoutWaiting, address, size)
-        return sent < 0 ? SystemError.last : nil
+        return sent < 0 ? Errno.last : nil
       }
     }
   }
 
   /// The address from which a datagram to `target` would be sent, with port 0; nil if there is no route. Connecting a
   /// UDP socket asks the routing table, and sends nothing.
-  package static func source(towards target: Address) -> Address? {
+  static func source(towards target: Address) -> Address? {
     #if canImport(Glibc)
       let kind = Int32(SOCK_DGRAM.rawValue)
     #else
@@ -75,4 +70,12 @@ package enum Sockets {
       Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
     #endif
   }()
+}
+
+extension Channel {
+  /// Lends the channel's descriptor, which is valid only within `body`; nil once the channel is closed. Call it on the
+  /// channel's loop. Rejected: keeping the descriptor, which belongs to another file once the channel is closed.
+  package func withSocket<Result>(_ body: (NIOBSDSocket.Handle) -> Result) -> Result? {
+    try? pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self, body)
+  }
 }

@@ -181,11 +181,11 @@ struct ClusterPicture: Sendable {
       let room = max((cells.map { $0[0].count }.max() ?? 0) - excess, 8)
       for row in cells.indices { cells[row][0] = ClusterPicture.cut(cells[row][0], to: room) }
     }
-    return MembersText.aligned(cells).split(separator: "\n").map(String.init) + rest
+    return Table.aligned(cells).split(separator: "\n").map(String.init) + rest
   }
 
   private static func width(of cells: [[String]]) -> Int {
-    MembersText.widths(cells).reduce(0) { $0 + $1 + 2 } - 2
+    Table.widths(cells).reduce(0) { $0 + $1 + 2 } - 2
   }
 
   private static func cut(_ text: String, to columns: Int) -> String {

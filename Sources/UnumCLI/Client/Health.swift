@@ -4,6 +4,7 @@
 // asks over HTTP as any client would, so it also catches a node whose server hangs. Rejected: a file that the node
 // touches (the image is read-only, and a node that hangs leaves it there).
 
+import SystemPackage
 import ArgumentParser
 import NIOCore
 import NIOPosix
@@ -73,7 +74,7 @@ extension Health {
         defer { tasks.cancelAll() }
         return try await tasks.next() ?? Finding(isReady: false, line: "not ready: nobody asked")
       }
-    } catch let error as IOError where error.errnoCode == SystemError.connectionRefused.number {
+    } catch let error as IOError where error.errnoCode == Errno.connectionRefused.number {
       return Finding(isReady: false, line: "not ready: nobody listens at \(target)")
     } catch {
       return Finding(isReady: false, line: "not ready: \(target): \(ForeignText.visible("\(error)"))")

@@ -9,5 +9,5 @@ struct KeygenCommand: ParsableCommand {
     commandName: "keygen", abstract: "Print a new key for --key-file.",
     discussion: "Write it into a file that only the node's user may read: (umask 077; unum keygen > keys)")
 
-  func run() throws { try Terminal.answer(Base64.text(ClusterKey.random())) }
+  func run() throws { try Terminal.answer(ClusterKeys.generate()) }
 }

@@ -53,6 +53,6 @@ struct KeysCommand: AsyncParsableCommand {
       let name = JSONText.string("name", in: object).map { ForeignText.name($0) } ?? "a member"
       return "\(name) is dead here; if its process runs, it may have another key"
     }
-    return MembersText.aligned(rows) + "\n" + (summary + dead).joined(separator: "\n")
+    return Table.aligned(rows) + "\n" + (summary + dead).joined(separator: "\n")
   }
 }

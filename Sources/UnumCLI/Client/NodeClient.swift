@@ -3,6 +3,7 @@
 // It speaks HTTP/1.0, whose answers end with the connection, so that there is nothing to decode. Rejected: an HTTP
 // client library, which would make the program half as large again.
 
+import SystemPackage
 import ArgumentParser
 import NIOCore
 import NIOPosix
@@ -131,7 +132,7 @@ struct NodeClient: Sendable {
   }
 
   private static func words(_ error: any Error) -> String {
-    if let error = error as? IOError { return SystemError(error.errnoCode).words }
+    if let error = error as? IOError { return Errno(rawValue: error.errnoCode).words }
     if let error = error as? NIOConnectionError, let first = error.connectionErrors.first {
       return words(first.error)
     }

@@ -3,6 +3,7 @@
 // Commands may run at the same time, such as `unum watch` beside `unum set`. So each compares and writes under a lock.
 // Rejected: renaming a new file into place (the slower command would bring back an older stamp).
 
+import SystemPackage
 import Unum
 import UnumCore
 
@@ -26,7 +27,7 @@ struct SessionFile {
       try file.write(line + bytes.dropFirst(line.count).map { _ in UInt8(ascii: "\n") }, at: 0)
       try file.truncate(to: line.count)
       return stamp
-    } catch let error as SystemError {
+    } catch let error as Errno {
       throw OutputFailure(output: "session file \(path)", error: error)
     }
   }

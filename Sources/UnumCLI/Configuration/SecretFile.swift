@@ -1,5 +1,7 @@
 // The files of secrets, as an operator names them: read at the start, and again on SIGHUP.
 
+import SystemPackage
+import UnumHTTP
 import Unum
 import UnumCore
 
@@ -18,31 +20,31 @@ struct SecretFile: Sendable {
 
   /// Reads and parses the file's current content.
   func read<Content>(
-    _ parse: ([UInt8]) throws(SecretProblem) -> Content
+    _ parse: (String) throws(SecretProblem) -> Content
   ) throws(ConfigurationError) -> Content {
     let text = try text()
     do {
-      return try parse(text)
+      return try parse(String(decoding: text, as: UTF8.self))
     } catch {
       throw ConfigurationError(given: given, problem: error.problem, remedy: error.remedy)
     }
   }
 
   private func text() throws(ConfigurationError) -> [UInt8] {
-    let (file, text): ((isRegular: Bool, isOpenToAll: Bool), [UInt8])
+    let (file, text): (Stat, [UInt8])
     do {
-      let stored = try StoredFile(reading: path)
-      defer { stored.shut() }
-      file = try stored.kind()
-      text = file.isRegular ? try stored.content(limit: SecretFile.longest) : []
+      let stored = try FileDescriptor.reading(path)
+      defer { try? stored.close() }
+      file = try stored.stat()
+      text = file.type == .regular ? try stored.content(limit: SecretFile.longest) : []
     } catch {
       throw ConfigurationError(
-        given: given, problem: "cannot be read (\(error.words))", remedy: "name a file of \(kind)")
+        given: given, problem: "cannot be read (\(error))", remedy: "name a file of \(kind)")
     }
-    guard file.isRegular else {
+    guard file.type == .regular else {
       throw ConfigurationError(given: given, problem: "is not a regular file", remedy: "name a file of \(kind)")
     }
-    guard !file.isOpenToAll else {
+    guard file.permissions.isDisjoint(with: .otherReadWrite) else {
       throw ConfigurationError(
         given: given, problem: "every user of this machine may read or change it",
         remedy: "take that away with chmod o= and make new \(kind)")
@@ -57,19 +59,16 @@ struct SecretFile: Sendable {
 }
 
 /// What a node keeps in such files.
-package struct SecretSettings: Sendable {
+struct SecretSettings: Sendable {
   var tokens: SecretFile?
-  /// Whether anybody may post a notify.
-  var opensNotify = false
   var keys: SecretFile?
   var seal = SealMode.require
 
-  /// Reads the access rules and the keys from the files.
-  func read() throws(ConfigurationError) -> (access: AccessRules, keys: KeyRing<ClusterKey>?) {
+  /// Reads both files, so that neither takes effect if the other is wrong.
+  func read() throws(ConfigurationError) -> (tokens: AccessTokens?, keys: ClusterKeys?) {
     let mode = seal
-    let tokens = try tokens?.read { text throws(SecretProblem) in try TokenFile.tokens(in: text) }
-    let ring = try keys?.read { text throws(SecretProblem) in try KeyFile.ring(in: text, mode: mode) }
-    return (AccessRules(tokens: tokens, opensNotify: opensNotify), ring)
+    let tokens = try tokens?.read { text throws(SecretProblem) in try AccessTokens(text: text) }
+    return (tokens, try keys?.read { text throws(SecretProblem) in try ClusterKeys(text: text, mode: mode) })
   }
 
   /// `tokens`, `keys` or both, for the log; nil without any file.

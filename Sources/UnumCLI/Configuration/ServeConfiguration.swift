@@ -1,11 +1,11 @@
-// Turns flags, environment and host name into everything that a node needs to know.
+// Turns flags and environment into the configurations of a node and its server.
 //
-// It is one pure function: the same three inputs give the same configuration or the same error, so all options are
-// tested as a table. If a value is certainly wrong before a socket is opened, that is an error here. If only the
-// network can tell, as with a seed that does not resolve, it is not: the value may be right in a minute.
+// It opens nothing, so all options are tested as a table. The libraries check what is theirs, and we put the name of the
+// option on their errors.
 
 package import Logging
-package import Unum
+import Unum
+import UnumHTTP
 import UnumCore
 
 /// How the log is written.
@@ -20,15 +20,12 @@ package struct LogSettings: Equatable, Sendable {
 }
 
 /// What `unum serve` runs with.
-package struct ServeConfiguration: Sendable {
-  package var agent: AgentConfiguration
-  package var log: LogSettings
-  /// Whether other machines may ask for traces.
-  package var showsTraces = false
+struct ServeConfiguration: Sendable {
+  var node: UnumNode.Configuration
+  var server: UnumServer.Configuration
+  var log: LogSettings
   /// The files of tokens and keys, if there are any.
-  package var secrets = SecretSettings()
-  /// Connections that one machine may keep while others wait for a place; nil for the usual share of all.
-  package var connectionsPerClient: Int?
+  var secrets: SecretSettings
 }
 
 /// The values of a variable that turns something on.
@@ -42,42 +39,61 @@ enum Clients: String, CaseIterable {
 }
 
 /// Merges flags and environment, and checks the result. A flag wins; an empty variable counts as unset.
-package func resolve(
-  flags: [Setting: String], environment: [String: String], hostName: String
-) throws(ConfigurationError) -> ServeConfiguration {
+func resolve(flags: [Setting: String], environment: [String: String]) throws(ConfigurationError) -> ServeConfiguration {
   let options = GivenOptions(flags: flags, environment: environment)
-  let bind = try options.socket(.bind, default: Address(ipv4: 0, port: DefaultPort.gossip))
-  let http = try options.socket(.http, default: Address(ipv4: 0, port: DefaultPort.http))
-  var settings = Settings()
-  settings.reportInterval = .seconds(try options.wholeSeconds(.reportInterval, default: 5))
-  settings.startsAlone = try options.choice(.alone, default: Decision.no) == .yes
-  settings.size = try options.nodes(.size)
-  var agent = AgentConfiguration(
-    bind: bind, http: http,
-    advertise: try options.advertised(boundTo: bind),
-    name: try options.label(.name) ?? GivenOptions.cut(hostName),
-    cluster: try options.label(.cluster) ?? settings.cluster,
-    seeds: try options.hosts(.join, defaultPort: DefaultPort.gossip),
-    notify: try options.hosts(.notify, defaultPort: DefaultPort.http),
-    settings: settings)
-  agent.data = try options.path(.data, "directory")
-  agent.forgetsMembers = try options.isNone(.join)
-  agent.allowedHosts = try options.names(.allowedHost)
-  agent.stopTimes.lameDuck = .seconds(try options.wholeSeconds(.drain, default: 0))
-  agent.traceMemory = try options.megabytes(.traceMemory) ?? agent.traceMemory
-  let log = LogSettings(
-    level: try options.choice(.logLevel, default: .info), format: try options.choice(.logFormat, default: .text))
+  let (node, server) = (try options.node(), try options.server())
+  do {
+    try node.validate()
+    _ = try server.bindAddress()
+  } catch {
+    throw options.error(error)
+  }
   let secrets = SecretSettings(
-    tokens: try options.secrets(.tokenFile, .tokens),
-    opensNotify: try options.choice(.openNotify, default: Decision.no) == .yes,
-    keys: try options.secrets(.keyFile, .keys), seal: try options.choice(.seal, default: .require))
+    tokens: try options.secrets(.tokenFile, .tokens), keys: try options.secrets(.keyFile, .keys),
+    seal: try options.choice(.seal, default: .require))
   if secrets.keys == nil, let given = options.given(.seal) {
     throw given.error("there are no keys", remedy: "name a file of them with --key-file (KEY_FILE), or leave this out")
   }
-  return ServeConfiguration(
-    agent: agent, log: log, showsTraces: try options.choice(.traceFrom, default: Clients.loopback) == .any,
-    secrets: secrets,
-    connectionsPerClient: try options.count(.connectionsPerClient))
+  let log = try resolveLog(flags: flags, environment: environment, defaultLevel: .info)
+  return ServeConfiguration(node: node, server: server, log: log, secrets: secrets)
+}
+
+extension GivenOptions {
+  /// Enough for ten minutes of a quiet node, or one second of a node under full load. With less, the minute before a
+  /// partition would be gone by the time somebody asks.
+  static let usualTraceMemory = 8 << 20
+
+  fileprivate func node() throws(ConfigurationError) -> UnumNode.Configuration {
+    var node = UnumNode.Configuration(seeds: try list(.join), size: try count(.size), name: label(.name))
+    node.cluster = label(.cluster) ?? node.cluster
+    node.bind = given(.bind)?.text ?? node.bind
+    node.advertise = given(.advertise)?.text
+    node.notifyPeers = try list(.notify)
+    node.dataDirectory = given(.data)?.text
+    node.forgetsMembers = try isNone(.join)
+    node.startsAlone = try choice(.alone, default: Decision.no) == .yes
+    node.reportInterval = .seconds(try wholeSeconds(.reportInterval, default: 5))
+    node.traceMemory = try megabytes(.traceMemory) ?? GivenOptions.usualTraceMemory
+    return node
+  }
+
+  fileprivate func server() throws(ConfigurationError) -> UnumServer.Configuration {
+    var server = UnumServer.Configuration()
+    server.address = given(.http)?.text ?? server.address
+    server.drainTime = .seconds(try wholeSeconds(.drain, default: 0))
+    server.connectionsPerClient = try count(.connectionsPerClient)
+    server.routes.allowedHosts = try names(.allowedHost)
+    server.routes.opensNotify = try choice(.openNotify, default: Decision.no) == .yes
+    server.routes.showsTraces = try choice(.traceFrom, default: Clients.loopback) == .any
+    return server
+  }
+
+  /// The address that a node with these options binds for HTTP.
+  func httpAddress() throws(ConfigurationError) -> Address {
+    var server = UnumServer.Configuration()
+    server.address = given(.http)?.text ?? server.address
+    do { return try server.bindAddress() } catch { throw self.error(error) }
+  }
 }
 
 /// The log's settings alone, for subcommands that take no other setting of a node.

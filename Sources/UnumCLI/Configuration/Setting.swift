@@ -4,6 +4,7 @@
 // cannot disagree. Rejected: defaults written at the options themselves. ArgumentParser silently swallows a bad
 // environment value that is used as a default, and a flag that repeats the default could not win over the environment.
 
+import Unum
 import UnumCore
 
 /// One setting of a node.
@@ -145,6 +146,28 @@ package enum Setting: String, CaseIterable, Sendable {
         setting.usage, aside: "\(setting.variable) (\(setting.defaultText))", summary: setting.summary)
     }.joined(separator: "\n")
   }
+}
+
+extension Setting {
+  /// The option for a setting of the library.
+  init(_ setting: StartError.Setting) {
+    switch setting {
+    case .bind: self = .bind
+    case .advertise: self = .advertise
+    case .seeds: self = .join
+    case .notifyPeers: self = .notify
+    case .name: self = .name
+    case .cluster: self = .cluster
+    case .size: self = .size
+    case .dataDirectory: self = .data
+    case .http: self = .http
+    }
+  }
+}
+
+extension StartError {
+  /// The error in one line that names options.
+  var namingOptions: String { description { "\(UnumCLI.Setting($0).flag) (\(UnumCLI.Setting($0).variable))" } }
 }
 
 /// An option's two lines in such a table: its usage, with a remark from column 38 on, and then what it does.

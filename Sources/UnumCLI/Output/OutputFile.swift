@@ -1,5 +1,6 @@
 // Files that the user names for results.
 
+import SystemPackage
 import Unum
 
 /// A file that is opened before it is needed, and keeps its old content until it is written.
@@ -11,7 +12,7 @@ struct OutputFile: ~Copyable {
   init(_ path: String, option: String) throws(OutputFailure) {
     self.path = path
     self.option = option
-    do throws(SystemError) {
+    do throws(Errno) {
       descriptor = try Descriptor.opened(path)
     } catch {
       throw OutputFailure(output: "\(option) \(path)", error: error)
@@ -23,7 +24,7 @@ struct OutputFile: ~Copyable {
   /// Replaces the content of the file.
   func write(_ text: String) throws(OutputFailure) {
     descriptor.truncate()
-    do throws(SystemError) {
+    do throws(Errno) {
       try descriptor.put(text)
     } catch {
       throw OutputFailure(output: "\(option) \(path)", error: error)
@@ -35,7 +36,7 @@ struct OutputFile: ~Copyable {
 struct OutputFailure: Error, CustomStringConvertible {
   /// The file with the option that named it, or "standard output".
   var output: String
-  var error: SystemError
+  var error: Errno
 
-  var description: String { "\(output): cannot be written: \(error.words)" }
+  var description: String { "\(output): cannot be written: \(error)" }
 }

@@ -1,5 +1,6 @@
 // What the program itself prints for people: help on standard output, one-line errors on standard error.
 
+import SystemPackage
 import Logging
 import Unum
 
@@ -13,7 +14,7 @@ enum Terminal {
   /// - Returns: whether somebody still reads.
   @discardableResult
   static func answer(_ text: String) throws(OutputFailure) -> Bool {
-    do throws(SystemError) {
+    do throws(Errno) {
       try Descriptor.standardOutput.put(text + "\n")
       return true
     } catch .brokenPipe {

@@ -41,10 +41,10 @@ enum Program {
     case let error as ConfigurationError:
       Terminal.complain(error.description)
       return usage
-    case let error as DiskError:
-      Terminal.complain(error.description)
-      return error.isDamage ? data : failure
-    case is StartError, is LocalPortInUse, is OutputFailure:
+    case let error as StartError:
+      Terminal.complain(error.namingOptions)
+      return error.cause == .data ? data : failure
+    case is LocalPortInUse, is OutputFailure:
       Terminal.complain(String(describing: error))
       return failure
     case let code as ExitCode:
@@ -84,7 +84,7 @@ struct RootCommand: ParsableCommand {
 
       Try it: unum local --nodes 5
       """,
-    version: Version.current,
+    version: UnumNode.version,
     subcommands: [
       Serve.self, Local.self, GetCommand.self, SetCommand.self, WatchCommand.self, MembersCommand.self,
       TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self, Simulate.self, Health.self,

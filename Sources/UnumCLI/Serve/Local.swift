@@ -4,6 +4,7 @@
 // everything except a crash, which would end them all. Rejected: child processes, which would need supervising and
 // would outlive a parent that is killed.
 
+import UnumHTTP
 import ArgumentParser
 import Logging
 import ServiceLifecycle
@@ -31,10 +32,11 @@ struct Local: AsyncParsableCommand {
     let log = try resolveLog(flags: log.flags, environment: System.environment, defaultLevel: .warning)
     let openFiles = try System.openFilesOfANode()
     let signals = await StopSignals()
-    let cluster = LocalCluster(
-      nodes: nodes, httpPort: UInt16(httpPort),
-      limits: HTTPLimits(openFiles: openFiles, nodes: nodes), logger: makeLogger(log))
-    try await supervise(cluster, until: signals, logger: cluster.logger)
+    let logger = makeLogger(log)
+    let cluster = LocalCluster(nodes: nodes, httpPort: httpPort, openFiles: openFiles, logger: logger)
+    try await supervise(cluster, until: signals, logger: logger) {
+      logger.info("SIGHUP: ignored, because there is nothing to reload")
+    }
   }
 
   /// Checks the ranges of the numbers, which ArgumentParser cannot do.
@@ -50,29 +52,32 @@ struct Local: AsyncParsableCommand {
   }
 }
 
-/// Like `StartError.portInUse`, but it names this subcommand's option.
+/// An HTTP port is taken. The error names this subcommand's option.
 struct LocalPortInUse: Error, CustomStringConvertible {
-  var address: Address
-  var description: String {
-    "HTTP address \(address) is in use by another process; stop it or choose other ports with --http-port (0 picks free ones)"
-  }
+  var problem: String
+  var description: String { "\(problem); stop it or choose other ports with --http-port (0 picks free ones)" }
 }
 
 /// The nodes of `unum local`. They are one service, so that they all leave at once and not one after another.
 private struct LocalCluster: Service {
   let nodes: Int
-  let httpPort: UInt16
-  let limits: HTTPLimits
+  let httpPort: Int
+  let openFiles: Int
   let logger: Logger
 
   func run() async throws {
-    let loops = Loops()
+    let threads = Threads()
     try await withThrowingTaskGroup(of: Void.self) { tasks in
-      var started: [Agent] = []
+      var started: [UnumServer] = []
       for index in 0..<nodes {
-        let agent = try await start(index, seed: started.first?.datagramAddress, loops: loops)
-        started.append(agent)
-        tasks.addTask { try await agent.run() }
+        let server = make(index, seed: started.first?.node.address, on: threads)
+        tasks.addTask { try await server.run() }
+        do {
+          try await server.node.waitUntilStarted()
+        } catch let error as StartError where error.cause == .portInUse {
+          throw LocalPortInUse(problem: error.problem)
+        }
+        started.append(server)
       }
       // Write this on a separate thread: even if nobody reads it, we must still handle signals.
       LogWriter(descriptor: .standardOutput).write(welcome(started) + "\n")
@@ -80,37 +85,27 @@ private struct LocalCluster: Service {
     }
   }
 
-  /// Starts one node. All nodes join the first one and learn of each other by gossip.
-  private func start(_ index: Int, seed: Address?, loops: Loops) async throws -> Agent {
-    let loopback = Address(ipv4: 0x7F00_0001, port: 0)
-    let port = httpPort == 0 ? 0 : httpPort + UInt16(index)
-    // If each node reported every 5 s, the changes would be lost among the reports. `/members` shows the state on
-    // request.
-    var settings = Settings()
-    settings.reportInterval = .zero
-    settings.size = nodes
+  /// Makes one node. All nodes join the first one and learn of each other by gossip.
+  private func make(_ index: Int, seed: Address?, on threads: Threads) -> UnumServer {
     let name = "node\(index + 1)"
+    var node = UnumNode.Configuration(
+      seeds: seed.map { ["\($0)"] } ?? [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
+    node.advertise = "127.0.0.1"
+    node.traceMemory = GivenOptions.usualTraceMemory / nodes
+    var server = UnumServer.Configuration(address: "127.0.0.1:\(httpPort == 0 ? 0 : httpPort + index)")
+    server.openFiles = openFiles / nodes
     var logger = logger
     logger[metadataKey: "node"] = "\(name)"
-    var configuration = AgentConfiguration(
-      bind: loopback, http: loopback.with(port: port), advertise: .literal(loopback), name: name, cluster: "local",
-      seeds: seed.map { ["\($0)"] } ?? [], settings: settings)
-    configuration.limits = limits
-    configuration.traceMemory /= nodes
-    do {
-      return try await NodeService(configuration: configuration, loops: loops, logger: logger).start()
-    } catch StartError.portInUse(.http, let address) {
-      throw LocalPortInUse(address: address)
-    }
+    return threads.server(node, server, logger: logger)
   }
 
   /// Each node's addresses, and what to type next.
-  private func welcome(_ agents: [Agent]) -> String {
-    let list = agents.map { agent in
-      "  \(agent.identity.name)  http://\(agent.httpAddress)  gossip on \(agent.datagramAddress)"
+  private func welcome(_ servers: [UnumServer]) -> String {
+    let urls = servers.map { "http://\($0.address?.description ?? "")" }
+    let list = zip(servers.map(\.node), urls).map { node, url in
+      "  \(node.configuration.name ?? "")  \(url)  gossip on \(node.address?.description ?? "")"
     }
-    let first = agents.first.map { "http://\($0.httpAddress)" } ?? ""
-    let last = agents.last.map { "http://\($0.httpAddress)" } ?? ""
+    let (first, last) = (urls.first ?? "", urls.last ?? "")
     return """
       \(nodes == 1 ? "One node" : "\(nodes) nodes, one value"): open \(first) in a browser, or use curl.
       \(list.joined(separator: "\n"))

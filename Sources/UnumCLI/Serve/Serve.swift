@@ -2,7 +2,8 @@
 
 import ArgumentParser
 import Logging
-import NIOPosix
+import ServiceLifecycle
+import UnumHTTP
 import Unum
 import UnumCore
 
@@ -19,29 +20,51 @@ struct Serve: AsyncParsableCommand {
   @OptionGroup var options: ServeOptions
 
   func run() async throws {
-    var configuration = try resolve(
-      flags: options.flags, environment: System.environment, hostName: CurrentProcess.hostName)
-    configuration.agent.limits = HTTPLimits(
-      openFiles: try System.openFilesOfANode(), perClient: configuration.connectionsPerClient)
-    configuration.agent.limits.showsTraces = configuration.showsTraces
-    let logger = makeLogger(configuration.log)
-    let secrets = configuration.secrets
-    (configuration.agent.access, configuration.agent.keys) = try secrets.read()
+    var configuration = try resolve(flags: options.flags, environment: System.environment)
+    configuration.server.openFiles = try System.openFilesOfANode()
+    let (logger, secrets) = (makeLogger(configuration.log), configuration.secrets)
+    (configuration.server.routes.tokens, configuration.node.keys) = try secrets.read()
     // This comes before anything is bound, so that we do not miss a signal during the start.
     let signals = await StopSignals()
-    let (changes, change) = AsyncStream.makeStream(of: (AccessRules, KeyRing<ClusterKey>?).self)
-    let node = NodeService(configuration: configuration.agent, loops: Loops(), logger: logger, secretChanges: changes)
-    let reload = secrets.names.map { names in
-      { @Sendable () -> Void in
-        do {
-          change.yield(try secrets.read())
-          logger.notice("SIGHUP: reloaded the \(names)")
-        } catch {
-          logger.error("SIGHUP: the \(names) stay as they are: \(error)")
-        }
+    let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    let server = Threads().server(configuration.node, configuration.server, logger: logger)
+    let service = ServedNode(
+      server: server, drainTime: configuration.server.drainTime, secrets: secrets, hangUps: hangUps, logger: logger)
+    try await supervise(service, until: signals, serving: service.drainTime, logger: logger) { hangUp.yield() }
+  }
+}
+
+/// One node, with what the program adds: secrets that are read again, and reports to systemd.
+private struct ServedNode: Service {
+  let server: UnumServer
+  let drainTime: Duration
+  let secrets: SecretSettings
+  let hangUps: AsyncStream<Void>
+  let logger: Logger
+
+  func run() async throws {
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask {
+        guard (try? await server.node.waitUntilStarted()) != nil else { return }
+        for await _ in hangUps { reload() }
       }
+      if let manager = ServiceManager.current {
+        tasks.addTask { await manager.report(on: server, serving: drainTime, logger: logger) }
+      }
+      try await server.run()
+      tasks.cancelAll()
     }
-    try await supervise(
-      node, until: signals, serving: configuration.agent.stopTimes.lameDuck, logger: logger, reload: reload)
+  }
+
+  private func reload() {
+    guard let names = secrets.names else { return logger.info("SIGHUP: ignored, because there is nothing to reload") }
+    do {
+      let (tokens, keys) = try secrets.read()
+      server.routes.replaceTokens(with: tokens)
+      if let keys { _ = server.node.replaceKeys(with: keys) }
+      logger.notice("SIGHUP: reloaded the \(names)")
+    } catch {
+      logger.error("SIGHUP: the \(names) stay as they are: \(error)")
+    }
   }
 }

@@ -7,8 +7,9 @@
 // there, so the first start of a cluster waits for nobody. Rejected: waiting until `/readyz` says yes. A node that
 // cannot understand its seeds may wait for days, and systemd would kill it after a minute and a half, again and again.
 
+import SystemPackage
 import Logging
-import NIOCore
+import UnumHTTP
 import Unum
 import UnumCore
 
@@ -53,33 +54,34 @@ package struct ServiceManager: Equatable, Sendable {
 
 extension ServiceManager {
   /// Reports on a node until it stops or the task is cancelled.
-  /// - Parameter http: the loop that serves the node's clients.
-  func report(on agent: Agent, http: any EventLoop, logger: Logger) async {
+  /// - Parameter serving: how long it keeps serving once it stops.
+  func report(on server: UnumServer, serving: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask {
-        await agent.settled.wait()
-        if !agent.stopRequested.isOpen { await tell("READY=1" + ServiceManager.state(of: agent), logger) }
-        await agent.stopRequested.wait()
-        await tell(ServiceManager.farewell(serving: agent.configuration.stopTimes.lameDuck), logger)
+      if let pulse { tasks.addTask { await beat(every: pulse, server, logger) } }
+      var hasStarted = false
+      for await state in server.node.states where state != .starting {
+        if state == .leaving { return await tell(ServiceManager.farewell(serving: serving), logger) }
+        if !hasStarted { await tell("READY=1" + ServiceManager.state(of: server.node), logger) }
+        hasStarted = true
       }
-      if let pulse { tasks.addTask { await beat(every: pulse, agent, http, logger) } }
     }
   }
 
   /// What `systemctl status` shows, as another line of a message; nothing for a node that stops.
-  private static func state(of agent: Agent) -> String {
-    guard !agent.stopRequested.isOpen else { return "" }
-    let status = agent.status()
-    let members = status.members.map(\.status).filter { $0 != .left && $0 != .replaced }
+  private static func state(of node: UnumNode) -> String {
+    let (state, stamp) = (node.state, node.current)
+    guard state != .leaving else { return "" }
+    let members = node.members.map(\.status).filter { $0 != .left && $0 != .replaced }
     let active = members.count { $0 != .dead }
-    return "\nSTATUS=\(agent.readiness.isReady ? "" : "Not ready, see /readyz. ")Value \(status.stamp.value), "
-      + "generation \(status.stamp.generation); \(active) of \(members.count) members active"
+    return "\nSTATUS=\(state == .ready || state == .alone ? "" : "Not ready, see /readyz. ")Value \(stamp.value), "
+      + "generation \(stamp.generation); \(active) of \(members.count) members active"
   }
 
   /// Sends watchdog pings, each only after the node has shown that it still responds.
-  private func beat(every pulse: Duration, _ agent: Agent, _ http: any EventLoop, _ logger: Logger) async {
-    while !Task.isCancelled, (try? await agent.beat(http: http)) != nil {
-      await tell("WATCHDOG=1" + ServiceManager.state(of: agent), logger)
+  private func beat(every pulse: Duration, _ server: UnumServer, _ logger: Logger) async {
+    guard (try? await server.node.waitUntilStarted()) != nil else { return }
+    while !Task.isCancelled, (try? await server.checkLiveness()) != nil {
+      await tell("WATCHDOG=1" + ServiceManager.state(of: server.node), logger)
       try? await Task.sleep(for: pulse)
     }
   }
@@ -88,12 +90,12 @@ extension ServiceManager {
   /// the node.
   private func tell(_ message: String, _ logger: Logger) async {
     while true {
-      do throws(SystemError) {
+      do throws(Errno) {
         return try UnixDatagram.send(message, to: socket)
       } catch .wouldBlock where !Task.isCancelled {
         try? await Task.sleep(for: .milliseconds(50))
       } catch {
-        return logger.warning("Cannot tell the service manager at \(ForeignText.visible(socket)): \(error.words)")
+        return logger.warning("Cannot tell the service manager at \(ForeignText.visible(socket)): \(error)")
       }
     }
   }

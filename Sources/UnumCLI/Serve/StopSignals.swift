@@ -33,10 +33,10 @@ struct StopSignals: Sendable {
 /// - Parameters:
 ///   - signals: the caller traps them before it binds or starts anything.
 ///   - serving: how long the service's nodes keep serving after the first signal.
-///   - reload: reads files again on SIGHUP; nil if there are none.
+///   - reload: is called on SIGHUP.
 func supervise(
   _ service: any Service, until signals: StopSignals, serving: Duration = .zero, logger: Logger,
-  reload: (@Sendable () -> Void)? = nil
+  reload: @escaping @Sendable () -> Void
 ) async throws {
   // Without a name, the library would describe the whole service by reflection at each start.
   let named = ServiceGroupConfiguration.ServiceConfiguration(service: service, serviceName: "unum")
@@ -58,12 +58,12 @@ private let quiet = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
 /// over.
 private func obey(
   _ signals: StopSignals, stopping group: ServiceGroup, within limit: Duration, logger: Logger,
-  _ reload: (@Sendable () -> Void)?
+  _ reload: @Sendable () -> Void
 ) async {
   var iterator = signals.all.makeAsyncIterator()
   var next = await iterator.next()
   while next == .sighup, !signals.includeHangUp {
-    if let reload { reload() } else { logger.info("SIGHUP: ignored, because there is nothing to reload") }
+    reload()
     next = await iterator.next()
   }
   guard let first = next else { return }

@@ -14,7 +14,9 @@ enum System {
   /// Raises the limit of open files as far as it goes, and throws if that is too low for a node to run.
   static func openFilesOfANode() throws -> Int {
     let allowed = CurrentProcess.raiseOpenFiles()
-    guard allowed >= StartError.leastOpenFiles else { throw StartError.tooFewFiles(allowed: allowed) }
+    // Its sockets, loops, log and look-ups take some twenty, and clients take the rest. With a dozen the event loops
+    // trap, and with a few more, sockets fail in misleading ways.
+    guard allowed >= 64 else { throw StartError.tooFewFiles(allowed: allowed, needed: 64) }
     return allowed
   }
 
@@ -22,6 +24,14 @@ enum System {
   static func prepareToAsk() throws(TooFewFiles) {
     let allowed = CurrentProcess.raiseOpenFiles()
     guard allowed >= TooFewFiles.leastToAsk else { throw TooFewFiles(allowed: allowed) }
+  }
+}
+
+extension StartError {
+  static func tooFewFiles(allowed: Int, needed: Int) -> StartError {
+    StartError(
+      .machine, "this process may open \(allowed) files, and a node needs at least \(needed)",
+      remedy: "raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)")
   }
 }
 

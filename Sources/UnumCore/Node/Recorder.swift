@@ -74,14 +74,35 @@ package struct Recorder: Sendable {
   /// Replays what happened, and calls `look` with each event since that time and its effects.
   /// - Returns: the node as it is after the last event; nil if nothing is recorded.
   package func replay(since time: Instant, _ look: (Entry, [Effect]) -> Void) -> Node? {
+    guard var playback = playback(since: time) else { return nil }
+    while let (entry, effects) = playback.next() { look(entry, effects) }
+    return playback.node
+  }
+
+  /// The same replay, for a reader who takes it at their own pace; nil if nothing is recorded.
+  package func playback(since time: Instant) -> Playback? {
     guard let first = chapters.lastIndex(where: { $0.began <= time }) ?? chapters.indices.first else { return nil }
-    var node = chapters[first].start.node
-    for chapter in chapters[first...] {
-      for entry in chapter.entries {
+    return Playback(node: chapters[first].start.node, rest: chapters[first...].map { $0.entries[...] }, since: time)
+  }
+
+  /// A replay that is under way.
+  package struct Playback: Sendable {
+    /// The node after the events so far.
+    package fileprivate(set) var node: Node
+    fileprivate var rest: [ArraySlice<Entry>]
+    fileprivate let since: Instant
+
+    /// The next event, with its effects; nil after the last.
+    package mutating func next() -> (Entry, [Effect])? {
+      while !rest.isEmpty {
+        guard let entry = rest[0].popFirst() else {
+          rest.removeFirst()
+          continue
+        }
         let effects = node.handle(entry.event, at: entry.now, moreFollow: entry.moreFollow)
-        if entry.now.monotonic >= time { look(entry, effects) }
+        if entry.now.monotonic >= since { return (entry, effects) }
       }
+      return nil
     }
-    return node
   }
 }

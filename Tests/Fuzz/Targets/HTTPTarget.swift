@@ -260,5 +260,5 @@ private final class NodeBackend: Backend {
   }
 
   func recentLines() -> [LoggedLine] { [] }
-  func shellMetrics() -> [ShellMetric] { [] }
+  func metrics() -> [Metric] { [] }
 }

@@ -1,0 +1,111 @@
+// What a node shows, and who waits for it to change.
+//
+// A change wakes only those who have looked since the last one, and nothing is queued for them: they look again, and
+// see the newest state. So a thousand writes a second cost no more wake-ups than the readers have time for. Rejected: a
+// stream of events for each reader, which makes every write pay for every reader.
+
+import NIOConcurrencyHelpers
+import UnumCore
+
+/// The kinds of change that somebody can wait for.
+package struct Topics: OptionSet, Sendable {
+  package let rawValue: UInt8
+  package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+  package static let value = Topics(rawValue: 1)
+  package static let readiness = Topics(rawValue: 2)
+  package static let members = Topics(rawValue: 4)
+  package static let log = Topics(rawValue: 8)
+}
+
+/// The published state of one node, under its own lock.
+final class Published: Sendable {
+  private struct State {
+    var shown = PublishedState()
+    var listeners: [Int: (topics: Topics, bell: Changes.Bell)] = [:]
+    var lastListener = 0
+    var isOver = false
+  }
+
+  private let state = NIOLockedValueBox(State())
+
+  var stamp: Stamp { state.withLockedValue { $0.shown.stamp } }
+  var readiness: ReadinessState { state.withLockedValue { $0.shown.readiness } }
+  var memberChanges: UInt64 { state.withLockedValue { $0.shown.memberChanges } }
+  var lines: [LoggedLine] { state.withLockedValue { $0.shown.lines } }
+
+  /// Changes the state, and wakes those who wait for this topic.
+  func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {
+    let bells = state.withLockedValue { state -> [Changes.Bell] in
+      body(&state.shown)
+      guard !state.listeners.isEmpty else { return [] }
+      let due = state.listeners.filter { $0.value.topics.contains(topic) }
+      for listener in due.keys { state.listeners[listener] = nil }
+      return due.map(\.value.bell)
+    }
+    for bell in bells { bell.yield() }
+  }
+
+  /// The node has ended, so nothing changes any more.
+  func finish() {
+    let listeners = state.withLockedValue { state in
+      state.isOver = true
+      return state.listeners.values
+    }
+    for listener in listeners { listener.bell.finish() }
+  }
+
+  func changes(of topics: Topics) -> Changes {
+    let listener = state.withLockedValue { state in
+      state.lastListener += 1
+      return state.lastListener
+    }
+    let (rings, bell) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    bell.yield()
+    return Changes(bell: bell, rings: rings.makeAsyncIterator()) { [state] in
+      let isOver = state.withLockedValue { state in
+        state.listeners[listener] = (topics, bell)
+        return state.isOver
+      }
+      if isOver { bell.finish() }
+    } forget: { [state] in
+      state.withLockedValue { $0.listeners[listener] = nil }
+    }
+  }
+}
+
+/// Tells one reader when to look: at once, and then after each change.
+package final class Changes {
+  package typealias Bell = AsyncStream<Void>.Continuation
+
+  /// Lets others ask for an extra look with `yield`, or end the changes with `finish`.
+  package let bell: Bell
+  private var rings: AsyncStream<Void>.Iterator
+  private let listen: () -> Void
+  private let forget: () -> Void
+
+  fileprivate init(bell: Bell, rings: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void) {
+    (self.bell, self.rings, self.listen, self.forget) = (bell, rings, listen, forget)
+  }
+
+  deinit { forget() }
+
+  /// Returns when it is time to look; false if the node has ended, or the task is cancelled.
+  package func next() async -> Bool {
+    guard await rings.next(isolation: #isolation) != nil, !Task.isCancelled else { return false }
+    // This comes before the look, so that no change falls between the two.
+    listen()
+    return true
+  }
+
+  /// Waits until the condition holds.
+  /// - Returns: false if the time is up, or the changes end before that.
+  package func wait(atMost time: Duration, until condition: () -> Bool) async -> Bool {
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { [bell] in if (try? await Task.sleep(for: time)) != nil { bell.finish() } }
+      defer { tasks.cancelAll() }
+      while await next() { if condition() { return true } }
+      return false
+    }
+  }
+}

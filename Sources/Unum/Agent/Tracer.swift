@@ -1,0 +1,160 @@
+// Replays a node's last minutes alongside the node, and shows what happened.
+//
+// The node is held up only for as long as it takes to copy it. At the end the replay is compared with the node. So each
+// replay also checks, in production, that a node depends on nothing but its events; trials can only check that in
+// simulation.
+
+import Logging
+import NIOConcurrencyHelpers
+import UnumCore
+
+/// Starts replays, one at a time.
+final class Tracer: Sendable {
+  fileprivate struct State {
+    var isRunning = false
+    /// How many replays ended in the node's state, and how many did not.
+    var exact: UInt64 = 0
+    var different: UInt64 = 0
+  }
+
+  fileprivate let state = NIOLockedValueBox(State())
+  private let lines: LogLines
+  fileprivate let log: NodeLog
+
+  init(lines: LogLines, log: NodeLog) { (self.lines, self.log) = (lines, log) }
+
+  /// Starts a replay of the last stretch of time.
+  /// - Parameters:
+  ///   - about: a member's name or address; everything if nil.
+  ///   - copy: copies the node, and what happened to it before.
+  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Refusal) -> Trace {
+    let isFirst = state.withLockedValue { state in
+      defer { state.isRunning = true }
+      return !state.isRunning
+    }
+    guard isFirst else { throw .busy }
+    guard let (node, past) = copy(), let playback = past.playback(since: .sinceBoot - last) else {
+      state.withLockedValue { $0.isRunning = false }
+      throw .off
+    }
+    return Trace(playback, of: node, ReplayText(about: about, status: node.status(at: .system), log: lines), by: self)
+  }
+
+  /// How many replays ended in the node's own state, and how many did not.
+  var metrics: [Metric] {
+    let now = state.withLockedValue { $0 }
+    return [("exact", now.exact), ("different", now.different)].map { outcome, count in
+      Metric(
+        name: "unum_replays_total", help: "Replays of this node's past, by whether they ended in its present state.",
+        labels: [("outcome", outcome)], value: Double(count))
+    }
+  }
+}
+
+/// A replay that is under way. It goes as fast as its reader, so its text is never in memory as a whole. The next one
+/// can start when this one is released.
+package final class Trace: Sendable {
+  package enum Refusal: Error {
+    /// Another replay is running.
+    case busy
+    /// This node records nothing.
+    case off
+  }
+
+  /// Something that the node received, sent or decided.
+  package struct Line: Equatable, Sendable {
+    /// Microseconds since 1970.
+    package var time: UInt64
+    /// `<<` for input, `>>` for output; empty for the node's decisions.
+    package var mark: String
+    package var text: String
+  }
+
+  /// How many events were run again, how long that took, and whether it ended in exactly the node's state.
+  package typealias Summary = (events: Int, time: Duration, isExact: Bool)
+
+  private let playback: NIOLockedValueBox<Recorder.Playback>
+  private let node: Node
+  private let teller: ReplayText
+  private let tracer: Tracer
+
+  /// The events of one piece, which is some 50 KB of text and a few milliseconds of work.
+  private static let piece = 256
+
+  fileprivate init(_ playback: Recorder.Playback, of node: Node, _ teller: ReplayText, by tracer: Tracer) {
+    (self.playback, self.node, self.teller, self.tracer) = (NIOLockedValueBox(playback), node, teller, tracer)
+  }
+
+  deinit { tracer.state.withLockedValue { $0.isRunning = false } }
+
+  /// Runs the recorded events again, and hands over their lines piece by piece.
+  package func run(_ take: ([Line]) async throws -> Void) async throws -> Summary {
+    let began = Instant.sinceBoot
+    var events = 0
+    while case let steps = playback.withLockedValue({ past in (0..<Trace.piece).compactMap { _ in past.next() } }), !steps.isEmpty {
+      events += steps.count
+      try await take(steps.flatMap(teller.lines))
+      await Task.yield()
+    }
+    // A description includes every field of every part, even fields that are added later.
+    let isExact = String(describing: playback.withLockedValue { $0.node }) == String(describing: node)
+    tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
+    if !isExact { tracer.log.write(LogLines.replayDiffers) }
+    return (events, .sinceBoot - began, isExact)
+  }
+}
+
+/// Puts into words what a node received and what it did, as traces and the log do.
+struct ReplayText {
+  /// A line is shown only if it mentions one of these names; nil shows all lines.
+  private let names: [String]?
+  private let log: LogLines
+
+  /// - Parameters:
+  ///   - about: a member's name or address.
+  ///   - status: knows which names belong to which addresses.
+  init(about: String?, status: StatusSnapshot, log: LogLines) {
+    self.log = log
+    names = about.map { about in
+      let members = status.members.filter { $0.name == about || "\($0.address)" == about }
+      return [about] + members.flatMap { ["\($0.address)", ForeignText.name($0.name)] }
+    }
+  }
+
+  func lines(_ entry: Recorder.Entry, _ effects: [Effect]) -> [Trace.Line] {
+    var lines: [Trace.Line] = []
+    func add(_ mark: String, _ text: String) {
+      guard names?.contains(where: { ReplayText.mentions($0, in: text) }) ?? true else { return }
+      lines.append(Trace.Line(time: entry.now.wall, mark: mark, text: text))
+    }
+    switch entry.event {
+    case .received(let bytes, _): add("<<", entry.event.inWords + ReplayText.content(bytes))
+    // A timer firing is of no interest; its effects are.
+    case .timePassed: break
+    default: add("<<", entry.event.inWords)
+    }
+    for effect in effects {
+      switch effect {
+      case .send(let bytes, _): add(">>", effect.inWords + ReplayText.content(bytes))
+      case .notify, .resolve, .dial: add(">>", effect.inWords)
+      case .report(.summary): break
+      case .report(let report): for line in log.lines(for: report) { add("", line.message) }
+      default: add("", effect.inWords)
+      }
+    }
+    return lines
+  }
+
+  /// Whether the text contains this name as a whole word: `n1` is not in `n10`.
+  private static func mentions(_ name: String, in text: String) -> Bool {
+    text.ranges(of: name).contains { range in
+      let neighbours = text[..<range.lowerBound].suffix(1) + text[range.upperBound...].prefix(1)
+      return !neighbours.contains { $0.isLetter || $0.isNumber }
+    }
+  }
+
+  private static func content(_ bytes: [UInt8]) -> String {
+    guard let header = Header(bytes), let message = try? Wire.decode(bytes, cluster: header.cluster) else { return "" }
+    return ": " + message.inWords
+  }
+}

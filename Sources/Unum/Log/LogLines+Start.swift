@@ -1,0 +1,87 @@
+// Log lines about how a node starts. They are separate from `LogLines.swift` because they do not come from reports.
+
+import Logging
+package import SystemPackage
+package import UnumCore
+
+extension LogLines {
+  /// The seeds are on other machines, and no address of this one leads there.
+  package static let noAddressYet = LogLine(
+    .warning,
+    "This machine has no address yet at which others could reach it: waiting up to "
+      + "\(AdvertisedAddress.networkTime.inWords) for one. Set --advertise (ADVERTISE_ADDR) to start without waiting")
+
+  /// The node takes another address.
+  package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
+    LogLine(
+      .warning,
+      "Moving from \(old) to \(new.address) (\(new.source.words)), because \(reason.rawValue); this node keeps its "
+        + "value and joins as a new member")
+  }
+
+  /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
+  package static func openToAll(datagrams: Address?, http: Address?) -> LogLine? {
+    let open = [("UDP", datagrams, "a key (--key-file)"), ("HTTP", http, "a token (--token-file)")].compactMap {
+      name, address, remedy in
+      address.flatMap { $0.isLoopback ? nil : (port: "\(name) at \($0)", remedy: remedy) }
+    }
+    guard !open.isEmpty else { return nil }
+    return LogLine(
+      .warning,
+      "Anyone who can reach \(open.map(\.port).joined(separator: " or ")) can replace the value: require "
+        + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on a network "
+        + "that you trust")
+  }
+
+  /// Says which key seals datagrams, and how many more can open them.
+  package static func sealing(with keys: KeyRing<ClusterKey>) -> LogLine {
+    let others = keys.keys.count - 1
+    let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
+    return switch keys.mode {
+    case .require: LogLine(.info, "Keys: \(keys.first.id) seals all datagrams, and others are dropped\(more)")
+    case .prefer:
+      LogLine(.warning, "Keys: \(keys.first.id) seals our datagrams, and plain ones are accepted too\(more)")
+    case .accept:
+      LogLine(.warning, "Keys: \(keys.first.id) opens datagrams, but does not seal ours yet: they are plain\(more)")
+    }
+  }
+
+  /// A datagram to the node's own address could not be sent.
+  package static func ownDatagramRefused(at address: Address, _ failure: Errno) -> LogLine {
+    LogLine(
+      .error,
+      "Cannot send a datagram to ourselves at \(address) (\(failure)): check this machine's firewall and loopback "
+        + "interface. If nothing can be sent to others either, no member will hear of this node")
+  }
+
+  /// Says what the node's disk held at the start.
+  static func restored(_ disk: Disk) -> [LogLine] {
+    let stamp = disk.restored.stamp
+    let line = LogLine(.info, "Data: \(disk.path) has \(stamp.value) of generation \(stamp.generation)")
+    let torn = LogLine(
+      .notice,
+      "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest whole one")
+    let forgot = LogLine(
+      .notice,
+      "Data: because of --join none, this node ignores the members of its last run (\(disk.forgotten)), and has removed "
+        + "their list")
+    return (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
+  }
+
+  /// The first line: what started, and where.
+  static func started(
+    identity: Identity, found: AdvertisedAddress.Source, datagrams: Address, http: Address?, settings: Settings
+  ) -> LogLine {
+    let seeds = settings.seeds.map(ForeignText.host).joined(separator: ", ")
+    let reach = identity.httpPort == 0 ? " (this machine only, so other nodes learn no HTTP port)" : ""
+    return LogLine(
+      .info,
+      "Unum \(UnumNode.version): \(ForeignText.name(identity.name)) at \(identity.address) (\(found.words)), "
+        + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
+        + "cluster \(ForeignText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")")
+  }
+
+  /// New keys let in datagrams that the old ones kept out.
+  package static let keysOpen = LogLine(
+    .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before")
+}

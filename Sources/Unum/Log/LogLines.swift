@@ -1,0 +1,293 @@
+// Turns the node's reports into lines of the log, with one pure function, so that a table can test every line.
+//
+// Names of members and notifiers are untrusted bytes. A name that could be mistaken for something else, or that has a
+// newline or a terminal's control characters, is quoted and escaped, so nobody can forge a line, or an entry within
+// one. Rejected: writing the reports only as structured metadata, because the log's first reader is a person at a
+// terminal.
+
+package import Logging
+package import UnumCore
+
+/// One line of the log.
+package struct LogLine: Equatable, Sendable {
+  package var level: Logger.Level
+  package var message: String
+
+  package init(_ level: Logger.Level, _ message: String) {
+    self.level = level
+    self.message = message
+  }
+}
+
+/// Turns reports into lines.
+package struct LogLines: Sendable {
+  private let seeds: [String]
+  /// The node's address, if it is known. What to do about a wrong one depends on where it came from.
+  package var advertised: AdvertisedAddress?
+
+  /// - Parameter seeds: the seeds as configured, to name them.
+  package init(seeds: [String]) { self.seeds = seeds }
+
+  /// The lines for an entry. With `others`, its line also stands for that many entries of its kind before it.
+  package func lines(for entry: LogEntry, others: UInt64 = 0) -> [LogLine] {
+    var lines: [LogLine]
+    switch entry {
+    case .report(let report): lines = self.lines(for: report)
+    case .written(let stamp): lines = [LogLines.newValueLine(stamp, notifier: LogLines.ourselves)]
+    }
+    if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
+    return lines
+  }
+
+  /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.
+  /// - Parameter unresolved: why each seed currently has no address, by seed number.
+  package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
+    if case .noSeedAnswered(let attempts) = report { return [silenceLine(attempts, unresolved)] }
+    if case .summary(let members, let active, let stamp) = report {
+      return [
+        LogLines.membersLine(members, active: active),
+        LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)"),
+      ]
+    }
+    return [line(for: report)]
+  }
+
+  private func line(for report: Report) -> LogLine {
+    switch report {
+    case .valueChanged(_, let to, let notifier):
+      LogLines.newValueLine(to, notifier: LogLines.notifier(notifier))
+    case .concurrentWrites(let kept, let dropped):
+      LogLine(
+        .notice,
+        "Concurrent writes in generation \(kept.generation): \(kept.value) stays, \(dropped.value) is dropped")
+    case .writeContested(let write, let winner): LogLines.contestedLine(write, winner)
+    case .writesLost(let count, let write, let winner): LogLines.lostLine(count, write, winner)
+    case .writeKept(let write, let winner): LogLines.keptLine(write, winner)
+    case .writesUnknown(let count, let stamp): LogLines.unknownLine(count, stamp)
+    case .stampGivenUp(let stamp, let other):
+      LogLines.givenUpLine(stamp, other)
+    case .clocksDiffer(let name, let address, let duration):
+      LogLines.clockLine(name, address, duration)
+    case .memberChanged(let name, let address, let from, let to, let reason):
+      LogLines.changeLine(name, address, from, to, reason)
+    case .memberElsewhere(let name, let address, let source):
+      LogLine(.info, "Member: \(ForeignText.name(name)) \(address) sends from \(source) instead, which is harmless")
+    case .memberForgotten(let name, let address):
+      LogLine(.info, "Member: \(ForeignText.name(name)) \(address) is forgotten: it was gone long enough")
+    case .ready(let readiness):
+      readyLine(readiness)
+    case .summary(let members, let active, _):
+      LogLines.membersLine(members, active: active)
+    case .stalled(let duration):
+      LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
+    case .advertisedAddressRefused(let member, let why):
+      refusedLine(by: member, why)
+    case .advertisedAddressReached(let member):
+      LogLine(
+        .notice,
+        member.map { "Member \($0) reaches us at our advertised address" }
+          ?? "No member reports our advertised address as unreachable any more")
+    case .seedUnresolved(let seed, let failure):
+      LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(ForeignText.host(failure))); trying again")
+    case .noSeedAnswered(let attempts): silenceLine(attempts, [:])
+    case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady)
+    case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone)
+    case .withoutMajority(let met, let needed): LogLines.majorityLine(met, needed)
+    case .sizeTooSmall(let size): LogLines.sizeLine(size)
+    case .answersOnlyHTTP(let name, let address): LogLines.blockedLine(name, address)
+    case .storeFailed(let reason): LogLines.diskLine(reason)
+    case .refuted(let status, let incarnation):
+      LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
+    }
+  }
+
+  /// The notifier of values written here.
+  private static let ourselves = "self"
+
+  /// A notifier must not pass for this node's own writes, by using the same name or a lookalike: a capital I is much
+  /// like an l, and other scripts have letters like ours.
+  private static func notifier(_ name: String) -> String {
+    let letters = Array(name.unicodeScalars)
+    let isLikeOurs =
+      letters.count == ourselves.unicodeScalars.count
+      && zip(letters, ourselves.unicodeScalars).allSatisfy { letter, own in
+        !letter.isASCII || letter.properties.lowercaseMapping == String(own)
+          || own == "l" && "I1".unicodeScalars.contains(letter)
+      }
+    return isLikeOurs ? ForeignText.quoted(name) : ForeignText.name(name)
+  }
+
+  private static func newValueLine(_ stamp: Stamp, notifier: String) -> LogLine {
+    LogLine(.info, "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: \(notifier)")
+  }
+
+  private func seedName(_ seed: Int) -> String {
+    seeds.indices.contains(seed) ? ForeignText.host(seeds[seed]) : "number \(seed)"
+  }
+
+  /// No seed answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
+  private func silenceLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
+    let list = seeds.enumerated().map { index, seed in
+      ForeignText.host(seed) + (unresolved[index].map { " does not resolve: \(ForeignText.host($0))" } ?? "")
+    }
+    // `unum local` serves up to a hundred nodes on the ports from there up.
+    let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
+      .first { DefaultPort.http...DefaultPort.http + 100 ~= $0 }
+    let hint =
+      http.map { "; \($0) is usually an HTTP port, but seeds are joined over UDP, usually at \(DefaultPort.gossip)" }
+      ?? ""
+    return LogLine(
+      .warning,
+      "No seed has answered \(attempts) attempts (\(list.joined(separator: ", "))); still trying\(hint)")
+  }
+
+  private func readyLine(_ readiness: Readiness) -> LogLine {
+    switch readiness {
+    case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
+    case .first: LogLine(.info, "Ready: this is the first node")
+    case .alone: LogLine(.warning, "Ready, alone: no other member is active; still trying to reach them")
+    }
+  }
+
+  /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`, as in the original.
+  private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
+    let list = members.map { "\(ForeignText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
+      separator: ", ")
+    // In a large cluster the line lists only the members that changed, so it must say how many there are in all.
+    let isWhole = active == members.count { $0.status == .alive || $0.status == .suspect }
+    let changed = list.isEmpty ? "none changed" : "changed: \(list)"
+    return LogLine(.info, isWhole ? "Members: \(list)" : "Members: \(active) active, \(changed)")
+  }
+
+  private func refusedLine(by member: Address, _ why: RefusedAddress) -> LogLine {
+    let reason =
+      switch why {
+      case .unreachable: "cannot reach us at our advertised address"
+      case .taken: "finds another process at our advertised address"
+      }
+    return LogLine(.error, "Member \(member) \(reason)\(remedy(why))")
+  }
+
+  private func remedy(_ why: RefusedAddress) -> String {
+    let usual = "set --advertise (ADVERTISE_ADDR) to one that leads here"
+    guard let advertised, why == .unreachable else { return "; \(usual)" }
+    guard advertised.source == .configured else {
+      return " \(advertised.address) (\(advertised.source.words)); let UDP through to it, or \(usual)"
+    }
+    // The members' own retries keep the gateway's entry alive, so it never expires.
+    return "; \(usual). If a port mapping does, its gateway may still track connections to the previous process: run "
+      + "conntrack -D -p udp --dport \(advertised.address.port) there"
+  }
+
+  private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
+    LogLine(
+      .warning,
+      "Not ready: this node started without a value, and has met \(met) of the \(needed) nodes that are a majority; start "
+        + "more nodes, or check --join, UDP and --size (--alone starts without a majority)")
+  }
+
+  private static func sizeLine(_ size: Int) -> LogLine {
+    LogLine(
+      .warning,
+      "The size is too small: more than \(size) members are active. Raise --size (CLUSTER_SIZE) on all nodes, or both "
+        + "sides of a partition may confirm a majority")
+  }
+
+  private static func blockedLine(_ name: String, _ address: Address) -> LogLine {
+    LogLine(
+      .warning,
+      "TCP answers, UDP does not: member \(ForeignText.name(name)) \(address) is listed as dead, but takes notifies. "
+        + "Writes take seconds to get there; let UDP pass between the nodes, in both directions")
+  }
+
+  private static func lostLine(_ count: Int, _ write: Stamp, _ winner: Stamp) -> LogLine {
+    LogLine(
+      .warning,
+      "Lost write: \(write.value) of generation \(write.generation), accepted here, lost to \(winner.value) of "
+        + "generation \(winner.generation)\(count > 1 ? "; \(count - 1) more lost before it" : "")")
+  }
+
+  private static func contestedLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
+    LogLine(
+      .notice,
+      "Contested write: \(write.value) of generation \(write.generation), accepted here, gave way to \(winner.value) of "
+        + "generation \(winner.generation), which was not written on top of it")
+  }
+
+  private static func keptLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
+    LogLine(
+      .notice,
+      "Kept write: \(write.value) of generation \(write.generation) is not lost after all: \(winner.value) of "
+        + "generation \(winner.generation) was written on top of it")
+  }
+
+  private static func unknownLine(_ count: UInt64, _ stamp: Stamp) -> LogLine {
+    LogLine(
+      .warning,
+      "Unknown writes: \(count) accepted here may be lost: nobody can tell whether \(stamp.value) of generation "
+        + "\(stamp.generation) was written on top of them")
+  }
+
+  private static func givenUpLine(_ stamp: Stamp, _ other: Stamp) -> LogLine {
+    LogLine(
+      .error,
+      "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with value "
+        + "\(stamp.value), which no other node accepts; the value is now \(other.value) of generation \(other.generation)"
+    )
+  }
+
+  private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
+    LogLine(
+      .error,
+      "The clock of member \(ForeignText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days ahead of "
+        + "ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may refuse each "
+        + "other's writes. No restart is needed")
+  }
+
+  private static func changeLine(
+    _ name: String, _ address: Address, _ from: MemberStatus?, _ to: MemberStatus, _ reason: Reason
+  ) -> LogLine {
+    let was = from.map { " (was \($0.rawValue))" } ?? ""
+    let level: Logger.Level = to == .suspect || to == .dead ? .notice : .info
+    return LogLine(level, "Member: \(ForeignText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
+  }
+
+  private static func words(_ reason: Reason, _ to: MemberStatus) -> String {
+    switch reason {
+    case .ourselves: "this node"
+    case .joined: "it answered at its advertised address"
+    // An unknown member that answers us has joined.
+    case .told(let member) where to == .alive: "\(member) reaches it, and we do not"
+    case .told(let member): "\(member) told us"
+    case .refuted: "it answered again"
+    case .probeFailed: "it answered neither our pings nor our helpers'"
+    case .suspicionExpired(let pings): "it did not refute the suspicion in time, nor answer \(pings) pings"
+    case .connectionLost: "its connection ended, and its port refuses a new one"
+    case .portRefused(let pings): "its port refuses connections, and it did not answer \(pings) pings"
+    case .announced: "it said that it was leaving"
+    }
+  }
+}
+
+extension LogLines {
+  /// The line for a replay that did not end in the node's own state.
+  static let replayDiffers = LogLine(
+    .error,
+    "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please report it, with "
+      + "what /trace says")
+
+  private static func diskLine(_ reason: String) -> LogLine {
+    LogLine(
+      .critical,
+      "The disk failed (\(reason)): this node takes no more writes; reads and gossip continue. Repair the disk, then restart "
+        + "the node")
+  }
+}
+
+extension Duration {
+  /// The duration for people to read, to a tenth of a second.
+  package var inWords: String {
+    let tenths = (microseconds + 50_000) / 100_000
+    return tenths % 10 == 0 ? "\(tenths / 10) s" : "\(tenths / 10).\(tenths % 10) s"
+  }
+}

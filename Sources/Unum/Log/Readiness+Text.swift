@@ -1,0 +1,49 @@
+// Says in words why a node is ready, or why it is not.
+
+package import UnumCore
+
+extension ReadinessState {
+  /// Whether `/readyz` says yes.
+  package var isReady: Bool { if case .ready = self { true } else { false } }
+
+  /// The reason, as a clause without a full stop.
+  package var inWords: String {
+    switch self {
+    case .starting: "starting, and waiting to hear the cluster's value"
+    case .unreachable(.unreachable, let member):
+      "member \(member) cannot reach this node at its advertised address (ADVERTISE_ADDR)"
+    case .unreachable(.taken, let member):
+      "member \(member) finds another process at this node's advertised address (ADVERTISE_ADDR)"
+    case .heldBack(let obstacle): obstacle.inWords
+    case .withoutMajority(let met, let needed):
+      "it started without a value, and has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)"
+    case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes until it is restarted"
+    case .leaving: "leaving the cluster"
+    case .ready(.synchronised): "has the cluster's value"
+    case .ready(.first): "it is the first node, with no other to join"
+    case .ready(.alone): "no other member is active, so it goes on with its own copy"
+    }
+  }
+}
+
+extension Obstacle {
+  /// The obstacle as a sentence, without a full stop.
+  package var inWords: String {
+    switch why {
+    case .version(let version):
+      "seed \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
+    case .cluster: "seed \(node) belongs to a cluster with another name (CLUSTER_NAME)"
+    case .otherKey: "seed \(node) seals its datagrams with a key that this node does not have (KEY_FILE)"
+    case .noKey: "seed \(node) does not seal its datagrams, and this node takes only sealed ones (SEAL)"
+    case .heldBack: "member \(node) does not know the value either, and cannot understand one of its seeds"
+    }
+  }
+
+  var whyNotReady: String {
+    "Not ready: \(inWords); this node waits for a member that knows the value (--alone starts without one)"
+  }
+
+  var whyAlone: String {
+    "\(isAboutKeys ? "Cut off from others" : "Alone"): \(inWords); this node goes on without it"
+  }
+}

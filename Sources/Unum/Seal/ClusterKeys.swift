@@ -1,0 +1,44 @@
+// The keys of a cluster, as operators write them: one per line, in base64.
+
+public import UnumCore
+
+/// The secrets with which members seal their datagrams (AES-256-GCM) and sign their notifies (HMAC-SHA-256).
+public struct ClusterKeys: Sendable {
+  package let ring: KeyRing<ClusterKey>
+
+  /// Reads the text of a key file. A node seals with the first key, and opens with any.
+  /// - Parameters:
+  ///   - text: a key on each line, as ``generate()`` makes it. Empty lines and those that begin with `#` are skipped.
+  ///   - mode: what to do about plain datagrams, unless a line of the text names another mode. Such a line is how a
+  ///     running cluster gets its first key without a restart.
+  /// - Throws: a ``SecretProblem`` if a line is not a key, or there is none.
+  public init(text: String, mode: SealMode = .require) throws(SecretProblem) {
+    ring = try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
+  }
+
+  /// A new key from the system's random generator: 32 bytes, in base64.
+  public static func generate() -> String { Base64.text(ClusterKey.random()) }
+
+  private static let form = "write one key per line, as unum keygen prints it"
+
+  package static func ring(in text: [UInt8], mode: SealMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
+    var keys: [ClusterKey] = []
+    var mode = mode
+    for (number, words) in SecretText.lines(in: text) {
+      guard words.count == 1 else { throw SecretProblem(problem: "line \(number) is not a single word", remedy: form) }
+      if let named = SealMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
+        mode = named
+        continue
+      }
+      guard let key = Base64.bytes(words[0]).flatMap({ ClusterKey($0) }) else {
+        throw SecretProblem(problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: form)
+      }
+      guard !keys.contains(key) else {
+        throw SecretProblem(problem: "line \(number) repeats a key", remedy: "leave it out")
+      }
+      keys.append(key)
+    }
+    guard let ring = KeyRing(keys, mode: mode) else { throw SecretProblem(problem: "has no key", remedy: form) }
+    return ring
+  }
+}

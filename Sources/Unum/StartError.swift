@@ -1,0 +1,130 @@
+// Why a node could not start, in one line: what failed, and what to change.
+
+import NIOCore
+import SystemPackage
+package import UnumCore
+
+/// Why a node or its server does not start.
+public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
+  /// What is to blame.
+  public enum Cause: Sendable {
+    /// A setting is wrong on any machine. Starting again will not help.
+    case configuration
+    /// Another process has the port.
+    case portInUse
+    /// The machine refuses something else, such as an address or a directory.
+    case machine
+    /// The file with the value exists, but cannot be used. Starting with any other value would be a guess.
+    case data
+  }
+
+  /// A setting, named as in ``UnumNode/Configuration``.
+  public enum Setting: String, Sendable {
+    case bind, advertise, seeds, notifyPeers, name, cluster, size, dataDirectory
+    /// The address of the HTTP server.
+    case http
+  }
+
+  /// What is to blame.
+  public let cause: Cause
+  /// What went wrong, with the address or the path.
+  public let problem: String
+  /// What to do about it.
+  public let remedy: String
+  /// The settings with which to do that.
+  public let settings: [Setting]
+
+  package init(_ cause: Cause, _ problem: String, remedy: String, with settings: [Setting] = []) {
+    (self.cause, self.problem, self.remedy, self.settings) = (cause, problem, remedy, settings)
+  }
+
+  /// All of it in one line.
+  public var description: String { description { "the setting \($0.rawValue)" } }
+
+  /// The same line for a program that has its own names for the settings, such as options.
+  public func description(naming name: (Setting) -> String) -> String {
+    let names = settings.map(name).joined(separator: " or ")
+    guard cause != .configuration else { return "\(names): \(problem); \(remedy)" }
+    return "\(problem); \(remedy)" + (names.isEmpty ? "" : " with \(names)")
+  }
+}
+
+// MARK: Addresses
+
+extension StartError {
+  static func wrong(_ setting: Setting, _ problem: String, _ remedy: String) -> StartError {
+    StartError(.configuration, problem, remedy: remedy, with: [setting])
+  }
+
+  /// What the failure to bind the socket of `bind` or `http` means.
+  package static func binding(_ setting: Setting, to address: Address, _ error: any Error) -> StartError {
+    let socket = "\(setting == .http ? "HTTP" : "UDP") address \(address)"
+    let number = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
+    guard number != .addressInUse else {
+      return StartError(
+        .portInUse, "\(socket) is in use by another process", remedy: "stop it or choose another", with: [setting])
+    }
+    let reason = number?.description ?? "\(error)"
+    return StartError(.machine, "\(socket) cannot be used: \(reason)", remedy: "choose another", with: [setting])
+  }
+
+  package static func cannotSend(_ address: Address) -> StartError {
+    StartError(
+      .machine, "nothing can be sent from UDP address \(address), though it is bound",
+      remedy: "this is a bug in this build of Unum, please report it")
+  }
+
+  package static func notReachable(_ address: Address) -> StartError {
+    StartError(
+      .machine, "no peer could reach a node at the advertised address \(address)", remedy: "choose another",
+      with: [.advertise])
+  }
+
+  package static func otherFamily(advertised: Address, bound: Address) -> StartError {
+    StartError(
+      .machine, "advertised address \(advertised) and bound address \(bound) are of different families",
+      remedy: "choose another", with: [.advertise, .bind])
+  }
+
+  /// This interface or network has no address that a socket at `bound` could advertise. The machine has `others`.
+  package static func nothingToAdvertise(in place: String, bound: Address, others: [String]) -> StartError {
+    StartError(
+      .machine,
+      "\(place) has no address of this machine that a node bound to \(bound) can advertise (the machine has "
+        + "\(others.isEmpty ? "none" : others.joined(separator: ", ")))", remedy: "choose another",
+      with: [.advertise, .bind])
+  }
+
+  package static func unknownName(_ name: String, reason: String) -> StartError {
+    StartError(
+      .machine, "\(name) is neither an interface with an address nor a host name that can be advertised (\(reason))",
+      remedy: "choose another", with: [.advertise])
+  }
+}
+
+// MARK: The disk
+
+extension StartError {
+  package static func directoryInUse(_ directory: String) -> StartError {
+    StartError(
+      .machine, "\(directory) is in use by another process", remedy: "give each node a directory of its own",
+      with: [.dataDirectory])
+  }
+
+  package static func unusable(_ path: String, _ error: any Error) -> StartError {
+    StartError(.machine, "\(path) cannot be used: \(error)", remedy: "choose another directory", with: [.dataDirectory])
+  }
+
+  package static func damaged(_ path: String, _ damage: StoreFile.Damage) -> StartError {
+    let restore = "restore it from a backup, or move it away to start with what the other members hold"
+    return switch damage {
+    case .unreadable: StartError(.data, "\(path) is damaged", remedy: restore)
+    case .length(let length):
+      StartError(.data, "\(path) has \(length) bytes instead of \(StoreFile.size)", remedy: restore)
+    case .otherCluster:
+      StartError(
+        .data, "\(path) belongs to a cluster with another name", remedy: "give that name, or another directory,",
+        with: [.cluster, .dataDirectory])
+    }
+  }
+}

@@ -1,0 +1,42 @@
+// The two clocks of this machine, read together for each event.
+//
+// The boot-time clock keeps running while the process or the whole machine is stopped, so that a node that slept
+// through a night sees a stall, and not a silent cluster. Rejected: the clocks of the standard library (an existential
+// and 128-bit arithmetic for one call into the kernel's shared page).
+
+package import UnumCore
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+extension Now {
+  /// Both clocks. About 40 ns each, without a system call.
+  static var system: Now { Now(monotonic: .sinceBoot, wall: timeOfDay) }
+
+  /// Microseconds since 1970. If a machine's clock is before that, we take 1970: the core never goes below its own
+  /// release date anyway.
+  package static var timeOfDay: UInt64 { UInt64(max(0, time(of: CLOCK_REALTIME))) }
+}
+
+extension Instant {
+  /// The time since an arbitrary moment, including time that the machine spent asleep.
+  package static var sinceBoot: Instant {
+    #if canImport(Darwin)
+      Instant(microseconds: time(of: CLOCK_MONOTONIC))
+    #else
+      Instant(microseconds: time(of: CLOCK_BOOTTIME))
+    #endif
+  }
+}
+
+private func time(of clock: clockid_t) -> Int64 {
+  var time = timespec()
+  // It fails only for clocks that do not exist. These exist on every Linux since 2.6.39 and on every macOS since 10.12.
+  unsafe clock_gettime(clock, &time)
+  return Int64(time.tv_sec) * 1_000_000 + Int64(time.tv_nsec) / 1_000
+}

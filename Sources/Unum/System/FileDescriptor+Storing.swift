@@ -1,0 +1,106 @@
+// What a small file needs to survive a power cut, and swift-system does not have: syncs, locks and directories. Nothing
+// here retries a failed write or sync.
+
+package import SystemPackage
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+extension FileDescriptor {
+  /// Opens a file that only this user may see, for reading and writing.
+  /// - Parameter isNew: whether to create it, or to empty it if it exists; otherwise it must exist.
+  static func own(_ path: String, isNew: Bool) throws -> FileDescriptor {
+    let options: OpenOptions = isNew ? [.closeOnExec, .create, .truncate] : [.closeOnExec]
+    return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
+  }
+
+  /// Opens a file read-only. It never waits, not even for somebody to write into a pipe.
+  package static func reading(_ path: String) throws -> FileDescriptor {
+    try open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
+  }
+
+  /// Whether this path leads to this very file, and not to another one that has taken its name.
+  func isAt(_ path: String) throws -> Bool {
+    let (ours, named) = (try stat(), try FilePath(path).stat())
+    return ours.deviceID == named.deviceID && ours.inode == named.inode
+  }
+
+  /// The whole content, up to this many bytes.
+  /// - Parameter page: the size of a page; if given, a page that the disk cannot read counts as zeros, and otherwise it
+  ///   is an error.
+  package func content(limit: Int, page: Int? = nil) throws -> [UInt8] {
+    var bytes = [UInt8](repeating: 0, count: limit)
+    var count = 0
+    while count < limit {
+      do {
+        let taken = try unsafe bytes[count...].withUnsafeMutableBytes {
+          try unsafe read(fromAbsoluteOffset: Int64(count), into: $0)
+        }
+        guard taken > 0 else { break }
+        count += taken
+      } catch Errno.ioError {
+        guard let page else { throw Errno.ioError }
+        count = min((count / page + 1) * page, limit)
+      }
+    }
+    bytes.removeLast(limit - count)
+    return bytes
+  }
+
+  /// Writes all of this. A disk that takes only a part is full.
+  func overwrite(_ bytes: [UInt8], at offset: Int) throws {
+    let written = try unsafe bytes.withUnsafeBytes { try unsafe write(toAbsoluteOffset: Int64(offset), $0) }
+    guard written == bytes.count else { throw Errno.noSpace }
+  }
+
+  /// Returns when everything written is on the disk.
+  func sync() throws(Errno) {
+    #if canImport(Darwin)
+      // On Darwin, `fsync` leaves the data in the disk's cache.
+      guard fcntl(rawValue, F_FULLFSYNC) >= 0 else { throw .last }
+    #else
+      guard fdatasync(rawValue) == 0 else { throw .last }
+    #endif
+  }
+
+  /// Keeps others from locking the file until this descriptor is closed.
+  func lock() throws(Errno) {
+    guard flock(rawValue, LOCK_EX | LOCK_NB) == 0 else { throw .last }
+  }
+}
+
+extension [UInt8] {
+  /// The same as `==`, which compares bytes one by one, and is slow for whole pages.
+  func hasSameBytes(as other: [UInt8]) -> Bool { unsafe count == other.count && memcmp(self, other, count) == 0 }
+}
+
+/// Operations on directories and the names in them.
+enum Directory {
+  /// Creates a directory, if there is none.
+  /// - Returns: whether it was created.
+  static func create(_ path: String) throws(Errno) -> Bool {
+    guard unsafe mkdir(path, 0o700) != 0 else { return true }
+    guard Errno.last == .fileExists else { throw .last }
+    return false
+  }
+
+  /// Renames a file, replacing any file that has the new name.
+  static func move(_ path: String, to other: String) throws(Errno) {
+    guard unsafe rename(path, other) == 0 else { throw .last }
+  }
+
+  static func remove(_ path: String) throws(Errno) {
+    guard unsafe unlink(path) == 0 else { throw .last }
+  }
+
+  /// Returns when the names in a directory are on the disk.
+  static func sync(_ path: String) throws {
+    let directory = try FileDescriptor.reading(path)
+    try directory.closeAfter { guard fsync(directory.rawValue) == 0 else { throw Errno.last } }
+  }
+}

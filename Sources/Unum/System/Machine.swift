@@ -1,0 +1,30 @@
+// What a node and its server need to know of their machine and process.
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+package enum Machine {
+  /// The host name; empty if the machine has none that fits.
+  package static var hostName: String {
+    // Linux allows 64 bytes (HOST_NAME_MAX), macOS 255, plus a terminating zero.
+    var buffer = [CChar](repeating: 0, count: 256)
+    let result = unsafe gethostname(&buffer, buffer.count)
+    guard result == 0, let end = buffer.firstIndex(of: 0) else { return "" }
+    return String(decoding: buffer[..<end].map(UInt8.init(bitPattern:)), as: UTF8.self)
+  }
+
+  /// How many files this process may open.
+  package static var openFiles: Int { sysconf(Int32(_SC_OPEN_MAX)) }
+
+  /// Returns the free memory that glibc has cached to the system, which takes about a millisecond. Other C libraries
+  /// keep none, and lack the function. Swift's module for glibc leaves it out, so we look it up.
+  package static func giveBackMemory() {
+    guard let function = unsafe dlsym(nil, "malloc_trim") else { return }
+    _ = unsafe unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
+  }
+}

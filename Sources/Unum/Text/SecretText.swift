@@ -1,0 +1,29 @@
+// Files in which operators write secrets, a few words per line.
+
+/// What is wrong with a text of keys or tokens. It never repeats a secret, because errors end up in logs.
+public struct SecretProblem: Error, Equatable, Sendable, CustomStringConvertible {
+  /// What is wrong, and in which line.
+  public var problem: String
+  /// What would be right.
+  public var remedy: String
+
+  package init(problem: String, remedy: String) { (self.problem, self.remedy) = (problem, remedy) }
+
+  /// Both, in one line.
+  public var description: String { "\(problem); \(remedy)" }
+}
+
+/// The lines of such a file.
+package enum SecretText {
+  /// The words of each line, with its number. Empty lines and lines that begin with `#` are skipped.
+  package static func lines(in text: [UInt8]) -> [(number: Int, words: [ArraySlice<UInt8>])] {
+    // Some editors begin a file with a byte order mark.
+    let text = text.starts(with: [0xEF, 0xBB, 0xBF]) ? text.dropFirst(3) : text[...]
+    return text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated().compactMap {
+      index, line in
+      let words = line.split { " \t\r".utf8.contains($0) }
+      guard let first = words.first, first.first != UInt8(ascii: "#") else { return nil }
+      return (index + 1, words)
+    }
+  }
+}

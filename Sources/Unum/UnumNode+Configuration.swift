@@ -1,0 +1,65 @@
+// What an application says about its node. These are texts as people write them, so that they can come from any source
+// of configuration. `AgentConfiguration` reads them.
+
+package import UnumCore
+
+extension UnumNode {
+  /// The settings of a node. The program `unum` has an option for each.
+  public struct Configuration: Sendable {
+    /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
+    /// name with several addresses stands for all of them, and is looked up again on each attempt.
+    public var seeds: [String]
+    /// How many nodes the cluster should have, from 1 to 10,000; give all nodes the same. Waiting for a majority needs
+    /// it. With a size, a node without a value is not ready until it has met a majority, or a member that is ready.
+    public var size: Int?
+    /// The cluster's name, at most 64 bytes of UTF-8. Clusters with different names never merge.
+    public var cluster: String
+    /// A label for people, at most 64 bytes of UTF-8; the host name if nil.
+    public var name: String?
+    /// The UDP address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one, and
+    /// `[::]:7946` takes both families.
+    public var bind: String
+    /// Where peers reach this node: an IP address, an interface, a network such as `10.0.0.0/8`, or a host name, each
+    /// with an optional `:port`. If nil, the node finds an address, and follows its machine to a new one.
+    public var advertise: String?
+    /// The port at which your own server has the routes of `UnumHTTP` at its root; nil if it does not. `UnumServer`
+    /// needs none here. Without a port, members notice this node's crash after about a second instead of a tenth, and
+    /// the value reaches it only over UDP.
+    public var httpPort: UInt16?
+    /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
+    public var dataDirectory: String?
+    /// Whether to remove the list of members from that directory, because it is a copy from another cluster.
+    public var forgetsMembers = false
+    /// The keys that seal datagrams. Without any, whoever reaches the UDP port can join and write.
+    public var keys: ClusterKeys?
+    /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
+    public var notifyPeers: [String] = []
+    /// Whether to become ready without a majority, or although a seed speaks another version or has another key.
+    public var startsAlone = false
+    /// How often to log the members and the value, once a day at least; zero means never. Changes are always logged.
+    public var reportInterval = Duration.zero
+    /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
+    public var traceMemory = 0
+
+    /// The protocol's constants, which only tests change.
+    package var tuning = Settings()
+    /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
+    package var leaveTime: Duration = .seconds(2)
+
+    /// Makes a configuration. The properties of the same names say what the parameters mean.
+    public init(
+      seeds: [String] = [], size: Int? = nil, cluster: String = "unum", name: String? = nil,
+      bind: String = "0.0.0.0:7946"
+    ) {
+      self.seeds = seeds
+      self.size = size
+      self.cluster = cluster
+      self.name = name
+      self.bind = bind
+    }
+
+    /// Checks what can be checked without a network. ``UnumNode/run()`` does this too.
+    /// - Throws: a ``StartError`` whose cause is the configuration.
+    public func validate() throws(StartError) { _ = try AgentConfiguration(self) }
+  }
+}

@@ -1,0 +1,156 @@
+// Writes. Each error says whether anything was written, because that decides whether the caller may try elsewhere.
+
+public import UnumCore
+
+/// Why a write failed, or could not be confirmed.
+public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
+  /// Nothing was written, because the node is not ready, for this reason.
+  case notReady(reason: String)
+  /// Nothing was written, because too many writes wait already. Try again in a second.
+  case overloaded
+  /// Nothing was written, because the generation would be above this one. The limit follows the clock, and rises by a
+  /// million each second.
+  case aboveCeiling(UInt64)
+  /// Nothing was written, because a majority needs ``UnumNode/Configuration/size``.
+  case noSize
+  /// The value is written, and goes on spreading, but too few members were known to hold it in time.
+  case tooFewCopies(Receipt)
+  /// The value was written, and a concurrent write has replaced it.
+  case overwritten(Receipt)
+  /// The value was written, or may have been, and the node cannot tell what became of it, for this reason. Read the
+  /// value before you write again.
+  case unknown(reason: String)
+
+  /// What happened and what to do, in whole sentences.
+  public var description: String {
+    switch self {
+    case .notReady(let reason): "Nothing was written, because this node is not ready: \(reason). Write to another node."
+    case .overloaded:
+      "Too many writes already wait for this node's disk, or for the cluster's value; try again in a second."
+    case .aboveCeiling(let ceiling):
+      "The generation would be above \(ceiling), the highest that this node may take now; the limit rises by a million "
+        + "each second, so try again."
+    case .noSize:
+      "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or for all."
+    case .tooFewCopies(let receipt):
+      "The value is written here, as generation \(receipt.stamp.generation), but after \(receipt.waited.inWords) only "
+        + "\(receipt.copies) of the \(receipt.needed) members that you want are known to hold it"
+        + "\(receipt.behind.isEmpty ? ", and no other is active" : ""). Nothing is undone: the others get it as soon as they can."
+    case .overwritten(let receipt):
+      "The value \(receipt.stamp.value) was written here, as generation \(receipt.stamp.generation), but a concurrent write "
+        + "has replaced it. Read the value, and write again if you still want yours."
+    case .unknown(let reason): "\(reason). Read the value before you write again."
+    }
+  }
+
+  /// What is wrong with a receipt; nil if enough members hold the write.
+  package init?(_ receipt: Receipt) {
+    switch receipt.outcome {
+    case .copied: return nil
+    case .tooFewCopies: self = .tooFewCopies(receipt)
+    case .overwritten: self = .overwritten(receipt)
+    case .unknown:
+      self = .unknown(
+        reason: "The value \(receipt.stamp.value) was written here, as generation \(receipt.stamp.generation), but this node "
+          + "cannot tell whether the present value was written on top of it")
+    }
+  }
+}
+
+extension UnumNode {
+  /// Writes a value with the next generation, and sends it to the members.
+  ///
+  /// It returns as soon as this node holds the value, on its disk if it has one. A concurrent write elsewhere may still
+  /// win: the greatest generation does, and within a generation the greater value. While the node is starting, a write
+  /// waits for it, four seconds at most. Cancellation does not take a write back.
+  /// - Returns: the new stamp, which ``current`` shows from now on, unless there is a greater one.
+  /// - Throws: a ``WriteError``.
+  @discardableResult
+  public func set(_ value: Int64) async throws(WriteError) -> Stamp {
+    await waitBrieflyForStart()
+    return try await withCheckedContinuation { answer in set(value) { answer.resume(returning: $0) } }.get()
+  }
+
+  /// Writes a value, and waits until enough members hold it. This is not consensus: a concurrent write may replace it
+  /// later.
+  /// - Parameters:
+  ///   - value: what to write.
+  ///   - goal: how many members must hold it, this node included. A member with a disk counts once it is on that disk.
+  ///   - timeout: how long to wait for them, an hour at most. Cancellation ends the wait early.
+  /// - Returns: who holds it, and how long that took.
+  /// - Throws: a ``WriteError``. Three of its cases mean that the value was written all the same.
+  @discardableResult
+  public func set(_ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)) async throws(WriteError) -> Receipt {
+    let receipt = try await set(value, waitFor: goal, timeout: timeout, until: Withdrawal())
+    if let error = WriteError(receipt) { throw error }
+    return receipt
+  }
+
+  /// Takes a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
+  /// write comes after it.
+  /// - Throws: ``WriteError/aboveCeiling(_:)`` for a generation that no node can have made, or
+  ///   ``WriteError/notReady(reason:)``.
+  public func merge(_ stamp: Stamp) async throws(WriteError) {
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
+    if stamp > current { try await merge(stamp, .unknown, from: "client") }
+  }
+
+  /// The write without a task. It calls back once, on any thread, and at once unless the node starts or has a disk.
+  package func set(_ value: Int64, completion: @escaping @Sendable (Result<Stamp, WriteError>) -> Void) {
+    let readiness = readiness
+    // The core would refuse it too, but in the same words as a write that the failure interrupted.
+    if case .notStoring = readiness { return completion(.failure(.notReady(reason: readiness.inWords))) }
+    guard let agent else { return completion(.failure(.notReady(reason: readiness.inWords))) }
+    agent.set(value) { completion($0.stamp) }
+  }
+
+  /// A write whose receipt may say anything. The wait ends early if it is withdrawn.
+  package func set(
+    _ value: Int64, waitFor goal: CopyGoal, timeout: Duration, until withdrawal: Withdrawal
+  ) async throws(WriteError) -> Receipt {
+    guard goal != .majority || configuration.size != nil else { throw .noSize }
+    let stamp = try await set(value)
+    let time = min(max(timeout, .zero), .seconds(3600))
+    let answer: Answer? = await withTaskCancellationHandler {
+      guard let agent else { return nil }
+      return await withCheckedContinuation { answer in
+        agent.waitForCopies(of: stamp, goal, within: time, until: withdrawal) { answer.resume(returning: $0) }
+      }
+    } onCancel: {
+      withdrawal.withdraw()
+    }
+    if case .copied(let receipt) = answer { return receipt }
+    let why = answer == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped"
+    throw .unknown(reason: "The value is written here, as generation \(stamp.generation), but \(why)")
+  }
+
+  /// Merges a stamp from a notify.
+  package func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String) async throws(WriteError) {
+    await waitBrieflyForStart()
+    guard let agent else { throw .notReady(reason: readiness.inWords) }
+    _ = try await withCheckedContinuation { answer in
+      agent.notify(stamp, lineage, by: notifier) { answer.resume(returning: $0.stamp) }
+    }.get()
+  }
+
+  /// An application's services start together, so its first write may come a moment before `run`.
+  package func waitBrieflyForStart() async {
+    guard agent == nil else { return }
+    _ = await changes(of: .readiness).wait(atMost: .seconds(4)) { agent != nil }
+  }
+}
+
+extension Answer {
+  /// The answer to a write or a notify.
+  fileprivate var stamp: Result<Stamp, WriteError> {
+    switch self {
+    case .accepted(let stamp): .success(stamp)
+    case .copied(let receipt): .success(receipt.stamp)
+    case .aboveCeiling(let ceiling): .failure(.aboveCeiling(ceiling))
+    case .overloaded: .failure(.overloaded)
+    case .notReady(let state): .failure(.notReady(reason: state.inWords))
+    case .notStored(let reason):
+      .failure(.unknown(reason: "This write waited for the disk in vain (\(reason)), and may still appear after a restart"))
+    }
+  }
+}

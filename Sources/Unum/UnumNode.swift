@@ -1,0 +1,242 @@
+// A node as applications see it: a service, a value to read, and sequences of changes.
+//
+// It exists before any socket does, so that an application can hand it around while it sets itself up. The `Agent`
+// that does the work comes with `run`. Rejected: an actor, because reading the value must cost no `await`.
+
+public import Logging
+import NIOConcurrencyHelpers
+public import NIOCore
+public import NIOPosix
+public import ServiceLifecycle
+@_exported public import UnumCore
+
+/// One member of a cluster, inside your own process.
+///
+/// It finds and watches the other members with SWIM (Das, Gupta and Motivala 2002) and Lifeguard (Dadgar, Phillips and
+/// Currey 2018), and keeps a copy of the value. Every method may be called from any thread.
+public final class UnumNode: Service {
+  /// Whether a node's value can be trusted.
+  public enum State: Equatable, Sendable {
+    /// It is waiting to hear the cluster's value, usually for milliseconds.
+    case starting
+    /// It has the cluster's value, or is the first node.
+    case ready
+    /// It is ready, but cut off: it knows of other nodes, and none is active. Its value may be out of date.
+    case alone
+    /// It refuses writes for this reason, and may not have the cluster's value.
+    case unready(reason: String)
+    /// It is stopping, or has stopped.
+    case leaving
+  }
+
+  /// The node stopped before what somebody waited for.
+  public struct Stopped: Error {}
+
+  private enum Phase {
+    /// Can move to: opening.
+    case new
+    /// Can move to: open, failed.
+    case opening
+    /// It has its sockets. Can move to: running, failed.
+    case open(Agent)
+    /// It has begun to join, and stays here after its stop.
+    case running(Agent)
+    case failed(any Error)
+  }
+
+  /// The settings that it was made with.
+  public let configuration: Configuration
+  package let logger: Logger
+  let shown = Published()
+  private let loop: any EventLoop
+  private let threads: NIOThreadPool
+  private let phase = NIOLockedValueBox(Phase.new)
+
+  /// Makes a node, without any I/O.
+  /// - Parameters:
+  ///   - configuration: its settings, which ``run()`` checks.
+  ///   - eventLoopGroup: the node takes one of these loops. If other work blocks that loop for half a second, members
+  ///     suspect the node.
+  ///   - threadPool: for calls that block, such as looking up names.
+  ///   - logger: gets a line for each change of the members and of the value, at a limited rate. It is called on the
+  ///     node's loop.
+  public init(
+    configuration: Configuration = Configuration(),
+    eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, threadPool: NIOThreadPool = .singleton,
+    logger: Logger
+  ) {
+    self.configuration = configuration
+    self.logger = logger
+    loop = eventLoopGroup.next()
+    threads = threadPool
+  }
+
+  /// Joins the cluster, and stays until a graceful shutdown or the task's cancellation. Then it tells the members that
+  /// it leaves, which takes three seconds at most. A node runs only once.
+  /// - Throws: a ``StartError`` if a setting, a port or the directory cannot be used.
+  public func run() async throws {
+    try await run { [self] in
+      begin(http: configuration.httpPort.map { Address(ipv4: 0, port: $0) }, isOpen: false)
+      try? await gracefulShutdown()
+    }
+  }
+
+  /// Runs the node around a server, which calls `begin` once it has its port. The node leaves when `serve` returns.
+  package func run(_ serve: () async throws -> Void) async throws {
+    let isFirst = phase.withLockedValue { phase in
+      guard case .new = phase else { return false }
+      phase = .opening
+      return true
+    }
+    guard isFirst else { throw StartError(.machine, "this node has been run before", remedy: "make a new one") }
+    defer { shown.finish() }
+    var opened: Agent?
+    do {
+      let log = NodeLog(logger: logger, shown: shown)
+      let agent = try await Agent.open(try AgentConfiguration(configuration), on: loop, threads: threads, log: log)
+      opened = agent
+      phase.withLockedValue { $0 = .open(agent) }
+      try await serve()
+      await agent.stop()
+    } catch {
+      if self.agent == nil { phase.withLockedValue { $0 = .failed(error) } }
+      await opened?.stop()
+      shown.change(.readiness) { $0.show(.leaving) }
+      throw error
+    }
+  }
+
+  /// Begins to join.
+  /// - Parameters:
+  ///   - http: where the node serves HTTP, if it does.
+  ///   - isOpen: whether anybody may write there.
+  package func begin(http: Address?, isOpen: Bool) {
+    guard let agent = openAgent else { return }
+    agent.begin(http: http, isOpen: isOpen)
+    phase.withLockedValue { $0 = .running(agent) }
+    shown.change(.readiness)
+    shown.change(.members) { $0.memberChanges += 1 }
+  }
+
+  /// Says that the node is not ready, and goes on as before for this long.
+  package func turnUnready(for time: Duration) async { await openAgent?.turnUnready(for: time) }
+
+  /// The agent, once it has begun.
+  var agent: Agent? { phase.withLockedValue { if case .running(let agent) = $0 { agent } else { nil } } }
+
+  private var openAgent: Agent? {
+    phase.withLockedValue { phase in
+      switch phase {
+      case .open(let agent), .running(let agent): agent
+      case .new, .opening, .failed: nil
+      }
+    }
+  }
+}
+
+// MARK: Reading
+
+extension UnumNode {
+  /// The value, and the generation in which it was written. It takes a few nanoseconds, and allocates nothing.
+  ///
+  /// Until the node is ready, this is what its disk held, or 42.
+  public var current: Stamp { shown.stamp }
+
+  /// The present stamp, and then always the newest. A slow reader skips those in between. It ends with the node.
+  public var updates: Updates<Stamp> { Updates(of: .value, in: shown) { $0.stamp } }
+
+  /// Whether the value can be trusted now.
+  public var state: State { State(shown.readiness) }
+
+  /// The present state, and then always the newest. It ends with the node.
+  public var states: Updates<State> { Updates(of: .readiness, in: shown) { State($0.readiness) } }
+
+  /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
+  /// and departed members stay listed for an hour.
+  public var members: [Member] { status()?.members ?? [] }
+
+  /// An event for each present member, and then one for each change. A slow reader skips what is over by the time it
+  /// reads, such as a short suspicion. It ends with the node.
+  public var memberEvents: MemberEvents { MemberEvents(node: self) }
+
+  /// The UDP address that this node advertises, which others can use as a seed; nil before its start.
+  public var address: Address? { agent?.identity.address }
+}
+
+// MARK: Waiting
+
+extension UnumNode {
+  /// Returns once the node has its sockets, and so an ``address``.
+  /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
+  public func waitUntilStarted() async throws { try await wait { agent != nil } }
+
+  /// Returns once the node is ``State/ready`` or ``State/alone``. In a running cluster that takes milliseconds, and
+  /// three seconds if no seed answers. With a size and without a value, it takes until a majority has met.
+  /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
+  public func waitUntilReady() async throws { try await wait { agent != nil && shown.readiness.isReady } }
+
+  private func wait(until condition: () -> Bool) async throws {
+    let changes = changes(of: .readiness)
+    while await changes.next() { if condition() { return } }
+    try Task.checkCancellation()
+    throw phase.withLockedValue { if case .failed(let error) = $0 { error } else { Stopped() } }
+  }
+
+  /// Returns once the node's loop has run and taken the node's lock, for a watchdog. If either hangs, it never returns.
+  /// - Throws: the loop's error if it has been shut down.
+  public func checkLiveness() async throws {
+    try await loop.submit { [self] in _ = agent?.core.withLockedValue { $0.isOver } }.get()
+  }
+
+  /// Switches to these keys, for a rotation without a restart.
+  /// - Returns: false if the node has not started yet, or started without keys. Then nothing changes.
+  public func replaceKeys(with keys: ClusterKeys) -> Bool {
+    guard let agent, configuration.keys != nil else { return false }
+    agent.change(keys.ring)
+    return true
+  }
+}
+
+// MARK: What the HTTP interface needs besides
+
+extension UnumNode {
+  package var readiness: ReadinessState { shown.readiness }
+
+  /// Checks the notifies of members; nil for a node without keys.
+  package var signatures: NotifySignatures? {
+    if let agent = openAgent { return agent.bindings.withLockedValue { $0.signatures } }
+    return configuration.keys.map { NotifySignatures($0.ring, cluster: configuration.cluster) }
+  }
+
+  /// The last lines of the log, oldest first, without the periodic ones.
+  package var recentLines: [LoggedLine] { shown.lines }
+
+  /// How often the members have changed.
+  package var memberChanges: UInt64 { shown.memberChanges }
+
+  /// The counters of the sockets and the disk.
+  package var metrics: [Metric] { agent?.metrics() ?? [] }
+
+  /// The node's whole state; nil before its start. It takes time in proportion to the members.
+  package func status() -> StatusSnapshot? { agent?.status() }
+
+  package func changes(of topics: Topics) -> Changes { shown.changes(of: topics) }
+
+  /// Starts a replay of the last stretch of time, about one member or all.
+  package func trace(last: Duration, about member: String?) throws(Trace.Refusal) -> Trace {
+    guard let agent else { throw .off }
+    return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }
+  }
+}
+
+extension UnumNode.State {
+  fileprivate init(_ readiness: ReadinessState) {
+    switch readiness {
+    case .starting: self = .starting
+    case .ready(.synchronised), .ready(.first): self = .ready
+    case .ready(.alone): self = .alone
+    case .unreachable, .heldBack, .withoutMajority, .notStoring: self = .unready(reason: readiness.inWords)
+    case .leaving: self = .leaving
+    }
+  }
+}

@@ -1,0 +1,80 @@
+// The sequences through which applications follow a node. Each loop over one has its own place in it, and nothing is
+// queued for a slow one (see `Published`).
+
+public import UnumCore
+
+/// What something is now, and then what it has become, each time that differs.
+public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
+  private let topic: Topics
+  private let shown: Published
+  private let read: @Sendable (Published) -> Element
+
+  init(of topic: Topics, in shown: Published, _ read: @escaping @Sendable (Published) -> Element) {
+    (self.topic, self.shown, self.read) = (topic, shown, read)
+  }
+
+  /// Begins with the present.
+  public func makeAsyncIterator() -> Iterator { Iterator(sequence: self, changes: shown.changes(of: topic)) }
+
+  /// One reader's place.
+  public struct Iterator: AsyncIteratorProtocol {
+    fileprivate let sequence: Updates
+    fileprivate let changes: Changes
+    fileprivate var last: Element?
+
+    /// The newest element, once it differs from the last; nil after the node's end, or if the task is cancelled.
+    public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> Element? {
+      while await changes.next() {
+        let now = sequence.read(sequence.shown)
+        guard now != last else { continue }
+        last = now
+        return now
+      }
+      return nil
+    }
+  }
+}
+
+/// A change in the list of members.
+public enum MemberEvent: Equatable, Sendable {
+  /// A member is new, has another status, or has restarted.
+  case changed(Member)
+  /// A dead or departed member is no longer listed.
+  case forgotten(Address)
+
+  /// What happened between two lists. Round trips and copies do not count, because they change all the time.
+  package static func between(_ old: [Member], and new: [Member]) -> [MemberEvent] {
+    var before = Dictionary(old.map { ($0.address, $0) }) { first, _ in first }
+    let changed = new.filter { member in
+      guard let was = before.removeValue(forKey: member.address) else { return true }
+      return (was.status, was.incarnation, was.name) != (member.status, member.incarnation, member.name)
+    }
+    return changed.map { .changed($0) } + before.keys.sorted().map { .forgotten($0) }
+  }
+}
+
+/// The members of a node, and then their changes.
+public struct MemberEvents: AsyncSequence, Sendable {
+  let node: UnumNode
+
+  /// Begins with an event for each present member.
+  public func makeAsyncIterator() -> Iterator { Iterator(node: node, changes: node.changes(of: .members)) }
+
+  /// One reader's place.
+  public struct Iterator: AsyncIteratorProtocol {
+    fileprivate let node: UnumNode
+    fileprivate let changes: Changes
+    fileprivate var known: [Member] = []
+    fileprivate var due: ArraySlice<MemberEvent> = []
+
+    /// The next event; nil after the node's end, or if the task is cancelled.
+    public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> MemberEvent? {
+      while due.isEmpty, await changes.next() {
+        let members = node.members
+        due = MemberEvent.between(known, and: members)[...]
+        known = members
+      }
+      return due.popFirst()
+    }
+  }
+}

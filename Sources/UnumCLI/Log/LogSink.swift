@@ -1,0 +1,134 @@
+// Writes the log to standard error without ever waiting for it.
+//
+// The reader of a program's standard error may stop reading: a pager, a full disk, a stuck container engine. Then a
+// write blocks, and a node that logs from its protocol's loop falls silent and is declared dead. So lines go into a
+// bounded queue, which a separate thread writes out. Lines for which the queue has no room, or that could not be
+// written, are counted, and the count is logged before the next line that fits. Rejected: swift-log's own stream
+// handler, which writes on the caller's thread, and a non-blocking descriptor, because every other process at the same
+// terminal shares that flag.
+
+import SystemPackage
+import Unum
+package import Logging
+import UnumCore
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// How lines are written.
+package enum LogFormat: String, CaseIterable, Sendable {
+  /// `2026-11-21T04:37:52.123Z info message key=value`, for people.
+  case text
+  /// One JSON object on each line, for machines.
+  case json
+}
+
+/// Writes the events of all loggers that share its `writer`.
+package struct LogSink: LogHandler {
+  package var logLevel: Logger.Level = .info
+  package var metadata: Logger.Metadata = [:]
+  package var metadataProvider: Logger.MetadataProvider?
+  private let format: LogFormat
+  private let writer: LogWriter
+  private let now: @Sendable () -> UInt64
+
+  /// - Parameters:
+  ///   - now: the wall clock, microseconds since 1970.
+  package init(
+    format: LogFormat, writer: LogWriter = .standardError,
+    now: @escaping @Sendable () -> UInt64 = { Now.timeOfDay }
+  ) {
+    self.format = format
+    self.writer = writer
+    self.now = now
+  }
+
+  package subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+    get { metadata[key] }
+    set { metadata[key] = newValue }
+  }
+
+  package func log(event: LogEvent) {
+    var all = metadata
+    if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
+    if let given = event.metadata { all.merge(given) { $1 } }
+    let pairs = all.map { ($0.key, $0.value.description) }.sorted { $0.0 < $1.0 }
+    for loss in writer.takeUntold() { write(.warning, LogSink.words(for: loss), [], telling: loss) }
+    write(event.level, event.message.description, pairs)
+  }
+
+  private static func words(for loss: LogWriter.Loss) -> String {
+    let lines = loss.lines == 1 ? "1 line of this log was" : "\(loss.lines) lines of this log were"
+    guard let error = loss.error else { return "\(lines) dropped, because nobody read them" }
+    return "\(lines) dropped, because of a failed write (\(error))"
+  }
+
+  private func write(
+    _ level: Logger.Level, _ message: String, _ pairs: [(String, String)], telling loss: LogWriter.Loss? = nil
+  ) {
+    let time = Timestamp.text(microseconds: now())
+    // A message of several lines becomes several complete lines for people, and one object for machines.
+    switch format {
+    case .json:
+      writer.write(LogSink.object(time: time, level: level, message: message, pairs), telling: loss)
+    case .text:
+      for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
+        let text = LogSink.line(time: time, level: level, message: String(line), pairs)
+        writer.write(writer.mark(level) + text, telling: loss)
+      }
+    }
+  }
+
+  private static func line(time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
+    let suffix = pairs.map { " \(ForeignText.host($0.0))=\(ForeignText.name($0.1))" }.joined()
+    // The last defence: whatever a message contains, it cannot end its line or control a terminal.
+    return "\(time) \(level.rawValue) \(LogSink.seen(message))\(suffix)\n"
+  }
+
+  private static func seen(_ message: String) -> String {
+    ForeignText.isVisible(message) ? message : ForeignText.visible(message, limit: .max)
+  }
+
+  private static func object(
+    time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]
+  ) -> String {
+    // The time comes first, for people who read it all the same, so the pieces are encoded one by one.
+    let fields = [("time", time), ("level", level.rawValue), ("message", message)] + pairs
+    return "{" + fields.map { "\(json($0.0)):\(json($0.1))" }.joined(separator: ",") + "}\n"
+  }
+
+  /// The text as a JSON string. Some control characters and line separators are legal there, but would control a
+  /// terminal, or end a line for some readers.
+  private static func json(_ text: String) -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = .withoutEscapingSlashes
+    let plain = String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self)
+    return plain.unicodeScalars.map { scalar in
+      let isSafe = !("\u{7F}"..."\u{9F}").contains(scalar) && scalar != "\u{2028}" && scalar != "\u{2029}"
+      return isSafe ? String(scalar) : "\\u" + String(0x10000 + scalar.value, radix: 16).dropFirst()
+    }.joined()
+  }
+}
+
+extension LogWriter {
+  /// The prefix of a text line: its priority for the journal, which strips it (`man sd-daemon`), and nothing otherwise.
+  /// Without it the journal would file every line as info, and nobody would find the warnings.
+  package func mark(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
+}
+
+extension Logger.Level {
+  /// The priority in the system's log, where 0 is the most urgent.
+  fileprivate var priority: Int {
+    switch self {
+    case .trace, .debug: 7
+    case .info: 6
+    case .notice: 5
+    case .warning: 4
+    case .error: 3
+    case .critical: 2
+    }
+  }
+}

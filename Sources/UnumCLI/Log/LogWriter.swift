@@ -1,0 +1,164 @@
+// The queue between the code that logs and a descriptor that may block, or fail.
+//
+// Lines that the descriptor did not take are counted like those for which the queue had no room, because a silent gap
+// is worse than a reported one. Rejected: writing them again later (a disk stays full for hours, and then old lines
+// would take the place of new ones).
+
+import SystemPackage
+import Unum
+import NIOConcurrencyHelpers
+import NIOPosix
+import UnumCore
+
+/// Writes lines to a descriptor in order, from its own thread, and drops what does not fit.
+package final class LogWriter: Sendable {
+  /// Lines that are missing from the log, for one reason.
+  struct Loss: Equatable {
+    var lines: UInt64
+    /// Why they could not be written; nil if the queue was full, because nobody read it.
+    var error: Errno?
+  }
+
+  private struct Line {
+    var text: String
+    /// The loss that this line reports. If the line gets lost too, we must report that again.
+    var told: Loss?
+  }
+
+  private struct State {
+    var queue: [Line] = []
+    /// Bytes in the queue or being written.
+    var bytes = 0
+    var isWriting = false
+    var dropped: UInt64 = 0
+    /// Losses that no line has reported yet, by reason.
+    var unreported: [Loss] = []
+    /// Whether the last line in the file is unterminated, because the disk filled up in the middle of it. The next one
+    /// must not continue it.
+    var isTorn = false
+
+    /// Accounts for lines of which only this many bytes were written, including the end of a torn line before them.
+    mutating func settle(_ batch: [Line], written: Int, because error: Errno?) {
+      var end = isTorn ? 1 : 0
+      // A write of nothing leaves the file as it was.
+      var isWhole = written == end
+      for line in batch {
+        end += line.text.utf8.count
+        bytes -= line.text.utf8.count
+        if end > written { lose(line, because: error) }
+        isWhole = isWhole || end == written
+      }
+      isTorn = !isWhole
+    }
+
+    mutating func lose(_ line: Line, because error: Errno?) {
+      if line.told == nil { dropped += 1 }
+      let loss = line.told ?? Loss(lines: 1, error: error)
+      if let index = unreported.firstIndex(where: { $0.error == loss.error }) {
+        unreported[index].lines += loss.lines
+      } else {
+        unreported.append(loss)
+      }
+    }
+  }
+
+  private let descriptor: Descriptor
+  private let capacity: Int
+  /// Whether systemd's journal reads the lines.
+  let isJournal: Bool
+  private let state = NIOLockedValueBox(State())
+  private let thread = NIOThreadPool(numberOfThreads: 1)
+
+  /// The most bytes that may wait: some 8,000 lines, five hours of a quiet node. A larger queue would only keep more of
+  /// the hours that nobody watched, and cost memory.
+  private static let standardCapacity = 1 << 20
+
+  /// Standard error, for the whole program.
+  package static let standardError = LogWriter(descriptor: .standardError)
+
+  /// - Parameters:
+  ///   - descriptor: the caller keeps it open and closes it.
+  ///   - capacity: bytes that may wait; a megabyte by default.
+  ///   - journal: the stream that leads to systemd's journal, if this process has one.
+  package init(
+    descriptor: Descriptor, capacity: Int? = nil, journal: String? = CurrentProcess.variable("JOURNAL_STREAM")
+  ) {
+    self.descriptor = descriptor
+    isJournal = journal.map { descriptor.isStream($0) } ?? false
+    self.capacity = capacity ?? LogWriter.standardCapacity
+    thread.start()
+  }
+
+  /// Lines dropped since the start.
+  package var dropped: UInt64 { state.withLockedValue { $0.dropped } }
+
+  /// Queues a line with its newline. It never waits.
+  package func write(_ line: String) { write(line, telling: nil) }
+
+  /// The same for a line that reports lost ones.
+  func write(_ text: String, telling told: Loss?) {
+    let line = Line(text: text, told: told)
+    let mustStart = state.withLockedValue { state -> Bool in
+      guard state.bytes + text.utf8.count <= capacity else {
+        state.lose(line, because: nil)
+        return false
+      }
+      state.queue.append(line)
+      state.bytes += text.utf8.count
+      defer { state.isWriting = true }
+      return !state.isWriting
+    }
+    guard mustStart else { return }
+    thread.submit { [self] in
+      if $0 == .active { drain() }
+    }
+  }
+
+  /// The lines lost since the last call, once there is room to say so. Report each with `write(_:telling:)`.
+  func takeUntold() -> [Loss] {
+    state.withLockedValue { state in
+      guard !state.unreported.isEmpty, state.bytes <= capacity / 2 else { return [] }
+      defer { state.unreported = [] }
+      return state.unreported
+    }
+  }
+
+  /// Waits until all lines queued before this call are written, but no longer than the limit: a stuck reader must not
+  /// keep the program from exiting.
+  /// - Returns: whether everything was written.
+  @discardableResult
+  package func flush(within limit: Duration) -> Bool {
+    // The thread runs its jobs in order, so this one comes after everything in the queue.
+    let isOut = ConditionLock(value: false)
+    thread.submit { _ in
+      isOut.lock()
+      isOut.unlock(withValue: true)
+    }
+    guard isOut.lock(whenValue: true, timeoutSeconds: limit.inSeconds) else { return false }
+    isOut.unlock()
+    return true
+  }
+
+  /// Ends the thread after its current write, for writers that do not live as long as the program.
+  package func close() { thread.shutdownGracefully { _ in } }
+
+  /// Writes out the queue. Runs on the writing thread.
+  private func drain() {
+    while let (batch, isTorn) = takeBatch() {
+      let text = (isTorn ? "\n" : "") + batch.map(\.text).joined()
+      let (written, error) = descriptor.putAsMuchAsFits(text)
+      state.withLockedValue { $0.settle(batch, written: written, because: error) }
+    }
+  }
+
+  private func takeBatch() -> (lines: [Line], isTorn: Bool)? {
+    state.withLockedValue { state in
+      guard !state.queue.isEmpty else {
+        state.isWriting = false
+        return nil
+      }
+      defer { state.queue = [] }
+      return (state.queue, state.isTorn)
+    }
+  }
+}

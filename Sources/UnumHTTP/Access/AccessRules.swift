@@ -1,0 +1,119 @@
+// Which requests a client may make: tokens, each with a scope.
+//
+// A client sends its token with each request (RFC 6750), and the node compares it with those that it knows. Without any
+// tokens, everybody may do everything, as a node on a trusted network always did. Rejected: names and passwords (nobody
+// remembers a password for an integer, and a slow hash of it would cost a thousand writes), and sessions (a node keeps
+// nothing about its clients, and clients switch nodes all the time).
+
+import HTTPTypes
+import Unum
+
+/// What a token is for. Each scope includes those before it.
+package enum AccessScope: String, CaseIterable, Sendable {
+  case read, write, admin
+
+  fileprivate var rights: AccessRights {
+    switch self {
+    case .read: [.read]
+    case .write: [.read, .notify, .write]
+    case .admin: .all
+    }
+  }
+}
+
+/// What a client may do.
+struct AccessRights: OptionSet, Equatable, Sendable {
+  let rawValue: UInt8
+
+  static let read = AccessRights(rawValue: 1)
+  static let notify = AccessRights(rawValue: 2)
+  static let write = AccessRights(rawValue: 4)
+  static let admin = AccessRights(rawValue: 8)
+  static let all: AccessRights = [.read, .notify, .write, .admin]
+}
+
+/// A token, with what it allows.
+package struct AccessToken: Equatable, Sendable {
+  package var scope: AccessScope
+  package var bytes: [UInt8]
+
+  package init(_ scope: AccessScope, _ bytes: [UInt8]) { (self.scope, self.bytes) = (scope, bytes) }
+
+  /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
+  static let shortestSecret = 16
+  /// The length of the shortest secret in base64.
+  package static let shortest = 22
+  /// The longest token. Longer ones would only make requests longer.
+  package static let longest = 256
+}
+
+/// Printing a configuration must not reveal the tokens.
+extension AccessToken: CustomReflectable {
+  package var customMirror: Mirror { Mirror(self, children: ["scope": scope]) }
+}
+
+/// The tokens of one node, and what clients may do without one.
+struct AccessRules: Equatable, Sendable {
+  private let tokens: [AccessToken]
+  private let opensNotify: Bool
+  private let open: AccessRights
+
+  /// - Parameters:
+  ///   - tokens: the tokens that the node accepts; nil if it requires none.
+  ///   - opensNotify: whether anybody may post a stamp to this node, as nodes without tokens do.
+  init(tokens: AccessTokens?, opensNotify: Bool) {
+    self.tokens = tokens?.all ?? []
+    self.opensNotify = opensNotify
+    // An operator who hands out read tokens wants to keep other readers out.
+    let reading: AccessRights = self.tokens.contains { $0.scope == .read } ? [] : .read
+    open = tokens == nil ? .all : reading.union(opensNotify ? .notify : [])
+  }
+
+  /// What a client may do.
+  /// - Parameters:
+  ///   - fields: the values of its Authorization fields.
+  ///   - isSealed: whether members must sign their notifies. Then anybody else's need a token, even if writes need none.
+  func rights(_ fields: [String] = [], isSealed: Bool = false) -> AccessRights {
+    open.subtracting(isSealed && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
+  }
+
+  /// What the token in these fields allows; nothing if there is none, or the node does not know it.
+  private func rightsOfToken(in fields: [String]) -> AccessRights {
+    guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return [] }
+    // Compare every byte of every token, or the timing would reveal how much of a guess is right.
+    return tokens.reduce([]) { $0.union(AccessRules.isEqual($1.bytes, token) ? $1.scope.rights : []) }
+  }
+
+  /// The answer to a client that lacks a right.
+  /// - Parameter fields: the values of its Authorization fields.
+  func refusal(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> Refusal {
+    let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
+    var refusal = Refusal(
+      .unauthorized, "token_needed", "This needs a token with the scope \(scope), as in curl -H 'Authorization: Bearer <token>'.")
+    if needed == .notify, hasKeys {
+      refusal.sentence = "No member signed this with a key of this node; write with /set, or see --open-notify. " + refusal.sentence
+    }
+    var challenge = "Bearer realm=\"unum\""
+    if !rightsOfToken(in: fields).isEmpty {
+      (refusal.status, refusal.reason) = (.forbidden, "forbidden")
+      challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
+    } else if !fields.isEmpty {
+      refusal.sentence = "This node does not know the token that came with this request. " + refusal.sentence
+      challenge += ", error=\"invalid_token\""
+    }
+    refusal.fields = [(.wwwAuthenticate, challenge)]
+    return refusal
+  }
+
+  /// The token in the value of an Authorization field (RFC 6750, section 2.1); nil if it has none.
+  private static func token(in field: String) -> [UInt8]? {
+    let words = field.utf8.split(separator: UInt8(ascii: " "))
+    guard words.count == 2, String(words[0])?.lowercased() == "bearer" else { return nil }
+    return Array(words[1])
+  }
+
+  /// Compares in a time that depends only on the lengths.
+  private static func isEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+    one.count == other.count && zip(one, other).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
+  }
+}

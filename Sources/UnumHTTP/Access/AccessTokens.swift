@@ -1,0 +1,59 @@
+// The format of a token file: one token per line, after its scope.
+
+public import Unum
+
+/// The secrets that clients send as `Authorization: Bearer <token>` (RFC 6750).
+public struct AccessTokens: Sendable {
+  package let all: [AccessToken]
+
+  /// Reads the text of a token file.
+  /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
+  ///   Each scope includes those before it. Unless some token is for reading, everybody may read.
+  /// - Throws: a `SecretProblem` if a line is something else, or there is no token.
+  public init(text: String) throws(SecretProblem) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
+
+  /// The token with the widest scope, for a client that shares the nodes' file.
+  public var strongest: String {
+    let best = AccessScope.allCases.reversed().lazy.compactMap { scope in all.first { $0.scope == scope } }.first
+    return String(decoding: best?.bytes ?? [], as: UTF8.self)
+  }
+
+  private static let form = "write a scope (read, write or admin), a space and a token on each line"
+
+  /// The tokens in the text, in order.
+  package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {
+    var tokens: [AccessToken] = []
+    for (number, words) in SecretText.lines(in: text) {
+      guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), words.count == 2 else {
+        throw SecretProblem(problem: "line \(number) is not a scope and a token", remedy: form)
+      }
+      let token = Array(words[1])
+      guard token.allSatisfy(isPossible) else {
+        throw SecretProblem(
+          problem: "the token in line \(number) has a character that no request may carry",
+          remedy: "use letters, digits and - . _ ~ + / =")
+      }
+      guard (AccessToken.shortest...AccessToken.longest).contains(token.count) else {
+        throw SecretProblem(
+          problem: "the token in line \(number) has \(token.count) characters",
+          remedy: "use \(AccessToken.shortest) to \(AccessToken.longest), as from head -c 24 /dev/urandom | base64")
+      }
+      guard
+        token.count >= 2 * AccessToken.shortestSecret || !token.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit })
+      else {
+        throw SecretProblem(
+          problem: "the token in line \(number) has \(token.count) hexadecimal digits, of four bits each",
+          remedy: "use \(2 * AccessToken.shortestSecret) or more, as from openssl rand -hex 16")
+      }
+      tokens.append(AccessToken(scope, token))
+    }
+    guard !tokens.isEmpty else { throw SecretProblem(problem: "has no token", remedy: form) }
+    return tokens
+  }
+
+  /// Whether a token in a request may have this character (RFC 6750, section 2.1).
+  private static func isPossible(_ byte: UInt8) -> Bool {
+    let isLetter = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+    return isLetter || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "-._~+/=".utf8.contains(byte)
+  }
+}

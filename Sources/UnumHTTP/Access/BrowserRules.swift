@@ -1,0 +1,118 @@
+// What a browser may ask a node to do.
+//
+// A browser sends whatever a page tells it to send: `<img src="http://127.0.0.1:8080/set/666">` is a write, and so is a
+// prefetched link. A page may also point its own host name at a node's address, which makes the node part of its site.
+// Browsers say where a request comes from, in fields that no page can forge, but only to addresses that they trust:
+// `localhost`, 127.0.0.1, and anything reached over HTTPS. To other addresses they send a GET without those fields,
+// whether a user typed it or an image on another site asked for it. There a browser, which we recognise by its
+// User-Agent, may write only with POST, which always has an Origin. Other clients have no such User-Agent, so curl,
+// probes, services and peers never notice these rules.
+//
+// In Firefox and Safari a page can change the User-Agent of its own requests. But it cannot keep the browser from
+// sending Accept-Language. So a request that has this field may come from a page, and must not use a host name that may
+// belong to that page.
+//
+// Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser asks about it
+// only after it has sent a simple request.
+
+import HTTPTypes
+import Hummingbird
+import Unum
+
+/// What a browser says about where a request comes from (Fetch Metadata and RFC 6454).
+struct BrowserFields: Equatable {
+  /// `same-origin`, `none` (typed by the user), `same-site` or `cross-site`.
+  private(set) var site: String?
+  private(set) var origin: String?
+  /// Whether this is a prefetch, which the user has not asked for yet.
+  private(set) var isPrefetch = false
+  /// Whether the User-Agent is that of a browser.
+  private var isNamed = false
+  private var hasLanguage = false
+  private var hasMode = false
+
+  init(_ fields: HTTPFields) { for field in fields { take(field.name.canonicalName, field.value) } }
+
+  /// Takes a field, if it is one of those that matter here.
+  private mutating func take(_ name: String, _ value: String) {
+    switch name {
+    case "sec-fetch-site": site = value
+    case "origin": origin = value
+    // The last three are what browsers sent before there was a standard.
+    case "sec-purpose", "purpose", "x-purpose", "x-moz": isPrefetch = isPrefetch || value.hasPrefix("pre")
+    case "user-agent": isNamed = BrowserFields.isBrowser(named: value)
+    case "accept-language": hasLanguage = true
+    case "sec-fetch-mode": hasMode = true
+    default: break
+    }
+  }
+
+  /// Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
+  static func isBrowser(named agent: String) -> Bool { agent.hasPrefix("Mozilla/") && !agent.contains("PowerShell") }
+
+  /// Whether the request has a field that only browsers send.
+  fileprivate var isCertain: Bool { site != nil || origin != nil || isPrefetch }
+
+  /// Whether a browser sent this.
+  var isBrowser: Bool { isCertain || isNamed }
+
+  /// Whether a page may have sent this with a false User-Agent. Node.js sends Accept-Language too, but with
+  /// Sec-Fetch-Mode, which browsers send only together with Sec-Fetch-Site.
+  var mayBeBrowser: Bool { isBrowser || hasLanguage && !hasMode }
+}
+
+/// The rules of one node.
+struct BrowserRules: Sendable {
+  private let names: [String]
+
+  /// - Parameter names: the names under which browsers may ask this node, besides its IP addresses and `localhost`.
+  init(names: [String]) { self.names = names.map { $0.lowercased() } }
+
+  /// Refuses what a browser must not ask.
+  func check(_ call: Call) throws(Refusal) {
+    let fields = BrowserFields(call.request.headers)
+    // Monitors that ask whether a node is ready often pose as browsers.
+    guard call.route == .livez || call.route == .readyz ? fields.isCertain : fields.mayBeBrowser else { return }
+    let host = call.request.head.authority.flatMap(Authority.init)
+    guard let host, isOurs(host) else {
+      throw Refusal(
+        .misdirectedRequest, "other_host",
+        "This node does not answer browsers under the name \"\(ForeignText.visible(host?.host ?? ""))\": ask for its IP address "
+          + "or localhost, or allow the name with --allowed-host (ALLOWED_HOSTS).")
+    }
+    let writes = call.route == .set || call.route == .notify || call["seen"] != nil
+    // A page of another site cannot fake the User-Agent: the browser would send a preflight, which the node does not
+    // grant.
+    guard fields.isBrowser, writes, call.request.method != .options, let reason = reason(fields, host) else { return }
+    throw Refusal(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
+  }
+
+  /// Whether browsers may use this host name. Without this check, the owner of any name could point it here, and their
+  /// page would have the same origin.
+  private func isOurs(_ host: Authority) -> Bool {
+    host.isNumeric || host.host == "localhost" || host.host.hasSuffix(".localhost") || names.contains(host.host)
+  }
+
+  private func reason(_ fields: BrowserFields, _ host: Authority) -> String? {
+    if fields.isPrefetch { return "a browser asked in advance, before anybody clicked" }
+    if fields.site == nil, fields.origin == nil {
+      return "a browser sent this, and browsers name the requesting page only with POST, over HTTPS or to localhost"
+    }
+    if let site = fields.site, site != "same-origin", site != "none" {
+      return "a browser sent this for a page of another site"
+    }
+    if let origin = fields.origin, !BrowserRules.isSame(origin, host) {
+      return "a browser sent this for a page of \(ForeignText.visible(origin))"
+    }
+    return nil
+  }
+
+  /// Whether an origin is this host. A proxy in front may speak HTTPS for us.
+  private static func isSame(_ origin: String, _ host: Authority) -> Bool {
+    for (scheme, usual) in [("http://", UInt16(80)), ("https://", 443)] where origin.lowercased().hasPrefix(scheme) {
+      guard let authority = Authority(String(origin.dropFirst(scheme.utf8.count))) else { return false }
+      return authority.host == host.host && (authority.port ?? usual) == (host.port ?? usual)
+    }
+    return false
+  }
+}

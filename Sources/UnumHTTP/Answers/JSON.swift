@@ -1,0 +1,113 @@
+// JSON as the interface writes it, and the objects that only it has. Tools rely on their names: we may add some, but
+// never change one.
+
+import Unum
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+enum JSON {
+  /// One line, with sorted keys in snake_case, so that the same answer is always the same bytes.
+  static func text(_ value: some Encodable) -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    encoder.keyEncodingStrategy = .convertToSnakeCase
+    // Only a number that is not finite cannot be encoded, and we have none.
+    return String(decoding: (try? encoder.encode(value)) ?? Data("null".utf8), as: UTF8.self)
+  }
+
+  /// Writes `null` for what is unknown, where `Codable` would leave out the key.
+  @propertyWrapper struct OrNull<Value: Encodable>: Encodable {
+    var wrappedValue: Value?
+    func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
+  }
+
+  /// A member, in `/members` and in events.
+  struct MemberObject: Encodable {
+    let name: String
+    let address: String
+    @OrNull var httpPort: UInt16?
+    let status: String
+    let incarnation: UInt64
+    @OrNull var generation: UInt64?
+    @OrNull var value: Int64?
+    @OrNull var text: String?
+    @OrNull var lastHeardMs: Double?
+    @OrNull var rttMs: Double?
+    @OrNull var convergence: String?
+    let `self`: Bool
+    let key: String?
+
+    init(_ member: Member) {
+      name = member.name
+      address = member.address.description
+      status = member.status.rawValue
+      incarnation = member.incarnation
+      self.`self` = member.isSelf
+      key = member.sealKey?.description
+      httpPort = member.reachedPort
+      generation = member.stamp?.generation
+      value = member.stamp?.value
+      text = member.stamp.map { String($0.value) }
+      lastHeardMs = member.lastHeard?.milliseconds
+      rttMs = member.roundTrip?.milliseconds
+      convergence = member.convergence?.rawValue
+    }
+  }
+
+  /// The answer to `/members`.
+  struct Members: Encodable {
+    struct Loss: Encodable {
+      let write: Stamp
+      let winner: Stamp
+      let noticed: UInt64
+    }
+
+    let members: [MemberObject]
+    let stamp: Stamp
+    let convergence: [String: Int]
+    let sets: UInt64
+    let contestedWrites: Int
+    let lostWrites: UInt64
+    let restoredWrites: UInt64
+    let unknownWrites: UInt64
+    let recentLosses: [Loss]
+    let localHealth: Int
+
+    init(_ status: StatusSnapshot) {
+      members = status.members.map(MemberObject.init)
+      stamp = status.stamp
+      convergence = ["current": status.convergence.current, "behind": status.convergence.behind, "unheard": status.convergence.unheard]
+      sets = status.sets
+      contestedWrites = status.contestedWrites
+      lostWrites = status.lostWrites
+      restoredWrites = status.restoredWrites
+      unknownWrites = status.unknownWrites
+      recentLosses = status.recentLosses.map { Loss(write: $0.write.stamp, winner: $0.winner, noticed: $0.noticed) }
+      localHealth = status.localHealth
+    }
+  }
+
+  /// The answer to `/readyz`, if it is yes.
+  struct Ready: Encodable {
+    let ready = true
+    let reason: String
+  }
+
+  /// What follows the lines of a trace.
+  struct TraceEnd: Encodable {
+    let events: Int
+    let tookMs: Double
+    let exact: Bool
+  }
+}
+
+extension Duration {
+  var milliseconds: Double { Double(microseconds) / 1000 }
+
+  /// Milliseconds with three decimals, such as `1.204`, so that columns line up.
+  var inMilliseconds: String { "\(microseconds / 1000).\(String(1000 + microseconds % 1000).dropFirst())" }
+}

@@ -1,0 +1,69 @@
+// An error as clients get it.
+//
+// Its status says whether anything was written: after a 503, and after any 4xx but `overwritten`, nothing was, and the
+// client may try another node. After a 504, something was or may have been.
+
+import HTTPTypes
+import Unum
+
+/// A refused request, and why.
+struct Refusal: Error, Sendable {
+  var status: HTTPResponse.Status
+  /// A word in snake_case, by which programs tell errors of one status apart. Unlike the sentence, it never changes.
+  var reason: String
+  /// What was wrong, and how to fix it.
+  var sentence: String
+  var fields: Reply.Fields = []
+  /// What is known of a write that waited for copies.
+  var receipt: Receipt?
+
+  init(_ status: HTTPResponse.Status, _ reason: String, _ sentence: String) {
+    (self.status, self.reason, self.sentence) = (status, reason, sentence)
+  }
+
+  static func badRequest(_ sentence: String) -> Refusal { Refusal(.badRequest, "bad_request", sentence) }
+
+  /// For what may well succeed in a second.
+  static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable) -> Refusal {
+    var refusal = Refusal(status, reason, sentence)
+    refusal.fields = [(.retryAfter, "1")]
+    return refusal
+  }
+
+  /// It does not repeat the target, which might contain a token.
+  static let noSuchPath = Refusal(
+    .notFound, "not_found",
+    "There is no such path here; the paths are /get, /set/<n>, /notify/<value>/<generation>, /watch, /members, /livez, "
+      + "/readyz, /metrics, /trace, /openapi.json and /.")
+
+  init(_ error: WriteError) {
+    switch error {
+    case .notReady: self = .notNow("not_ready", error.description)
+    case .overloaded: self = .notNow("overloaded", error.description)
+    case .aboveCeiling: self = .notNow("above_ceiling", error.description)
+    case .noSize:
+      self.init(
+        .badRequest, "no_size",
+        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with --size (CLUSTER_SIZE), or say "
+          + "how many copies you want, as in wait=2 or wait=all.")
+    case .tooFewCopies: self.init(.gatewayTimeout, "too_few_copies", error.description)
+    case .overwritten: self.init(.conflict, "overwritten", error.description)
+    case .unknown: self.init(.gatewayTimeout, "unknown", error.description)
+    }
+  }
+}
+
+extension Refusal: Encodable {
+  private enum CodingKeys: CodingKey { case type, title, status, detail, reason }
+
+  /// Problem details. `about:blank` means that the status says it all (RFC 9457, section 4.2.1).
+  func encode(to encoder: any Encoder) throws {
+    try receipt?.encode(to: encoder)
+    var problem = encoder.container(keyedBy: CodingKeys.self)
+    try problem.encode("about:blank", forKey: .type)
+    try problem.encode(status.reasonPhrase, forKey: .title)
+    try problem.encode(status.code, forKey: .status)
+    try problem.encode(sentence, forKey: .detail)
+    try problem.encode(reason, forKey: .reason)
+  }
+}

@@ -1,0 +1,55 @@
+// `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is a stream.
+
+import Hummingbird
+import Unum
+
+/// Writes traces out.
+enum TraceText {
+  static func reply(_ trace: Trace, _ format: Format) -> Reply {
+    var reply = Reply(type: format == .text ? Reply.plainText : "application/json")
+    reply.stream = { writer in
+      switch format {
+      case .text: try await writeText(of: trace, to: &writer)
+      case .json: try await writeJSON(of: trace, to: &writer)
+      }
+      try await writer.finish(nil)
+    }
+    return reply
+  }
+
+  private static func writeText(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
+    let summary = try await trace.run { lines in
+      let text = lines.map { line in
+        let mark = line.mark.isEmpty ? "  " : line.mark
+        return "\(Timestamp.text(microseconds: line.time)) \(mark) \(ForeignText.visible(line.text, limit: .max))\n"
+      }
+      try await writer.write(text: text.joined())
+    }
+    let end = summary.isExact ? "ended in the node's own state" : "ENDED IN A DIFFERENT STATE from the node: please report this"
+    try await writer.write(text: "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
+  }
+
+  /// One object, put together from its pieces: the lines without their brackets, and the end without its first brace.
+  private static func writeJSON(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
+    try await writer.write(text: #"{"lines":["#)
+    var comma = ""
+    let summary = try await trace.run { lines in
+      guard !lines.isEmpty else { return }
+      let objects = lines.map { line in
+        let direction = line.mark == "<<" ? "in" : line.mark == ">>" ? "out" : "none"
+        return ["time": Timestamp.text(microseconds: line.time), "direction": direction, "text": line.text]
+      }
+      try await writer.write(text: comma + JSON.text(objects).dropFirst().dropLast())
+      comma = ","
+    }
+    let end = JSON.TraceEnd(events: summary.events, tookMs: summary.time.milliseconds, exact: summary.isExact)
+    try await writer.write(text: "]," + JSON.text(end).dropFirst() + "\n")
+  }
+}
+
+extension ResponseBodyWriter {
+  /// Writes a piece of a stream, unless it is empty, and returns when the connection has room for more.
+  mutating func write(text: String) async throws {
+    if !text.isEmpty { try await write(ByteBuffer(string: text)) }
+  }
+}

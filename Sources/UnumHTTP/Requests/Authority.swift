@@ -1,0 +1,57 @@
+// The host and port that a request is for, as its Host field or its target names them.
+//
+// A proxy in front may use this text to decide whom a request is for, so we refuse a text that two parsers might read
+// differently (RFC 9112, section 3.2). Rejected: accepting anything, because every name leads to the same value. Then
+// the rules for browsers, which depend on the host, would depend on how this server reads what a browser would never
+// send.
+
+import Unum
+
+/// A host, and a port if there is one.
+struct Authority: Equatable {
+  /// In lower case; an IPv6 address has its brackets.
+  let host: String
+  let port: UInt16?
+
+  /// Parses `host`, `host:port`, `[v6]` or `[v6]:port`; nil for everything else, such as a name with a user in front.
+  init?(_ text: String) {
+    let text = text.lowercased()
+    let host: Substring
+    if text.hasPrefix("["), let end = text.utf8.firstIndex(of: UInt8(ascii: "]")) {
+      host = text[...end]
+      // An IPv4 address has no brackets.
+      guard host.contains(":"), Address(ip: String(host), port: 1) != nil else { return nil }
+    } else {
+      host = text.prefix { $0 != ":" }
+      guard !host.isEmpty, Authority.isName(host) else { return nil }
+    }
+    self.host = String(host)
+    let rest = text[host.endIndex...]
+    guard !rest.isEmpty else {
+      port = nil
+      return
+    }
+    let digits = rest.dropFirst()
+    guard rest.hasPrefix(":"), digits.utf8.allSatisfy(Authority.isDigit) else { return nil }
+    // `host:` without a port means the usual one (RFC 3986, section 3.2.3).
+    guard !digits.isEmpty else {
+      port = nil
+      return
+    }
+    guard let port = UInt16(digits) else { return nil }
+    self.port = port
+  }
+
+  /// Whether this is an address, so that no name server decides where it leads.
+  var isNumeric: Bool { Address(ip: host, port: 1) != nil }
+
+  /// Whether this is a host name. RFC 3986 (section 3.2.2) allows more characters than real names use. Percent-encoded
+  /// ones would be a second spelling of the same name, and no client sends them.
+  private static func isName(_ text: Substring) -> Bool {
+    text.utf8.allSatisfy { byte in
+      (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || isDigit(byte) || "-._~".utf8.contains(byte)
+    }
+  }
+
+  private static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
+}

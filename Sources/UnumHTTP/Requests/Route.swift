@@ -1,0 +1,69 @@
+// All paths, and the methods that each takes. Metrics count requests by route.
+
+import HTTPTypes
+
+/// A part of the HTTP interface.
+public enum Route: String, CaseIterable, Sendable {
+  /// `/get`: the value, at once or when it changes.
+  case get
+  /// `/set/<n>`, and `/set` with the value as its body.
+  case set
+  /// `/notify/<value>/<generation>`, which members post to each other.
+  case notify
+  /// `/members`: who is there, and who holds which value.
+  case members
+  /// `/watch`: server-sent events.
+  case watch
+  /// `/livez`: whether the process runs.
+  case livez
+  /// `/readyz`: whether the node has the cluster's value.
+  case readyz
+  /// `/metrics`: figures for Prometheus.
+  case metrics
+  /// `/`: a page in a browser, and an overview in a terminal.
+  case summary
+  /// `/openapi.json`: this interface, for tools.
+  case openapi
+  /// `/trace`: what the node did lately.
+  case trace
+
+  /// How the path begins.
+  var path: String { self == .summary ? "/" : self == .openapi ? "/openapi.json" : "/" + rawValue }
+
+  /// The methods that it takes.
+  ///
+  /// GET writes because it did in the original and every reader of the tutorial types it. HEAD never writes, because
+  /// crawlers and monitors send it in the belief that it is harmless.
+  func methods(hasArguments: Bool) -> [HTTPRequest.Method] {
+    switch self {
+    case .set: (hasArguments ? [.get] : []) + [.post, .put, .options]
+    case .notify: [.get, .post, .options]
+    case .get, .members, .watch, .livez, .readyz, .metrics, .summary, .openapi, .trace: [.get, .head, .options]
+    }
+  }
+
+  /// Its parameters besides `format` and `cluster`; nil if it ignores unknown ones. Members of a later version may add
+  /// some to their notifies.
+  var parameters: [String]? {
+    switch self {
+    case .get: ["seen", "after", "wait"]
+    case .set: ["seen", "wait", "timeout"]
+    case .watch: ["seen", "after", "members", "log", "state"]
+    case .trace: ["last", "about"]
+    case .notify: nil
+    case .members, .livez, .readyz, .metrics, .summary, .openapi: []
+    }
+  }
+
+  /// The rights that it needs.
+  var needed: AccessRights {
+    switch self {
+    case .get, .watch, .members, .metrics, .summary: .read
+    case .set: .write
+    case .notify: .notify
+    case .trace: .admin
+    // Orchestrators have no tokens, and the description of the interface is no secret.
+    case .livez, .readyz, .openapi: []
+    }
+  }
+}

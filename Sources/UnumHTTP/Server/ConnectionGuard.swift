@@ -1,0 +1,320 @@
+// Bounds what one connection may cost, which Hummingbird leaves to the application.
+//
+// It hands on one complete request at a time, and reads no further while another one waits. So a request has a deadline,
+// answers keep their order whichever way they take, and a client that pipelines without reading makes us hold one read
+// and one socket's worth of answers. Rejected: NIO's pipelining handler, which cannot take the fast path's bytes and
+// does not notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
+
+import HTTPTypes
+import NIOCore
+import NIOHTTP1
+import Unum
+
+/// Stands between NIO's decoder and Hummingbird. Used only on its loop.
+final class ConnectionGuard: ChannelDuplexHandler {
+  typealias InboundIn = HTTPServerRequestPart
+  typealias InboundOut = HTTPServerRequestPart
+  typealias OutboundIn = HTTPServerResponsePart
+  typealias OutboundOut = HTTPServerResponsePart
+
+  private enum Phase {
+    /// Waits for a request, or the rest of one. Can move to: answering, closing.
+    case reading
+    /// Waits for the answer to a request of this version. Can move to: reading, closing.
+    case answering(HTTPVersion, isLast: Bool)
+    /// The last answer is written, and we throw away input until the client closes. Can move to: nothing.
+    case closing(isFlushed: Bool)
+  }
+
+  /// What a connection is doing, and the sweep at which it began that. The lowest has least to lose.
+  enum Standing: Comparable {
+    /// It has its last answer, and the client has not closed it yet.
+    case answered(since: Int)
+    /// It is between two requests.
+    case idle(since: Int)
+    /// A request has begun to arrive, or the first one is on its way.
+    case unfinished(since: Int)
+    /// The client does not read its answers.
+    case blocked(since: Int)
+    /// The client waits for us.
+    case busy(since: Int)
+  }
+
+  let client: Client
+  private let table: ConnectionTable
+  private var context: ChannelHandlerContext?
+  /// The place in the pipeline from which bytes go straight to the socket.
+  private var wire: ChannelHandlerContext?
+  private var phase = Phase.reading
+  private var arriving: Arrival?
+  private var queue = CircularBuffer<Result<Arrival, Refusal>>(initialCapacity: 2)
+  private var knownHost = ""
+  /// Whether more requests may follow those in the queue.
+  private var takesMore = true
+  /// How many more reads the client gets. After an offer of another protocol, the decoder keeps all that comes.
+  private var readsLeft = Int.max
+  private var isReadDue = false
+  private var inputEnded = false
+  /// Whether the present read has completed a request, and whether any has.
+  private var (readCompletedOne, isUsed) = (false, false)
+  /// `advance` is running, so code that it calls need not call it.
+  private var isAdvancing = false
+  /// The sweep at which the present request began to arrive; nil between requests.
+  private var requestBegan: Int?
+  /// The sweep after which something last happened.
+  private var lastMoved: Int
+
+  init(client: Client, table: ConnectionTable, wire: ChannelHandlerContext) {
+    (self.client, self.table, self.wire, lastMoved) = (client, table, wire, table.tick)
+  }
+
+  // MARK: From the client
+
+  func handlerAdded(context: ChannelHandlerContext) {
+    self.context = context
+    table.add(self)
+  }
+
+  func handlerRemoved(context: ChannelHandlerContext) {
+    (self.context, wire) = (nil, nil)
+    table.remove(self)
+    client.presence.withdraw()
+  }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    guard takesMore else { return }
+    do throws(Refusal) {
+      switch unwrapInboundIn(data) {
+      case .head(let head): arriving = try Arrival(head, knownHost: &knownHost)
+      case .body(let bytes): try arriving?.add(bytes)
+      case .end: if let request = arriving.take() { enqueue(.success(request)) }
+      }
+    } catch {
+      enqueue(.failure(error))
+    }
+  }
+
+  /// The decoder says nothing about half a head, but the end of a read without a request gives it away.
+  func channelReadComplete(context: ChannelHandlerContext) {
+    if !readCompletedOne || arriving != nil { requestBegan = requestBegan ?? table.tick }
+    readCompletedOne = false
+    advance()
+  }
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    if error is IOError { return context.close(promise: nil) }
+    guard takesMore, let error = error as? HTTPParserError, error != .invalidEOFState else { return }
+    enqueue(.failure(Refusal(error)))
+    advance()
+  }
+
+  func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+    if event as? ChannelEvent == .inputClosed {
+      // A client that is gone must not keep its seat, and one that has only finished sending still gets its answers.
+      inputEnded = true
+      client.presence.withdraw()
+    } else if !(event is ChannelShouldQuiesceEvent) {
+      return context.fireUserInboundEventTriggered(event)
+    } else {
+      table.isDraining = true
+    }
+    advance()
+  }
+
+  func read(context: ChannelHandlerContext) {
+    isReadDue = true
+    readIfThereIsRoom(context)
+  }
+
+  private func readIfThereIsRoom(_ context: ChannelHandlerContext) {
+    guard isReadDue, queue.isEmpty, readsLeft > 0, context.channel.isWritable else { return }
+    (isReadDue, readsLeft) = (false, readsLeft - 1)
+    context.read()
+  }
+
+  private func enqueue(_ entry: Result<Arrival, Refusal>) {
+    switch entry {
+    case .success(let request):
+      takesMore = !request.isLast
+      if request.offersUpgrade { readsLeft = 4 }
+    // Nobody knows where the next request would begin.
+    case .failure: (takesMore, arriving) = (false, nil)
+    }
+    queue.append(entry)
+    (requestBegan, lastMoved, readCompletedOne, isUsed) = (nil, table.tick, true, true)
+  }
+
+  // MARK: One request after another
+
+  /// Starts what can be started, ends what must end, and reads on. Called after everything that may affect these.
+  private func advance() {
+    guard !isAdvancing, let context else { return }
+    isAdvancing = true
+    defer { isAdvancing = false }
+    repeat {
+      while case .reading = phase, context.channel.isWritable, let entry = queue.popFirst() {
+        switch entry {
+        case .success(let request): start(request, context)
+        case .failure(let refusal): refuse(refusal)
+        }
+      }
+      settle(context)
+      context.flush()
+    } while isDue(context)
+    readIfThereIsRoom(context)
+  }
+
+  /// Whether the next request can start, as after a flush that made room.
+  private func isDue(_ context: ChannelHandlerContext) -> Bool {
+    if case .reading = phase { !queue.isEmpty && context.channel.isWritable } else { false }
+  }
+
+  /// What follows when no request is left to start.
+  private func settle(_ context: ChannelHandlerContext) {
+    if case .closing(isFlushed: true) = phase, inputEnded { return context.close(promise: nil) }
+    guard case .reading = phase, queue.isEmpty else { return }
+    if inputEnded || table.isDraining && requestBegan == nil { return closeAfterWrites() }
+    guard arriving?.awaitsContinue == true else { return }
+    arriving?.awaitsContinue = false
+    send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
+  }
+
+  private func start(_ request: Arrival, _ context: ChannelHandlerContext) {
+    phase = .answering(request.head.version, isLast: request.isLast)
+    guard table.hasStalled, request.head.uri.contains("/set") else { return answer(request, context) }
+    // The client of a write that we read late may have given up, and written something else on another node. Then the
+    // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
+    context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
+      guard let context = self.context, case .answering = phase else { return }
+      if inputEnded { refuse(.stalled) } else { answer(request, context) }
+      advance()
+    }
+  }
+
+  private func answer(_ request: Arrival, _ context: ChannelHandlerContext) {
+    switch table.isDraining ? nil : table.fastPath.command(of: request) {
+    case .get:
+      send(table.fastPath.get())
+      finishAnswer()
+    case .set(let value):
+      table.fastPath.set(value, on: context.eventLoop) { [self] bytes in
+        send(bytes)
+        finishAnswer()
+        advance()
+      }
+    case nil:
+      context.fireChannelRead(wrapInboundOut(.head(request.head)))
+      if let body = request.body { context.fireChannelRead(wrapInboundOut(.body(body))) }
+      context.fireChannelRead(wrapInboundOut(.end(nil)))
+      context.fireChannelReadComplete()
+    }
+  }
+
+  // MARK: To the client
+
+  /// Takes Hummingbird's answers, which assume HTTP/1.1 and a connection that stays open.
+  func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+    guard case .answering(let version, var isLast) = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
+    switch unwrapOutboundIn(data) {
+    case .head(var head):
+      let isStream = !head.headers.contains(name: "Content-Length")
+      if isStream { prepareForStream(context) }
+      isLast = isLast || isStream || table.isDraining
+      phase = .answering(version, isLast: isLast)
+      head.version = version
+      if isLast || version == .http1_0 { head.headers.add(name: "Connection", value: isLast ? "close" : "keep-alive") }
+      context.write(wrapOutboundOut(.head(head)), promise: promise)
+    case .body: context.write(data, promise: promise)
+    case .end:
+      context.write(data, promise: promise)
+      finishAnswer()
+    }
+  }
+
+  func flush(context: ChannelHandlerContext) {
+    context.flush()
+    advance()
+  }
+
+  func channelWritabilityChanged(context: ChannelHandlerContext) {
+    lastMoved = table.tick
+    context.fireChannelWritabilityChanged()
+    advance()
+  }
+
+  /// Keeps little in store for a client that does not read: a hundred events. The usual buffers would grow to
+  /// megabytes of values that were replaced long ago.
+  private func prepareForStream(_ context: ChannelHandlerContext) {
+    try? context.channel.syncOptions?.setOption(.socketOption(.so_sndbuf), value: 16_384)
+    try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
+  }
+
+  private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) { wire?.write(NIOAny(bytes), promise: promise) }
+
+  private func finishAnswer() {
+    guard case .answering(_, let isLast) = phase else { return }
+    (phase, lastMoved) = (.reading, table.tick)
+    // The client could not send the rest of its next request while we did not read.
+    if requestBegan != nil { requestBegan = table.tick }
+    if isLast { closeAfterWrites() }
+  }
+
+  private func refuse(_ refusal: Refusal) {
+    var reply = Reply(refusal, .text)
+    table.routes.finish(&reply, of: nil, after: nil)
+    reply.fields.append((.connection, "close"))
+    send(reply.bytes)
+    closeAfterWrites()
+  }
+
+  /// We close our side once the last answer is written; the other side closes when the client does, or after a moment.
+  private func closeAfterWrites() {
+    guard let context else { return }
+    (phase, lastMoved, takesMore, arriving) = (.closing(isFlushed: false), table.tick, false, nil)
+    queue.removeAll()
+    let written = context.eventLoop.makePromise(of: Void.self)
+    written.futureResult.assumeIsolated().whenSuccess { [self] in
+      (phase, lastMoved) = (.closing(isFlushed: true), table.tick)
+      self.context?.close(mode: inputEnded ? .all : .output, promise: nil)
+    }
+    send(ByteBuffer(), promise: written)
+  }
+}
+
+// MARK: What the table asks
+
+extension ConnectionGuard {
+  var standing: Standing {
+    switch phase {
+    case .closing(let isFlushed): isFlushed ? .answered(since: lastMoved) : .blocked(since: lastMoved)
+    case _ where context?.channel.isWritable == false: .blocked(since: lastMoved)
+    case .answering: .busy(since: lastMoved)
+    case .reading where !isUsed && table.tick - lastMoved <= 1: .unfinished(since: requestBegan ?? lastMoved)
+    case .reading: requestBegan.map { .unfinished(since: $0) } ?? .idle(since: lastMoved)
+    }
+  }
+
+  /// Another second has passed.
+  func sweep() {
+    switch standing {
+    case .answered(let since): if table.tick - since >= HTTPLimits.lingerSeconds { abort() }
+    case .idle(let since), .blocked(let since): if table.tick - since >= HTTPLimits.idleSeconds { abort() }
+    case .unfinished(let since):
+      guard table.tick - since >= HTTPLimits.requestSeconds else { return }
+      refuse(.tooSlow)
+      advance()
+    case .busy: break
+    }
+  }
+
+  /// Closes at once, to make room for another connection. A client in the middle of a request learns why.
+  func evict() {
+    if case .reading = phase, requestBegan != nil {
+      refuse(.evicted)
+      context?.flush()
+    }
+    abort()
+  }
+
+  func abort() { context?.close(promise: nil) }
+}

@@ -1,0 +1,116 @@
+// Who is connected, and who has to go when there is no room.
+//
+// A newcomer always gets in, in place of the connection that has least to lose. Rejected: refusing the newcomer, as
+// Hummingbird's own limit does. Then a thousand silent connections would keep out the probes of an orchestrator, which
+// would kill the process, and the value with it.
+//
+// Time is counted in sweeps, one a second, so serving a request sets no timer.
+
+import NIOConcurrencyHelpers
+import NIOCore
+import Unum
+
+/// The connections of one server, and what they share. Used only on their loop.
+final class ConnectionTable {
+  /// A machine's connections are counted, so that one with many cannot take the places of others.
+  private final class Share {
+    var connections = 0
+  }
+
+  let routes: UnumRoutes
+  let fastPath: FastPath
+  /// Whether connections end with their next answer.
+  var isDraining = false
+  /// Sweeps so far.
+  private(set) var tick = 0
+  private let limits: HTTPLimits
+  private var connections: [ObjectIdentifier: (guard: ConnectionGuard, share: Share, number: Int)] = [:]
+  private var machines: [Address: Share] = [:]
+  private var lastNumber = 0
+  /// The peak number of connections since we last released memory, and their number a second ago.
+  private var (peak, before) = (0, 0)
+  /// When the last sweep ran, and when the loop will have caught up after a stall.
+  private var (swept, caughtUp) = (Instant.sinceBoot, Instant(microseconds: 0))
+
+  /// A longer gap between sweeps is a stall: the loop stood still for at least a second, and few clients give up
+  /// sooner. It takes about as long to read the backlog afterwards.
+  private static let stall: Duration = .seconds(2)
+  /// This many connections take some megabytes, which are worth releasing once they are gone.
+  private static let crowd = 256
+
+  init(routes: UnumRoutes, limits: HTTPLimits) {
+    (self.routes, self.limits, fastPath) = (routes, limits, FastPath(routes))
+    routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
+  }
+
+  /// Whether the process or its machine has just been stopped. Input that we read now may have waited just as long.
+  var hasStalled: Bool {
+    let now = Instant.sinceBoot
+    return now < caughtUp || now - swept > ConnectionTable.stall
+  }
+
+  /// Another second has passed: ends connections that have lasted too long.
+  func sweep() {
+    tick += 1
+    if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
+    swept = .sinceBoot
+    for connection in Array(connections.values) { connection.guard.sweep() }
+    // While a crowd is still leaving, most of its memory is still in use.
+    if peak - connections.count >= ConnectionTable.crowd, connections.count >= before {
+      peak = connections.count
+      Machine.giveBackMemory()
+    }
+    before = connections.count
+  }
+
+  /// Those that wait for a change have a limit of their own.
+  private var ordinary: Int { connections.count - routes.room.count }
+
+  /// Whether there is no room, and the machine at this address has more than its share.
+  func isCrowded(by address: Address?) -> Bool {
+    ordinary >= limits.connections && machines[Client.machine(at: address)]?.connections ?? 0 > limits.share
+  }
+
+  /// Counts that a connection was closed or refused for lack of room.
+  func noteRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
+
+  func add(_ connection: ConnectionGuard) {
+    if ordinary >= limits.connections { makeRoom() }
+    let machine = Client.machine(at: connection.client.address)
+    let share = machines[machine] ?? Share()
+    machines[machine] = share
+    share.connections += 1
+    lastNumber += 1
+    connections[ObjectIdentifier(connection)] = (connection, share, lastNumber)
+    peak = max(peak, connections.count)
+    routes.counts.connections.withLockedValue { $0?.open = connections.count }
+  }
+
+  func remove(_ connection: ConnectionGuard) {
+    guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
+    share.connections -= 1
+    if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
+    routes.counts.connections.withLockedValue { $0?.open = connections.count }
+  }
+
+  /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. A client
+  /// that waits for us goes last, and only when the spare places are taken too.
+  private func makeRoom() {
+    var lowest: (rank: (Int, ConnectionGuard.Standing, Int), guard: ConnectionGuard)?
+    for (connection, share, number) in connections.values {
+      let standing = connection.standing
+      let isBusy = if case .busy = standing { true } else { false }
+      let rank = ((isBusy ? 2 : 0) + (share.connections > limits.share ? 0 : 1), standing, number)
+      if lowest.map({ rank < $0.rank }) ?? true, !connection.client.isWaiting { lowest = (rank, connection) }
+    }
+    guard let (rank, connection) = lowest, rank.0 < 2 || ordinary >= limits.connections + limits.spare else { return }
+    noteRefusal()
+    remove(connection)
+    connection.evict()
+  }
+
+  /// Ends all connections, answered or not.
+  func closeAll() {
+    for connection in Array(connections.values) { connection.guard.abort() }
+  }
+}

@@ -1,0 +1,77 @@
+// Hummingbird's HTTP/1.1, with our guard in each connection's pipeline, and the client in each request's context.
+
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import Logging
+import NIOCore
+import NIOHTTP1
+import Unum
+
+/// The context of `UnumServer`'s own router.
+struct ServerContext: RequestContext {
+  struct Source: RequestContextSource {
+    let logger: Logger
+    let client: Client
+  }
+
+  var coreContext: CoreRequestContextStorage
+  let client: Client
+
+  init(source: Source) { (coreContext, client) = (CoreRequestContextStorage(source: source), source.client) }
+}
+
+/// Sets up and serves the connections of one server.
+struct GuardedChannel: ServerChildChannel {
+  struct Value: ServerChildChannelValue {
+    let http: HTTP1Channel.Value
+    let client: Client
+    var channel: any Channel { http.channel }
+  }
+
+  private let routes: UnumRoutes
+  private let responder: RouterResponder<ServerContext>
+  private let table: NIOLoopBound<ConnectionTable>
+
+  init(routes: UnumRoutes, table: NIOLoopBound<ConnectionTable>) {
+    let router = Router(context: ServerContext.self)
+    routes.add(to: router)
+    (self.routes, self.table, responder) = (routes, table, router.buildResponder())
+  }
+
+  func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
+    let client = Client(address: channel.remoteAddress.flatMap { Address($0) })
+    return http(for: client, logger).setup(channel: channel, logger: logger).flatMapThrowing { http in
+      try channel.syncOptions?.setOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
+      try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
+      let pipeline = channel.pipeline.syncOperations
+      let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
+      let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
+      try pipeline.addHandler(ConnectionGuard(client: client, table: table.value, wire: wire), position: .after(decoder))
+      return Value(http: http, client: client)
+    }
+  }
+
+  func handle(value: Value, logger: Logger) async {
+    await http(for: value.client, logger).handle(value: value.http, logger: logger)
+  }
+
+  private func http(for client: Client, _ logger: Logger) -> HTTP1Channel {
+    let limits = HTTP1Channel.Configuration.DecoderConfiguration(
+      maxHeaderFieldSize: HTTPLimits.head, maxHeaderListSize: HTTPLimits.head, maxHeaderFieldCount: HTTPLimits.fieldCount)
+    return HTTP1Channel(
+      responder: { (request, writer: consuming ResponseWriter, _) in
+        let context = ServerContext(source: ServerContext.Source(logger: logger, client: client))
+        var response = try await responder.respond(to: request, context: context)
+        // No route of ours says 404, so the router has found none.
+        if response.status == .notFound { response = noSuchPath(request, client) }
+        try await writer.write(response: response.head, body: response.body)
+      }, configuration: HTTP1Channel.Configuration(httpDecoderConfiguration: limits))
+  }
+
+  private func noSuchPath(_ request: Request, _ client: Client) -> Response {
+    var reply = Reply(.noSuchPath, Call(.summary, request, arguments: [], client: client).format)
+    routes.finish(&reply, of: nil, after: .zero)
+    return request.method == .head ? reply.response.createHeadResponse() : reply.response
+  }
+}

@@ -1,0 +1,87 @@
+// The limits on what a client may cost, each with its reason.
+//
+// A node's HTTP port is open to anyone who can reach it, and it shares the machine's memory with others. Each limit has
+// an answer that names it, because a closed connection teaches nobody anything.
+
+import HTTPTypes
+import NIOHTTP1
+
+/// The bounds of `UnumServer`.
+struct HTTPLimits: Sendable {
+  /// Bytes of a target. Our longest, a notify with fully encoded names, has 500. This is half of what RFC 9112 (section
+  /// 3) recommends, because our targets are numbers.
+  static let target = 4096
+  /// Bytes of the target and all fields. Browsers send 1 to 2 KiB, or up to 8 with cookies for other ports of the host.
+  static let head = 16_384
+  /// Fields of one request, as a bound on allocations. Browsers send 15.
+  static let fieldCount = 100
+  /// Bytes of a body. Only `/set` reads one, and needs twenty. Clients may send one anywhere, but a larger one is a
+  /// mistake.
+  static let body = 4096
+  /// Bytes of one read, after which the other connections get their turn. They hold 70 requests at most, which take the
+  /// loop less than a millisecond, and which we keep while the first of them waits.
+  static let read = 2048
+  /// Seconds within which a request must have arrived in full. Slow radio links need two. An attacker who drips bytes
+  /// can hold each connection for this long.
+  static let requestSeconds = 10
+  /// Seconds after which a silent connection is closed. Notifies come every two seconds, and monitors every 15 to 60. A
+  /// shorter time makes them reconnect; a longer one keeps the connections of clients that are gone.
+  static let idleSeconds = 60
+  /// Seconds that a client has to read our last answer and close. If we closed with input unread, the kernel would
+  /// reset the connection, and the answer might be lost on the way (RFC 9112, section 9.6).
+  static let lingerSeconds = 2
+  /// Connections per second that machines with more than their share may open while there is no room. With more, a
+  /// crowd delays all others; with fewer, a proxy that leaves its connections open cannot serve its clients.
+  static let replacementsPerSecond = 1000
+
+  /// Open connections, besides those that wait. A cluster of a hundred nodes and its monitors opens a few hundred. With
+  /// more, one careless client could take the memory that the machine's other work needs.
+  let connections: Int
+  /// More connections, for when all others wait for the node. An orchestrator must not kill a node for being popular.
+  let spare: Int
+  /// Connections that wait for a change or for copies.
+  let watchers: Int
+  /// Connections that one machine may keep when there is no room. A sixteenth is more than a browser, a monitor or a
+  /// peer opens, and leaves room for sixteen machines that open as many as they can.
+  let share: Int
+
+  /// Fits the limits into the files that there are. If connections used up all of them, the system would refuse to
+  /// accept the next one, and that client would never learn why.
+  init(openFiles: Int, watchers wanted: Int, share: Int?) {
+    // Sockets, loops, the log, look-ups and notifies take some thirty. If there are enough, as many stay free.
+    let files = max(openFiles - 32, 2)
+    let ordinary = min(1024, max(files - 64 - 32, files / 2))
+    spare = min(64, files - ordinary)
+    // If files are scarce, watchers take a quarter of the ordinary connections' places.
+    let own = files - ordinary - spare - 32
+    watchers = min(wanted, max(own, ordinary / 4))
+    connections = watchers > own ? ordinary - watchers : ordinary
+    self.share = share ?? max(connections / 16, 1)
+  }
+}
+
+/// The answers when a limit is exceeded, or the input is not a request at all.
+extension Refusal {
+  static let targetTooLong = Refusal(.uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
+  static let bodyTooLong = Refusal(
+    .contentTooLarge, "too_large", "A body has at most \(HTTPLimits.body) bytes; only POST /set needs one, with the value.")
+  static let tooSlow = Refusal(
+    .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
+  static let evicted = notNow("overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
+  static let stalled = notNow("stalled", "This node stalled while your write waited, and did not apply it; send it again.")
+  static let otherProtocol = Refusal(
+    .httpVersionNotSupported, "bad_request", "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
+
+  init(_ error: HTTPParserError) {
+    switch error {
+    case .invalidVersion: self = .otherProtocol
+    // Where the decoder expects "HTTP/", it found another protocol, or the rest of a target that contains a space.
+    case .invalidConstant: self = .badRequest("After its target, a request says HTTP/1.1 or HTTP/1.0; a blank in a target is %20.")
+    case .headerOverflow:
+      self.init(
+        .requestHeaderFieldsTooLarge, "too_large",
+        "A request has at most \(HTTPLimits.fieldCount) header fields, and with its target they have at most \(HTTPLimits.head) bytes.")
+    default: self = .badRequest("This is not an HTTP request: \(error).")
+    }
+  }
+}

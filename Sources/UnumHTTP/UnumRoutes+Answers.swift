@@ -1,0 +1,199 @@
+// What each route answers, once the client has been let in.
+
+import HTTPTypes
+import Hummingbird
+import Unum
+
+extension UnumRoutes {
+  func answer(_ call: Call) async throws(Refusal) -> Reply {
+    switch call.route {
+    case .get: return try await get(call)
+    case .set: return try await set(call)
+    case .notify: return try await notify(call)
+    case .watch: return try await watch(call)
+    case .trace: return try trace(call)
+    case .livez: return Reply(call.format, text: "alive\n", json: ["alive": true])
+    case .readyz: return try readiness(call.format)
+    case .members:
+      let status = try await status()
+      return Reply(call.format, text: MembersText.text(status), json: JSON.Members(status))
+    case .metrics:
+      let others = node.metrics + configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
+      return Reply(MetricsText.render(try await status(), node.readiness, shell: others), type: MetricsText.mediaType)
+    case .summary where call.wantsPage: return PageText.page(try await status(), node.recentLines)
+    case .summary where call.format == .text: return PageText.summary(node.current)
+    case .summary, .openapi: return Reply(PageText.openapi, type: "application/json")
+    }
+  }
+
+  private func status() async throws(Refusal) -> StatusSnapshot {
+    await node.waitBrieflyForStart()
+    guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
+    return status
+  }
+
+  private func readiness(_ format: Format) throws(Refusal) -> Reply {
+    let state = node.readiness
+    if state.isReady { return Reply(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords)) }
+    throw Refusal(.serviceUnavailable, "not_ready", format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords).")
+  }
+
+  /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
+  /// and its write comes after what it has seen.
+  private func mergeSeen(_ call: Call) async throws(Refusal) {
+    // A crawler that follows a link with HEAD must change nothing.
+    guard let seen = try call.stamp("seen"), seen > node.current, call.request.method != .head else { return }
+    let lacks = "This node does not hold generation \(seen.generation) yet"
+    guard !rights(of: call).isDisjoint(with: [.notify, .write]) else {
+      throw .notNow("behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
+    }
+    do {
+      try await node.merge(seen)
+    } catch .aboveCeiling(let ceiling) {
+      // If members hold it, this node will have it in a moment.
+      throw .notNow(
+        "above_ceiling", "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
+    } catch {
+      throw Refusal(error)
+    }
+  }
+
+  /// Finds a seat. The tokens may have changed since the client was let in, and nobody would send it away for that.
+  private func seat(for call: Call) throws(Refusal) -> WaitingRoom.Seat {
+    let seat = try room.enter(call.client, hasWritten: call.route == .set)
+    try authorize(call)
+    return seat
+  }
+}
+
+// MARK: Reading
+
+extension UnumRoutes {
+  /// A read: at once, or when there is something new.
+  private func get(_ call: Call) async throws(Refusal) -> Reply {
+    let (after, wait) = (try call.stamp("after"), try call.time("wait"))
+    guard after != nil || wait == nil else {
+      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
+    }
+    try await mergeSeen(call)
+    let tags = call.request.headers[.ifNoneMatch]
+    if let after { return try await poll(call, after: after, for: wait ?? .zero) }
+    if let known = tags.flatMap({ Stamp(text: $0) }), let time = call.request.headers[.prefer].flatMap(WaitTime.preferred) {
+      return try await poll(call, after: known, for: time)
+    }
+    let stamp = node.current
+    // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
+    let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains { $0 == "*" || Stamp(text: String($0)) == stamp }
+    return isKnown == true ? value(stamp, call.format).emptied(.notModified) : value(stamp, call.format)
+  }
+
+  /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
+  /// client would go back in time.
+  private func poll(_ call: Call, after known: Stamp, for time: Duration) async throws(Refusal) -> Reply {
+    if time > .zero, call.request.method != .head, !node.current.isNews(after: known) {
+      let seat = try seat(for: call)
+      await seat.wait {
+        let changes = node.changes(of: .value)
+        seat.dismissal.whenWithdrawn { [bell = changes.bell] in bell.finish() }
+        _ = await changes.wait(atMost: time) { node.current > known }
+      }
+    }
+    let stamp = node.current
+    if stamp.isNews(after: known) { return value(stamp, call.format) }
+    // Caches take a 304 to a request without a condition for a fault.
+    return value(known, call.format).emptied(call.request.headers.contains(.ifNoneMatch) ? .notModified : .noContent)
+  }
+
+  private func watch(_ call: Call) async throws(Refusal) -> Reply {
+    var topics = Topics.value
+    for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where call[name] != nil {
+      topics.insert(topic)
+    }
+    let after = try call.stamp("after")
+    // A browser that reconnects says in this field how far it got, and repeats the target unchanged.
+    let last = call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
+    try await mergeSeen(call)
+    let stream = EventStream(node: node, members: members, topics: topics, seen: last ?? after)
+    let seat = try seat(for: call)
+    var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
+    reply.fields.append((.buffering, "no"))
+    reply.stream = { writer in try await seat.wait { try await stream.write(to: &writer, until: seat.dismissal) } }
+    return reply
+  }
+
+  /// Traces show who said what to whom, so they are for the node's operators. A proxy on the node's machine connects
+  /// from loopback for everybody, and usually says so.
+  private func trace(_ call: Call) throws(Refusal) -> Reply {
+    let isForwarded = call.request.headers.contains { field in
+      ["forwarded", "via", "x-real-ip"].contains(field.name.canonicalName) || field.name.canonicalName.hasPrefix("x-forwarded-")
+    }
+    guard configuration.showsTraces || call.client.address?.isLoopback == true && !isForwarded else {
+      throw Refusal(
+        .forbidden, "forbidden",
+        "Only this node's own machine may ask for traces, and not through a proxy; start the node with --trace-from any "
+          + "(TRACE_FROM) to show them to all.")
+    }
+    // A minute is what people mean by "just now", and a node remembers ten.
+    let last = try call.time("last", longest: .seconds(600)) ?? .seconds(60)
+    guard last > .zero else { throw .badRequest("last= is a time above 0, as in 60s.") }
+    do {
+      return TraceText.reply(try node.trace(last: last, about: call["about"]), call.format)
+    } catch {
+      switch error {
+      case .busy: throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
+      case .off: throw Refusal(.serviceUnavailable, "off", "This node records nothing: it runs with --trace-memory 0 (TRACE_MEMORY).")
+      }
+    }
+  }
+}
+
+// MARK: Writing
+
+extension UnumRoutes {
+  private func set(_ call: Call) async throws(Refusal) -> Reply {
+    guard !call.request.headers.contains(.ifMatch), !call.request.headers.contains(.ifNoneMatch) else {
+      throw .badRequest(
+        "Nothing was written: If-Match and If-None-Match ask for a write only if the value is still the same, and other "
+          + "nodes may write at any time; leave them out.")
+    }
+    let (value, copies) = (try await call.value(), try call.copies())
+    guard copies?.goal != .majority || node.configuration.size != nil else { throw Refusal(.noSize) }
+    let seat = copies == nil ? nil : try seat(for: call)
+    try await mergeSeen(call)
+    guard let copies, let seat else {
+      do { return written(.success(try await node.set(value)), call.format) } catch { throw Refusal(error) }
+    }
+    return await seat.wait {
+      do throws(WriteError) {
+        return receipt(try await node.set(value, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal), call.format)
+      } catch {
+        return written(.failure(error), call.format)
+      }
+    }
+  }
+
+  /// The value, as for any write, or an error that says why we cannot confirm it. In JSON it is the receipt either way.
+  private func receipt(_ receipt: Receipt, _ format: Format) -> Reply {
+    guard var refusal = WriteError(receipt).map(Refusal.init) else {
+      return tagged(Reply(format, text: String(receipt.stamp.value), json: receipt), with: receipt.stamp)
+    }
+    refusal.receipt = receipt
+    return tagged(Reply(refusal, format), with: receipt.stamp)
+  }
+
+  /// The answer is empty: only then can the original's clients reuse a connection.
+  private func notify(_ call: Call) async throws(Refusal) -> Reply {
+    let (stamp, lineage, notifier) = try call.notify()
+    do {
+      try await node.merge(stamp, lineage, from: notifier)
+      return Reply()
+    } catch .aboveCeiling(let ceiling) {
+      throw Refusal(
+        .badRequest, "above_ceiling",
+        "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
+          + "microseconds since 1970, plus a day.")
+    } catch {
+      throw Refusal(error)
+    }
+  }
+}

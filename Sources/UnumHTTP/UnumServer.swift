@@ -1,0 +1,144 @@
+// A node with its HTTP interface on a port of its own, as the program `unum` runs it.
+//
+// The server runs the node, because their starts and stops interleave. Members learn the port with the node's first
+// datagram. To stop, the node first says that it is not ready, and may keep serving for a while, so that load balancers
+// notice. Then the server finishes what clients began, and only then does the node leave, so their writes still spread.
+
+import Hummingbird
+import HummingbirdCore
+import Logging
+import NIOConcurrencyHelpers
+public import NIOCore
+public import NIOPosix
+public import ServiceLifecycle
+public import Unum
+
+/// Runs a node, and serves HTTP/1.1 for it, with limits on what a client may cost.
+public final class UnumServer: Service {
+  /// Where and how to serve.
+  public struct Configuration: Sendable {
+    /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback it
+    /// serves only this machine, and members elsewhere learn no port.
+    public var address: String
+    /// Who may ask what. The limit on watchers is lowered if there are too few files for it, and the share is replaced by
+    /// ``connectionsPerClient``.
+    public var routes: UnumRoutes.Configuration
+    /// How long to keep serving after a graceful shutdown has begun, while `/readyz` already says 503.
+    public var drainTime = Duration.zero
+    /// Connections that one machine may keep when there is no room for others; nil for a sixteenth of all.
+    public var connectionsPerClient: Int?
+    /// How many files the node and its connections may use; nil for all that the process may open.
+    public var openFiles: Int?
+
+    /// Makes a configuration. The properties of the same names say what the parameters mean.
+    public init(address: String = "0.0.0.0:8080", routes: UnumRoutes.Configuration = UnumRoutes.Configuration()) {
+      self.address = address
+      self.routes = routes
+    }
+
+    /// The address that the server will bind.
+    /// - Throws: a `StartError` if ``address`` is not one.
+    public func bindAddress() throws(StartError) -> Address {
+      try Address(listening: address, defaultPort: DefaultPort.http, for: .http)
+    }
+  }
+
+  /// The node that it runs.
+  public let node: UnumNode
+  /// Its routes, whose tokens can be replaced while it runs.
+  public let routes: UnumRoutes
+  private let configuration: Configuration
+  private let limits: HTTPLimits
+  private let loop: any EventLoop
+  private let bound = NIOLockedValueBox<Address?>(nil)
+
+  /// The limit for requests in progress at a stop. A client that needs longer is not just waiting for an integer.
+  private static let finishingTime: TimeAmount = .seconds(2)
+
+  /// Makes a server, without any I/O.
+  /// - Parameters:
+  ///   - node: do not run it yourself; the server does.
+  ///   - configuration: where and how to serve.
+  ///   - eventLoopGroup: all connections are on one of these loops, since two were slower on two cores. It should not be
+  ///     the node's, or members may suspect the node for being popular.
+  public init(
+    node: UnumNode, configuration: Configuration = Configuration(),
+    eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
+  ) {
+    self.node = node
+    self.configuration = configuration
+    loop = eventLoopGroup.next()
+    limits = HTTPLimits(
+      openFiles: configuration.openFiles ?? Machine.openFiles, watchers: configuration.routes.watchers,
+      share: configuration.connectionsPerClient)
+    var access = configuration.routes
+    (access.watchers, access.sharePerClient) = (limits.watchers, limits.share)
+    routes = UnumRoutes(node: node, configuration: access)
+  }
+
+  /// The address at which it listens, with the real port; nil until the node has started.
+  public var address: Address? { bound.withLockedValue { $0 } }
+
+  /// Runs the node and serves until a graceful shutdown or the task's cancellation. After ``Configuration/drainTime``,
+  /// a stop takes five seconds at most.
+  /// - Throws: a `StartError` if a setting, a port or the directory cannot be used.
+  public func run() async throws {
+    try await node.run { try await serve(at: try configuration.bindAddress()) }
+  }
+
+  /// Returns once the server's loop and the node's have run, for a watchdog. If either hangs, it never returns.
+  /// Rejected: a request to `/livez`, which a crowd of clients may delay.
+  /// - Throws: a loop's error if it has been shut down.
+  public func checkLiveness() async throws {
+    try await node.checkLiveness()
+    try await loop.submit { [node] in _ = node.current }.get()
+  }
+
+  private func serve(at address: Address) async throws {
+    let table = try await loop.submit { [self] in NIOLoopBound(ConnectionTable(routes: routes, limits: limits), eventLoop: loop) }.get()
+    let sweeps = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in table.value.sweep() }
+    defer { sweeps.cancel() }
+    // The node says what matters; the libraries would add how they work.
+    var quiet = node.logger
+    quiet.logLevel = max(quiet.logLevel, .error)
+    let server = GuardedChannel(routes: routes, table: table).server(
+      configuration: ServerConfiguration(address: .hostname(address.host, port: Int(address.port)), backlog: limits.connections),
+      onServerRunning: { [self] listener in await begin(listener, table) }, eventLoopGroup: loop, logger: quiet)
+    let drain = Drain(node: node, time: configuration.drainTime) { [loop] in
+      loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
+    }
+    // A group stops its services from last to first. Without names, it would describe them by reflection.
+    let services = [(server, "http"), (drain, "drain")].map { ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: $1) }
+    do {
+      try await ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: quiet)).run()
+    } catch is CancellationError {
+      return
+    } catch {
+      throw self.address == nil ? StartError.binding(.http, to: address, error) : error
+    }
+  }
+
+  private func begin(_ listener: any Channel, _ table: NIOLoopBound<ConnectionTable>) async {
+    // This fails only if the listener is closed already.
+    try? await loop.submit { [limits] in
+      try listener.pipeline.syncOperations.addHandler(AcceptGuard(table: table.value, limits: limits), position: .first)
+    }.get()
+    let address = listener.localAddress.flatMap { Address($0) }
+    bound.withLockedValue { $0 = address }
+    let open = routes.rights([], isSealed: node.signatures?.areRequired == true)
+    node.begin(http: address, isOpen: !open.isDisjoint(with: [.write, .notify]))
+  }
+}
+
+/// The first step of a stop, while the server still serves.
+private struct Drain: Service {
+  let node: UnumNode
+  let time: Duration
+  let then: @Sendable () -> Void
+
+  func run() async throws {
+    try? await gracefulShutdown()
+    await node.turnUnready(for: time)
+    then()
+  }
+}

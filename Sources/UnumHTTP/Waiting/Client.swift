@@ -1,0 +1,24 @@
+// What the routes know of a client's connection.
+
+import NIOConcurrencyHelpers
+import Unum
+
+/// The other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in somebody else's server
+/// it stands for one request, and never leaves.
+final class Client: Sendable {
+  /// Nil if the server does not say.
+  let address: Address?
+  /// Withdrawn once the client has closed its side, or the connection has ended.
+  let presence = Withdrawal()
+  /// How many seats it has in the waiting room: one while it waits.
+  let seats = NIOLockedValueBox(0)
+
+  init(address: Address?) { self.address = address }
+
+  var isWaiting: Bool { seats.withLockedValue { $0 > 0 } }
+
+  /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
+  static func machine(at address: Address?) -> Address {
+    Address(high: address?.high ?? 0, low: address.map { $0.isIPv4 ? $0.low : 0 } ?? 0, port: 0)
+  }
+}

@@ -1,0 +1,96 @@
+// The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
+//
+// They have a limit of their own, so that they cannot take the places of clients that only want an answer. A client
+// that is sent away gets its answer now: a poll has no news, a stream ends, and a write gets the receipt so far.
+
+import NIOConcurrencyHelpers
+import ServiceLifecycle
+import Unum
+
+/// The seats of one node.
+final class WaitingRoom: Sendable {
+  private struct Entry {
+    let machine: Address
+    let hasWritten: Bool
+    let dismissal: Withdrawal
+  }
+
+  private struct State {
+    /// By the number of the seat, which rises.
+    var entries: [Int: Entry] = [:]
+    var machines: [Address: Int] = [:]
+    var last = 0
+
+    @discardableResult
+    mutating func remove(_ number: Int) -> Entry? {
+      guard let entry = entries.removeValue(forKey: number) else { return nil }
+      let left = machines[entry.machine, default: 1] - 1
+      machines[entry.machine] = left > 0 ? left : nil
+      return entry
+    }
+
+    /// Frees the oldest seat of the machine that has the most, if that has more than its share and the newcomer's does
+    /// not. A client that is sent away comes back at once, so a crowd would otherwise take turns for ever.
+    mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
+      guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }), most.value > share else {
+        return nil
+      }
+      return entries.lazy.filter { $0.value.machine == most.key }.map(\.key).min().flatMap { remove($0) }
+    }
+  }
+
+  /// One client's place, for as long as it exists.
+  final class Seat: Sendable {
+    /// Withdrawn when the client is to get its answer now.
+    let dismissal: Withdrawal
+    private let leave: @Sendable () -> Void
+
+    fileprivate init(dismissal: Withdrawal, leave: @escaping @Sendable () -> Void) { (self.dismissal, self.leave) = (dismissal, leave) }
+
+    deinit { leave() }
+
+    /// Waits here. If the server stops meanwhile, the client is sent away.
+    func wait<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+      defer { withExtendedLifetime(self) {} }
+      return try await withGracefulShutdownHandler(operation: body) { [dismissal] in dismissal.withdraw() }
+    }
+  }
+
+  let limit: Int
+  private let share: Int
+  private let state = NIOLockedValueBox(State())
+
+  init(limit: Int, share: Int) { (self.limit, self.share) = (limit, share) }
+
+  var count: Int { state.withLockedValue { $0.entries.count } }
+
+  /// Finds a seat, if there is one.
+  func enter(_ client: Client, hasWritten: Bool = false) throws(Refusal) -> Seat {
+    let entry = Entry(machine: Client.machine(at: client.address), hasWritten: hasWritten, dismissal: Withdrawal())
+    let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
+      let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine, share: share) : nil
+      guard state.entries.count < limit else { return (nil, nil) }
+      state.last += 1
+      state.entries[state.last] = entry
+      state.machines[entry.machine, default: 0] += 1
+      return (state.last, displaced)
+    }
+    guard let number else {
+      throw .notNow(
+        "overloaded", "\(limit) clients wait for changes at this node, which is its limit; ask another node, or do not wait.")
+    }
+    displaced?.dismissal.withdraw()
+    client.seats.withLockedValue { $0 += 1 }
+    client.presence.whenWithdrawn { entry.dismissal.withdraw() }
+    return Seat(dismissal: entry.dismissal) { [state] in
+      state.withLockedValue { _ = $0.remove(number) }
+      client.seats.withLockedValue { $0 -= 1 }
+    }
+  }
+
+  /// Sends away those who wait for a change, so that they show their tokens again. Those who wait for copies stay: they
+  /// were allowed to write.
+  func dismissReaders() {
+    for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten { entry.dismissal.withdraw() }
+  }
+}
