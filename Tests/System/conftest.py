@@ -7,6 +7,8 @@
         network.host("10.0.0.2/24").start("--join", "10.0.0.1")
         until(lambda: one.alive() == {"10.0.0.1:7946", "10.0.0.2:7946"})
 
+The fixtures `start` and `node` need no root: their nodes run on loopback (`loopback.py`).
+
 A host is a pair of namespaces, for network and mounts, that a sleeping process holds. Rejected: `ip netns`, whose namespaces
 outlive a test that is killed. Here the kernel ends every process when pytest ends, and the namespaces go with them.
 """
@@ -16,29 +18,16 @@ import concurrent.futures
 import ctypes
 import http.client
 import os
-import pathlib
 import socket
 import subprocess
-import time
 
 import pytest
 
-PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or pathlib.Path(__file__).parents[2] / ".build/debug/unum")
-# Nodes must not inherit settings such as CLUSTER_ADDR.
-ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+from loopback import ENVIRONMENT, PROGRAM, Nodes, until
+
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 Answer = collections.namedtuple("Answer", "status text")
-
-
-def until(condition, within=20):
-    """Returns the condition's first true result. The deadline is generous, because it only costs time when a test fails."""
-    __tracebackhide__ = True
-    deadline = time.monotonic() + within
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"this did not happen within {within} s"
-        time.sleep(0.05)
-    return result
 
 
 class Host:
@@ -191,3 +180,23 @@ def network(tmp_path):
         process.wait()
     for node in made.nodes:
         print(f"--- {node.file.name}\n{node.log()}")
+
+
+@pytest.fixture
+def start(tmp_path):
+    """Starts nodes on loopback that end with the test."""
+    with Nodes(tmp_path) as nodes:
+        yield nodes.start
+
+
+@pytest.fixture(scope="session")
+def start_shared(tmp_path_factory):
+    """Starts nodes that tests share, because a new node holds back its first write for 1.5 s."""
+    with Nodes(tmp_path_factory.mktemp("shared")) as nodes:
+        yield nodes.start
+
+
+@pytest.fixture(scope="session")
+def node(start_shared):
+    """A node that is open to all. It holds whatever the test before wrote."""
+    return start_shared("--allowed-host", "unum.example", name="Node1").writable()

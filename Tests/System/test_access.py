@@ -1,0 +1,203 @@
+"""Who may ask what: tokens and their scopes, and browsers."""
+
+import re
+import subprocess
+
+import pytest
+
+from loopback import JSON, PROGRAM, ROUTED, request, until
+
+TOKENS = {scope: scope.ljust(24, "x") for scope in ("read", "write", "admin")}
+READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.values())
+STRANGER = "Authorization: Bearer " + "z" * 24
+
+FREE = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
+READS = ["GET /get", "HEAD /get", "GET /members", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch", "GET /get?seen=0.42"]
+SETS = ["GET /set/5", "POST /set/5", "PUT /set/5"]
+NOTIFIES = ["GET /notify/5/1", "POST /notify/5/1?notifier=a"]
+
+
+def file(*scopes):
+    return "".join(f"{scope} {TOKENS[scope]}\n" for scope in scopes)
+
+
+def statuses(node, lines, *fields, **options):
+    return {node.ask(line, *fields, **options).status for line in lines}
+
+
+@pytest.fixture(scope="module")
+def guarded(start_shared):
+    return start_shared(tokens=file(*TOKENS)).writable(WRITER)
+
+
+@pytest.mark.parametrize("token, read, write, trace", [
+    (None, 401, 401, 401), (STRANGER, 401, 401, 401), (READER, 200, 403, 403), (WRITER, 200, 200, 403), (ADMIN, 200, 200, 200)])
+def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, write, trace):
+    before = guarded.stamp(READER)
+    for lines, status in (FREE, 200), (READS, read), (SETS + NOTIFIES, write), (["GET /trace"], trace):
+        assert statuses(guarded, lines, token) == {status}, lines
+    assert guarded.ask("POST /set", token, body="5").status == write
+    assert (guarded.stamp(READER) == before) == (write != 200)
+
+
+@pytest.mark.parametrize("path", ["//set/5", "/set//5", "/set/5/", "/%73et/5", "/livez/../set/5", "http://a/set/5", "//notify/5/99999"])
+def test_no_spelling_of_a_path_gets_around_the_tokens(guarded, path):
+    before = guarded.stamp(READER)
+    assert guarded.ask(f"POST {path}").status in (400, 401, 404) and guarded.stamp(READER) == before
+
+
+@pytest.mark.parametrize("options, notify", [([], 401), (["--open-notify"], 200)])
+def test_reads_need_a_token_only_if_there_is_one_for_reading(start, options, notify):
+    node = start(*options, tokens=file("write"))
+    assert [statuses(node, lines) for lines in (READS, SETS + ["GET /trace"], NOTIFIES)] == [{200}, {401}, {notify}]
+
+
+def test_a_node_without_tokens_ignores_them(node):
+    assert statuses(node, READS + SETS + NOTIFIES, STRANGER) == {200}
+
+
+def test_a_refusal_says_how_to_send_a_token(guarded):
+    assert "Authorization: Bearer <token>" in guarded.ask("POST /set/5").text
+    for token, piece in (None, 'Bearer realm="unum"'), (STRANGER, 'error="invalid_token"'), (READER, 'scope="write"'):
+        assert piece in guarded.ask("POST /set/5", token).fields["www-authenticate"]
+    assert guarded.ask("POST /set/5", WRITER.replace("Bearer", "bearer")).status == 200
+    for fields in [WRITER, WRITER], [WRITER[:-1]], [WRITER + "x"], [WRITER.replace("Bearer", "Basic")], ["Authorization: Bearer"]:
+        assert guarded.ask("POST /set/5", *fields).status == 401, fields
+
+
+def test_refusals_have_their_reasons(guarded):
+    assert guarded.ask("POST /set/5", JSON).problem == (401, "token_needed")
+    assert guarded.ask("POST /set/5", JSON, READER).problem == (403, "forbidden")
+    assert guarded.ask("POST /set/5?cluster=other", JSON).problem == (409, "other_cluster")
+    assert guarded.ask("GET /get?seen=999999.9", JSON, READER).problem == (503, "behind")
+    assert guarded.ask("GET /get", JSON, READER, "Sec-Fetch-Site: none", host="evil.example").problem == (421, "other_host")
+
+
+@pytest.mark.parametrize("path", ["/get?", "/get?after=0.1&", "/watch?"])
+def test_only_a_client_that_may_write_can_bring_a_stamp(guarded, path):
+    before = guarded.stamp(READER)
+    seen = f"{int(before.split('.')[0]) + 5}.9"
+    for token, status, stamp in (READER, 503, before), (WRITER, 200, seen), (READER, 200, seen):
+        assert guarded.connect().send(f"GET {path}seen={seen}", token).head().status == status
+        assert guarded.stamp(READER) == stamp
+
+
+def test_each_request_on_a_connection_is_judged_by_its_own_token(guarded):
+    steps = [("GET /get", READER, 200), ("GET /set/5", READER, 403), ("GET /set/5", WRITER, 200), ("GET /get", None, 401)] * 2
+    connection = guarded.connect()
+    assert [connection.ask(line, token).status for line, token, _ in steps] == [status for _, _, status in steps]
+
+
+def test_a_browser_without_a_token_gets_the_page_but_none_of_its_data(guarded):
+    guarded.ask("POST /set/918273", WRITER)
+    page = guarded.ask("GET /", "Accept: text/html")
+    assert page.status == 200 and "918273" not in page.text and guarded.address not in page.text
+
+
+def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request_arrives(start):
+    node = start(tokens=file("read", "write")).writable(WRITER)
+    kept, stream = node.connect(), node.watch("", READER)
+    before = kept.ask("POST /set/5", WRITER).stamp
+    poll = node.connect().send(f"GET /get?after={before}&wait=60s", READER)
+    late_head = node.connect().write(request("POST /set/6", WRITER)[:-2])
+    late_body = node.connect().send("POST /set", WRITER, "Content-Length: 1", "Expect: 100-continue")
+    assert late_body.answer().status == 100
+    node.await_watchers(2, READER)
+    node.reload("tokens", f"read {'y' * 24}\n" + file("admin"))
+    until(lambda: node.ask("GET /get", ADMIN).status == 200)
+    assert kept.ask("POST /set/6", WRITER).status == kept.ask("GET /get", READER).status == 401
+    assert late_head.write(b"\r\n").answer().status == 401
+    assert late_body.write(b"7").answer().status in (401, 503)
+    assert node.stamp(ADMIN) == before
+    # Watchers have to ask again, and hear nothing of a later write.
+    assert poll.answer().status != 200
+    node.ask("POST /set/8", ADMIN)
+    assert 8 not in [event["data"]["value"] for event in stream]
+
+
+def warns_of_opening(node):
+    return re.search(r" warning .*open", node.log())
+
+
+def test_a_reload_of_tokens_warns_only_if_it_opens_what_was_closed(start):
+    node = start(tokens=file("read", "write"))
+    node.reload("tokens", file("read", "admin"))
+    until(lambda: node.ask("GET /get", ADMIN).status == 200)
+    assert not warns_of_opening(node)
+    node.reload("tokens", file("admin"))
+    until(lambda: node.ask("GET /get").status == 200)
+    until(lambda: warns_of_opening(node), within=5)
+
+
+def test_a_reload_of_keys_that_lets_plain_datagrams_in_warns(start):
+    key = subprocess.check_output([PROGRAM, "keygen"], text=True)
+    node = start(keys=key)
+    assert node.ask("POST /notify/5/1").status == 401 and not warns_of_opening(node)
+    node.reload("keys", key + "accept\n")
+    until(lambda: warns_of_opening(node), within=5)
+
+
+@pytest.mark.parametrize("line", ["GET /get", "GET /set/7", "POST /set/7", "POST /set/-9223372036854775808", "POST /set/x"])
+@pytest.mark.parametrize("field", [None, JSON, "Accept: */*", "User-Agent: curl/8", "User-Agent: Mozilla/5.0", "If-None-Match: *"])
+def test_the_event_loop_and_the_router_give_the_same_answer(node, guarded, line, field):
+    def outcome(server, *fields):
+        generation = int(server.stamp(READER).split(".")[0])
+        answer = server.ask(line, *fields)
+        written = int(server.stamp(READER).split(".")[0]) - generation
+        # Two writes differ in their generation, and perhaps in its number of digits.
+        text = answer.text.replace(f'"generation":{generation + written}', "")
+        etag = answer.fields.get("etag", "").replace(f'"{generation + written}.', "")
+        length = int(answer.fields.get("content-length", 0)) - len(answer.text.encode())
+        return answer.status, written, text, answer.fields | {"etag": etag, "content-length": length, "date": "date" in answer.fields}
+
+    for server, token in (node, None), *((guarded, token) for token in (None, STRANGER, READER, WRITER)):
+        assert outcome(server, field, token) == outcome(server, field, token, ROUTED), token
+
+
+FIREFOX = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"
+OWN = "Sec-Fetch-Site: same-origin"
+# The host in the URL, what the browser says, and the statuses of a read and of a write.
+BROWSERS = [
+    *(("10.0.0.1", fields, 200, 200) for fields in [
+        [OWN], ["Sec-Fetch-Site: none"], ["Origin: http://10.0.0.1"], ["Origin: https://10.0.0.1:443"],
+        [OWN, "Origin: http://10.0.0.1"], [FIREFOX, "Origin: http://10.0.0.1"], ["Accept-Language: en"]]),
+    *(("10.0.0.1", fields, 200, 403) for fields in [
+        ["Sec-Fetch-Site: same-site"], ["Sec-Fetch-Site: cross-site"], ["Sec-Fetch-Site: x"], ["sec-fetch-site:  cross-site  "],
+        ["Origin: http://evil.example"], ["Origin: null"], ["Origin: http://10.0.0.1.evil.example"], ["Origin: http://user@10.0.0.1"],
+        [OWN, "Origin: http://evil.example"], ["Sec-Fetch-Site: none", "Sec-Purpose: prefetch;prerender"], ["Purpose: prefetch"],
+        ["X-Purpose: preview"], ["X-Moz: prefetch"], [FIREFOX]]),
+    ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8080"], 200, 200),
+    ("10.0.0.1:8080", ["Origin: http://10.0.0.1:8081"], 200, 403),
+    ("10.0.0.1:8080", ["Origin: http://10.0.0.1"], 200, 403),
+    ("10.0.0.1:80", ["Origin: http://10.0.0.1"], 200, 200),
+    *((host, [OWN], 200, 200) for host in ["[::1]:8080", "LOCALHOST:8080", "a.localhost", "node1", "NODE1:8080", "unum.example"]),
+    *((host, [OWN], 421, 421) for host in ["evil.example", "node1.evil.example", "localhost.evil.example", "", "unum.example."]),
+    # A page may choose its User-Agent and the value of Accept-Language, but cannot leave out the latter.
+    *(("evil.example", fields, 421, 421) for fields in [
+        [FIREFOX], [FIREFOX, "Origin: http://evil.example"], ["User-Agent: curl/8", "Accept-Language: *"], ["Accept-Language:"]]),
+    # These are no browsers: curl, Node.js and PowerShell.
+    *(("node7", fields, 200, 200) for fields in [
+        ["User-Agent: curl/8", "Accept: */*"], ["Accept-Language: *", "Sec-Fetch-Mode: cors"],
+        ["User-Agent: Mozilla/5.0 (Windows NT) WindowsPowerShell/5.1"]]),
+]
+
+
+@pytest.mark.parametrize("host, fields, read, write", BROWSERS, ids=str)
+def test_a_browser_asks_only_under_the_nodes_names_and_writes_only_for_its_user(node, host, fields, read, write):
+    before = node.stamp()
+    assert statuses(node, READS, *fields, host=host) == {read}
+    assert statuses(node, SETS + NOTIFIES, *fields, host=host) == {write}
+    assert (node.stamp() == before) == (write != 200)
+
+
+def test_a_monitor_that_passes_for_a_browser_may_probe_under_any_name(node):
+    assert statuses(node, ["GET /livez", "GET /readyz"], FIREFOX, host="evil.example") == {200}
+    assert "--allowed-host" in node.ask("GET /get", FIREFOX, host="evil.example").text
+
+
+def test_neither_head_nor_a_page_of_another_site_brings_a_stamp(node):
+    before = node.stamp()
+    node.ask("HEAD /get?seen=99999999.9")
+    for path in "/get", "/watch":
+        node.connect().send(f"GET {path}?seen=99999999.9", "Sec-Fetch-Site: cross-site").head()
+    assert node.stamp() == before

@@ -1,0 +1,158 @@
+"""What clients may cost a node: time, connections and memory.
+
+A low limit of open files lowers the limits of connections and watchers, so that a small crowd fills a node.
+"""
+
+import contextlib
+import select
+import time
+
+import pytest
+
+from loopback import JSON, ROUTED, memory_limit, request, until
+
+FEW_FILES = 300
+POLL = "GET /get?after=99.9&wait=300s"
+
+
+def has_input(connection):
+    """Whether the node has answered or closed."""
+    poll = select.poll()
+    poll.register(connection.socket, select.POLLIN)
+    return bool(poll.poll(0))
+
+
+def fill(node, begun=b"", machines=range(2, 200)):
+    """Takes all connections, from many machines. Each is answered once, so the node has them in this order."""
+    connections = [node.connect(machine=machines[0])]
+    text = connections[0].ask("GET /metrics").text
+    limit = int(text.split("\nunum_http_connections_limit ")[1].split()[0])
+    connections[0].write(request("GET /livez") + begun).answer()
+    for number in range(1, limit):
+        connections.append(node.connect(machine=machines[number % len(machines)]))
+        assert connections[-1].write(request("GET /livez") + begun).answer().status == 200
+    return connections
+
+
+def test_a_request_must_arrive_within_ten_seconds_however_it_drips(start):
+    node = start()
+    dripping = [node.connect().write(begun) for begun in (
+        b"GET /", b"GET /get HTTP/1.1\r\nX: ", request("POST /set", "Content-Length: 1000"))]
+    silent = node.connect().send("POST /set/5", "Content-Length: 1")
+    busy, idle, poll, stream = node.connect(), node.connect(), node.connect().send(POLL), node.watch("?after=99.9")
+    assert idle.ask("GET /get").status == 200
+    begun, waiting = time.monotonic(), [*dripping, silent]
+    while waiting:
+        assert time.monotonic() - begun < 15
+        for connection in list(waiting):
+            if has_input(connection):
+                assert connection.answer().status == 408 and time.monotonic() - begun > 8.5
+                waiting.remove(connection)
+            elif connection is not silent:
+                connection.write(b"1")
+        assert busy.ask("GET /get").stamp == "0.42"
+        time.sleep(0.25)
+    # The deadline is for each request, and not for those who wait for the node.
+    node.ask("POST /notify/5/100")
+    assert busy.ask("GET /get").text == idle.ask("GET /get").text == poll.answer().text == next(stream)["data"]["text"] == "5"
+
+
+def test_a_connection_is_closed_silently_after_a_minute_of_silence(start):
+    node = start()
+    unused, used, poll = node.connect(), node.connect(), node.connect().send(POLL)
+    used.ask("GET /get")
+    begun = time.monotonic()
+    used.socket.settimeout(70)
+    assert used.rest() == b"" and time.monotonic() - begun > 58 and unused.rest() == b""
+    assert not has_input(poll)
+
+
+def test_the_connection_that_has_been_idle_longest_is_closed_silently_to_make_room(start):
+    node = start(files=FEW_FILES)
+    unfinished, oldest, *others = fill(node)
+    unfinished.write(b"GET /get HTTP/1.1\r\n")
+    others[-1].ask("GET /livez")
+    assert node.connect().ask("GET /get").status == 200
+    assert oldest.rest() == b"" and not any(map(has_input, others))
+    assert unfinished.write(b"Host: a\r\n\r\n").answer().status == 200
+
+
+def test_if_none_is_idle_the_slowest_request_makes_way_and_is_told_why(start):
+    node = start(files=FEW_FILES)
+    slowest, *others = fill(node, begun=b"GET /get HTTP/1.1\r\n")
+    assert node.connect().ask("GET /get").status == 200
+    answer = slowest.answer()
+    assert answer.status == 503 and "retry-after" in answer.fields and not any(map(has_input, others))
+
+
+def test_a_machine_with_more_than_its_share_loses_its_own_connections_even_unfinished_ones(start):
+    node = start(files=FEW_FILES)
+    modest = node.connect(machine=2)
+    modest.ask("GET /livez")
+    for _ in range(FEW_FILES):
+        with contextlib.suppress(ConnectionError):
+            node.connect(machine=3).write(b"GET /get HTTP/1.1\r\n")
+    assert node.ask("GET /livez", machine=3).status == node.ask("GET /get", machine=4).status == 200
+    assert modest.ask("GET /get").status == 200
+
+
+def test_probes_are_answered_while_every_connection_waits_for_the_node(start):
+    # This node never becomes ready, so each write waits for four seconds.
+    node = start("--size", "3", "--join", "127.0.0.1:9", files=FEW_FILES)
+    writers = fill(node)
+    for writer in writers:
+        writer.send("POST /set/5")
+    assert node.ask("GET /livez").status == 200
+    assert "not ready" in node.ask("GET /readyz").text
+    assert all("retry-after" in answer.fields or answer.status == 503 for answer in (writer.answer() for writer in writers))
+
+
+def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start):
+    node = start(files=FEW_FILES)
+    limit = int(node.metrics()["unum_http_watchers_limit"])
+    for _ in range(limit):
+        node.connect(machine=2).send(POLL)
+    node.await_watchers(limit)
+    for line in "GET /watch", POLL:
+        answer = node.ask(line, JSON, machine=2)
+        assert answer.problem == (503, "overloaded") and "retry-after" in answer.fields
+    assert node.ask("GET /get", machine=2).status == 200
+    assert next(node.watch(machine=3))["id"] == "0.42"
+    node.await_watchers(limit)
+
+
+@pytest.mark.parametrize("data", [request("GET /get"), request("GET /get", ROUTED), request("GET /metrics"), request(POLL)],
+                         ids=["on the event loop", "through the router", "long answers", "behind a poll"])
+def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_little_memory(start, data):
+    node = start()
+    before = node.mebibytes("RssAnon")
+    connection = node.connect(window=4096)
+    connection.socket.settimeout(2)
+    with pytest.raises(TimeoutError):
+        # This is far more than the kernel's buffers take.
+        for _ in range(1000):
+            connection.write(data * 1000)
+            assert node.mebibytes("RssAnon") - before < 16
+    assert node.mebibytes("RssAnon") - before < 16 and node.ask("GET /get").status == 200
+    if data != request(POLL):
+        assert all(connection.answer().status == 200 for _ in range(200))
+
+
+def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memory_limit(start):
+    node = start()
+    limit = int(node.metrics()["unum_http_watchers_limit"])
+    # A node may keep the fields of a request for as long as it answers it.
+    padding = "X: " + "x" * 15_000
+    streams = [node.watch("?members&log", padding, machine=2 + number % 200) for number in range(limit)]
+    node.await_watchers(limit)
+    fill(node, begun=request("GET /get", padding)[:-2])
+    assert node.ask("POST /notify/5/5").status == 200
+    assert all(any(event.get("id") == "5.5" for event in stream) for stream in streams)
+    assert node.mebibytes() < memory_limit()
+
+
+def test_connections_are_given_back_however_they_end(start):
+    node = start()
+    for data in b"", b"GET /g", b"hello\r\n\r\n", request("POST /set", "Content-Length: 5"), request("GET /metrics") * 50:
+        node.connect().write(data).close()
+    until(lambda: node.metrics()["unum_http_connections"] == 1)

@@ -1,0 +1,140 @@
+"""HTTP itself: the table of raw requests in requests.txt, sizes, and requests that share a connection."""
+
+import contextlib
+import email.utils
+import pathlib
+import re
+import time
+
+import pytest
+
+from loopback import JSON, ROUTED, request
+
+
+def rows():
+    """Fails for a line that is not a row, so that none drops out of the table."""
+    for number, line in enumerate(pathlib.Path(__file__).with_name("requests.txt").read_text().splitlines(), 1):
+        if line and not line.startswith("#"):
+            statuses, text, why = re.fullmatch(r'([0-9x,|]+)  \d+ [\d.]+  "(.*)"  (.+)', line).groups()
+            data = text.encode().decode("unicode_escape").encode("latin-1")
+            yield pytest.param(statuses.replace("x", ".").split(","), data, id=f"line {number}, {why}")
+
+
+@pytest.mark.parametrize("expected, data", list(rows()))
+def test_each_request_gets_the_answers_that_the_rfcs_ask_for(node, expected, data):
+    for size in len(data), 1:
+        before = node.stamp()
+        sent = data.replace(b"0.42", before.encode())
+        with contextlib.closing(node.connect()) as connection:
+            # The node may have refused the request and closed before the last byte.
+            with contextlib.suppress(ConnectionError):
+                for piece in [sent] if size > 1 else re.findall(b".", sent, re.S):
+                    connection.write(piece)
+            read = connection.head if data.startswith(b"HEAD") else connection.answer
+            for pattern in expected:
+                answer = read()
+                # A node may ask for a body that is already on its way.
+                if answer.status == 100 and pattern != "100":
+                    answer = read()
+                assert re.fullmatch(pattern, str(answer.status)), f"in pieces of {size}: {answer}"
+                if answer.status == 100:
+                    connection.write(b"ab")
+            assert connection.finish().rest() == b"", f"in pieces of {size}"
+        assert "200" in expected or node.stamp() == before
+
+
+def fields(count):
+    return [f"X-{number}: y" for number in range(count)]
+
+
+CHUNKED = request("POST /set/5", "Transfer-Encoding: chunked")
+SIZES = {
+    "a line below 4 KiB": (200, request("GET /get?_=" + "x" * 4000)),
+    "a line above 4 KiB": (414, request("GET /get?_=" + "x" * 4100)),
+    "a line without an end": (414, b"GET /" + b"x" * 40_000),
+    "empty lines without an end": (414, b"\r\n" * 20_000),
+    "fields below 16 KiB": (200, request("GET /get", "X: " + "x" * 16_000)),
+    "fields above 16 KiB": (431, request("GET /get", "X: " + "x" * 9000, "Y: " + "y" * 9000)),
+    "padding without an end": (431, b"GET /get HTTP/1.1\r\nX:" + b" " * 40_000),
+    "100 fields": (200, request("GET /get", *fields(99))),
+    "101 fields": (431, request("GET /get", *fields(100))),
+    "a body of 4 KiB": (200, request("POST /set/5", body="x" * 4096)),
+    "a body above 4 KiB": (413, request("POST /set/5", body="x" * 4097)),
+    "chunks above 4 KiB": (413, CHUNKED + b"1001\r\n" + b"x" * 4097 + b"\r\n0\r\n\r\n"),
+    "a chunk extension without an end": (413, CHUNKED + b"1;" + b"x" * 100_000),
+    "a value with more behind it": (400, request("POST /set", body="7" + " " * 1000 + "8")),
+}
+
+
+@pytest.mark.parametrize("case", SIZES)
+def test_a_request_has_a_limit_on_each_size(node, case):
+    status, data = SIZES[case]
+    before = node.stamp()
+    assert node.connect().write(data).answer().status == status
+    assert status == 200 or node.stamp() == before
+
+
+def test_a_refused_client_may_keep_sending_and_still_reads_why(node):
+    connection = node.connect().send("POST /set/5", body="x" * 1_000_000)
+    assert connection.answer().status == 413
+
+
+@pytest.mark.parametrize("data", [b"hello\r\n\r\n", request("GET /get", "X : y"), request("GET /get", version="2.0")])
+def test_a_malformed_request_gets_one_error_and_its_connection_is_closed(node, data):
+    connection = node.connect().write(data + request("GET /get"))
+    answer = connection.answer()
+    assert answer.status in (400, 505) and answer.text.endswith(".\n") and connection.rest() == b""
+
+
+@pytest.mark.parametrize("way", [None, ROUTED])
+@pytest.mark.parametrize("version, field", [("1.0", None), ("1.1", "Connection: close")])
+def test_the_node_closes_a_connection_that_the_client_does_not_want_to_keep(node, way, version, field):
+    connection = node.connect()
+    assert connection.ask("GET /get", way, field, version=version).status == 200
+    assert connection.rest() == b""
+
+
+def test_an_http_1_0_client_is_told_that_its_connection_stays(node):
+    assert node.ask("GET /get", "Connection: keep-alive", version="1.0").fields["connection"] == "keep-alive"
+
+
+@pytest.mark.parametrize("disk", [False, True])
+def test_pipelined_requests_are_answered_in_order_and_each_read_sees_the_write_before_it(start, disk):
+    connection = start(disk=disk).connect()
+    # The first write waits for the node's start. Each way of writing is followed by each way of reading.
+    ways = [(write, read) for write in (None, ROUTED) for read in (None, ROUTED)] * 50
+    connection.write(b"".join(request(f"POST /set/{n}", write) + request("GET /get", read) for n, (write, read) in enumerate(ways)))
+    assert [connection.answer().text for _ in range(400)] == [str(n // 2) for n in range(400)]
+
+
+@pytest.mark.parametrize("way", [None, ROUTED])
+def test_a_client_that_closes_its_sending_side_gets_all_its_answers(node, way):
+    connection = node.connect().write(b"".join(request(f"POST /set/{n}", way) for n in range(100))).finish()
+    assert [connection.answer().text for _ in range(100)] == [str(n) for n in range(100)]
+    assert connection.rest() == b""
+
+
+def test_one_body_does_not_become_part_of_the_next(node):
+    connection = node.connect().write(request("POST /set/1", body="9") + request("POST /set", body="2") * 2)
+    assert [connection.answer().text for _ in range(3)] == ["1", "2", "2"]
+
+
+@pytest.mark.parametrize("path", ["/get", "/livez", "/readyz", "/openapi.json", "/nothing"])
+def test_head_has_the_fields_of_get_and_no_body(node, path):
+    connection = node.connect()
+    head, get = connection.ask(f"HEAD {path}"), connection.ask(f"GET {path}")
+    assert (head.status, head.fields | {"date": ""}) == (get.status, get.fields | {"date": ""})
+
+
+def test_head_of_a_stream_ends_and_names_no_length(node):
+    connection = node.connect()
+    assert "content-length" not in connection.ask("HEAD /watch").fields
+    assert connection.ask("GET /livez").status == 200
+
+
+@pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /members", "GET /nothing", "GET /set/x", "G(T /"])
+@pytest.mark.parametrize("form", [None, JSON])
+def test_each_answer_has_the_date_and_no_cache_may_use_it_unasked(node, line, form):
+    answer = node.ask(line, form)
+    assert abs(email.utils.parsedate_to_datetime(answer.fields["date"]).timestamp() - time.time()) < 5
+    assert answer.fields["cache-control"] in (["no-cache", "no-store"] if line == "GET /get" else ["no-store"])
