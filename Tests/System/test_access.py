@@ -12,7 +12,7 @@ READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.va
 STRANGER = "Authorization: Bearer " + "z" * 24
 
 FREE = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
-READS = ["GET /get", "HEAD /get", "GET /members", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch", "GET /get?seen=0.42"]
+READS = ["GET /get", "HEAD /get", "GET /members", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch"]
 SETS = ["GET /set/5", "POST /set/5", "PUT /set/5"]
 NOTIFIES = ["GET /notify/5/1", "POST /notify/5/1?notifier=a"]
 
@@ -34,7 +34,7 @@ def guarded(start_shared):
     (None, 401, 401, 401), (STRANGER, 401, 401, 401), (READER, 200, 403, 403), (WRITER, 200, 200, 403), (ADMIN, 200, 200, 200)])
 def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, write, trace):
     before = guarded.stamp(READER)
-    for lines, status in (FREE, 200), (READS, read), (SETS + NOTIFIES, write), (["GET /trace"], trace):
+    for lines, status in (FREE, 200), (READS + ["GET /get?seen=0.42"], read), (SETS + NOTIFIES, write), (["GET /trace"], trace):
         assert statuses(guarded, lines, token) == {status}, lines
     assert guarded.ask("POST /set", token, body="5").status == write
     assert (guarded.stamp(READER) == before) == (write != 200)

@@ -46,6 +46,13 @@ def test_the_document_has_the_methods_of_each_path_and_lists_json_first(node, do
             assert not any("json" in kind for kind in kinds[1:]), path
 
 
+def test_each_operation_takes_the_format_that_generated_clients_send(node, document):
+    for method, path, parameters, _ in operations(document):
+        assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
+        line = f"{method} {re.sub(r'{[a-z]+}', '1', path)}?format=json"
+        assert node.connect().send(line, body="5" * (path == "/set")).head().status == 200, line
+
+
 def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answer(node, start, document):
     circumstances = [
         (node, "", []), (node, "?x=1", []), (node, "?cluster=other", []), (node, "?wait=1", []), (node, "?wait=2&timeout=1ms", []),
@@ -57,7 +64,8 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answe
             answer = server.ask(line, JSON, *fields, body="5" * (path == "/set"))
             response = resolved(document, responses.get(str(answer.status), responses["default"]))
             assert str(answer.status) in responses or str(answer.status) in response["description"], (line, answer)
-            telling = {name for name in document["components"]["headers"] if name.lower() in answer.fields}
+            # The document says once that every answer has Unum-State.
+            telling = {name for name in document["components"]["headers"] if name.lower() in answer.fields} - {"Unum-State"}
             assert telling <= response.get("headers", {}).keys(), (line, answer)
             if "json" in (kind := answer.fields.get("content-type", "")) and answer.text:
                 schema = response["content"][kind.split(";")[0]]["schema"]

@@ -104,7 +104,8 @@ def test_probes_are_answered_while_every_connection_waits_for_the_node(start):
         writer.send("POST /set/5")
     assert node.ask("GET /livez").status == 200
     assert "not ready" in node.ask("GET /readyz").text
-    assert all("retry-after" in answer.fields or answer.status == 503 for answer in (writer.answer() for writer in writers))
+    # None of them was closed to make room.
+    assert all(writer.answer().status == 503 for writer in writers)
 
 
 def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start):

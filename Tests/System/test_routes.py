@@ -35,7 +35,7 @@ ERRORS = {
         *(f"POST /set/{value}" for value in ["abc", LARGEST + 1, "1.5", "5/6", "%35%00", "%D9%A3"]),
         *(f"POST /set/5?{query}" for query in [
             "wait", "wait=most", "wait=0", "wait=-1", "wait=%2B2", "wait=2&timeout=x", "wait=2&timeout=301s", "timeout=1s",
-            "seen=x", "seen=1", "seen=1.1&seen=1.2"]),
+            "seen=x", "seen=1", "seen=", "seen=7.", "seen=.5", "seen=7.5.3", "seen=-7.5", "seen=1.1&seen=1.2"]),
         *(f"POST /notify/{rest}" for rest in [
             "7", "7/3/4", "x/3", "7/x", "7/-1", f"7/{2**64}", f"{LARGEST + 1}/3", "7/3?wait=all", "7/3?lineage=0",
             "7/3?lineage=" + "g" * 32]),
@@ -45,7 +45,8 @@ ERRORS = {
         "GET /get?sen=1.5", "POST /set/5?wiat=all", "POST /set/5?after=1.1",
         *(f"GET /{path}?x=1" for path in ["", "watch", "members", "livez", "readyz", "metrics", "trace", "openapi.json"])],
     (400, "no_size"): ["POST /set/5?wait=majority"],
-    (400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}", f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
+    (400, "above_ceiling"): [f"POST /notify/5/{2**64 - 1}"],
+    (503, "above_ceiling"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
     (404, "not_found"): [f"GET /{path}" for path in ["nothing", "other", "summary", "openapi", "get/5", "members/x"]],
     (405, "method_not_allowed"): ["POST /get", "DELETE /set/5", "GET /set"],
     (409, "other_cluster"): [f"{line}?cluster=other" for line in ["GET /get", "POST /set/5", "POST /notify/5/99999", "GET /livez"]],
@@ -127,7 +128,7 @@ def test_probes_and_members_have_their_published_keys(node):
     assert member.keys() == set("""name address http_port status incarnation generation value text last_heard_ms rtt_ms
         convergence self""".split())
     assert found["stamp"] == stamp and found["convergence"] == {"current": 0, "behind": 0, "unheard": 0}
-    assert member == member | stamp | {"name": "Node1", "address": node.address, "self": True, "http_port": None, "rtt_ms": None}
+    assert member == member | stamp | {"name": "Node1", "address": node.address, "self": True, "rtt_ms": None}
 
 
 def test_a_name_cannot_forge_a_column_of_the_members(start):

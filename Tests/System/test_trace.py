@@ -1,8 +1,10 @@
 """/trace: what a node did lately, for its own machine only."""
 
+import sys
+
 import pytest
 
-from loopback import JSON, memory_limit
+from loopback import JSON, memory_limit, until
 
 
 def test_a_trace_tells_what_the_node_did_as_text_and_as_json(start):
@@ -20,6 +22,14 @@ def test_a_trace_tells_what_the_node_did_as_text_and_as_json(start):
 def test_a_proxy_on_the_same_machine_does_not_open_the_trace(start, field):
     assert start().ask("GET /trace", field).status == 403
     assert start("--trace-from", "any").ask("GET /trace", field).status == 200
+
+
+@pytest.mark.parametrize("options, status", [([], 403), (["--trace-from", "any"], 200)])
+def test_another_machine_gets_a_trace_only_if_the_node_allows_it(network, options, status):
+    node = network.host("10.0.0.1/24").start(*options)
+    until(lambda: node.ask("/trace").status == 200)
+    script = "import http.client as h; c = h.HTTPConnection('10.0.0.1:8080'); c.request('GET', '/trace'); print(c.getresponse().status)"
+    assert int(network.host("10.0.0.2/24").run(f"{sys.executable} -", script)) == status
 
 
 def test_a_node_that_records_nothing_says_so(start):

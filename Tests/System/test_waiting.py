@@ -56,7 +56,7 @@ def test_a_poll_is_answered_at_the_change_and_its_connection_goes_on(start, quer
     connection.send("GET /livez")
     until(lambda: node.metrics()["unum_http_watchers"] == 1, within=5)
     notify(node, "3.7")
-    assert [connection.answer().text for _ in range(2)][0] == "7"
+    assert connection.answer().text == "7" and connection.answer().status == 200
     assert connection.ask("GET /get?after=0.42&wait=60s").stamp == "3.7"
 
 
