@@ -107,7 +107,8 @@ def test_a_quiet_stream_shows_a_sign_of_life_every_four_seconds_and_no_block_lac
     notify(node, "1.5")
     while not (b"id: 1.5" in text and text.endswith(b"\n\n")):
         text += next(chunks)
-    assert text.startswith(b"retry: 1000\n") and all(b"\ndata: " in block for block in text.split(b"\n\n")[:-1])
+    # The page looks for these two lines in this order.
+    assert text.startswith(b"retry: 1000\n") and all(b"\nevent: value\ndata: " in block for block in text.split(b"\n\n")[:-1])
 
 
 def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_connection(start):
