@@ -10,6 +10,7 @@ import NIOSSL
 import Unum
 import UnumClient
 import UnumCore
+import UnumHTTP
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -106,9 +107,7 @@ extension ClusterClient {
   private static func token() throws(ConfigurationError) -> String? {
     guard let path = CurrentProcess.variable("UNUM_TOKEN_FILE"), !path.isEmpty else { return nil }
     let file = SecretFile(kind: .tokens, given: "UNUM_TOKEN_FILE=\(path)", path: path)
-    let tokens = try file.read { text throws(SecretProblem) in try TokenFile.tokens(in: text) }
-    let best = AccessScope.allCases.reversed().lazy.compactMap { scope in tokens.first { $0.scope == scope } }.first
-    return best.map { String(decoding: $0.bytes, as: UTF8.self) }
+    return try file.read { text throws(SecretProblem) in try AccessTokens(text: text) }.strongest
   }
 }
 

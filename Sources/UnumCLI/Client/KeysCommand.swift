@@ -34,6 +34,6 @@ struct KeysCommand: AsyncParsableCommand {
     let dead = members.filter { $0.status == .dead }.map {
       "\(name($0)) is dead here; if its process runs, it may have another key"
     }
-    return MembersText.aligned(rows) + "\n" + (uses + dead).joined(separator: "\n")
+    return Table.aligned(rows) + "\n" + (uses + dead).joined(separator: "\n")
   }
 }

@@ -64,7 +64,7 @@ struct SessionFile {
       }
       return try use(file)
     } catch let error as Errno {
-      throw OutputFailure(output: "session file \(path)", error: SystemError(error.rawValue))
+      throw OutputFailure(output: "session file \(path)", error: error)
     }
   }
 
