@@ -1,4 +1,4 @@
-# Unum as a container: one program, the four libraries that it needs, and nothing else.
+# Unum as a container: one program, the four libraries that it needs, the certificates that it trusts, and nothing else.
 #
 # The run-time base is empty. A program that links Swift's libraries statically still needs the C library, because name
 # look-ups only work with a shared one. So the loader and the few shared libraries that the program names are copied from
@@ -37,12 +37,15 @@ RUN share=/image/usr/share && \
 # Copy the loader and the libraries to the paths where the program looks for them. glibc's built-in order of host look-ups
 # has changed between versions, so we write it down: /etc/hosts first, as Docker and Kubernetes expect.
 #
+# Clients such as `unum get https://…` need the authorities' certificates.
+#
 # An empty volume gets the owner of the directory that it covers. So a node can write to a volume at /data (DATA_DIR=/data)
 # without being root. There is no `VOLUME` line, because with one every container would leave an unnamed volume behind, also
 # those that keep nothing.
 RUN ldd /image/usr/bin/unum | grep -o '/lib[^ ]*' | xargs -I{} cp -L --parents {} /image && \
     mkdir -p /image/etc && \
     echo 'hosts: files dns' > /image/etc/nsswitch.conf && \
+    install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt && \
     install -d -o 10001 -g 10001 /image/data
 
 # Copy everything, because the tests also check documents, scripts and manifests.

@@ -9,6 +9,8 @@
 # container. Together these two jobs run every step of Tests/Deploy/run. A third one builds and starts the image on
 # arm64.
 #
+# Every night, two other jobs run `.ci/run nightly`, and the tests in the image.
+#
 # A linter checks this file, and a test checks that it leaves out no check. It has not run on a hosted machine yet, so
 # the first run may show that something is missing there.
 name: ci
@@ -17,6 +19,9 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    # Not on the hour, when most scheduled jobs wait for a machine.
+    - cron: '23 2 * * *'
 
 permissions:
   contents: read
@@ -26,12 +31,13 @@ env:
   UNUM_SOURCE: ${{ github.server_url }}/${{ github.repository }}
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   checks:
     name: ${{ matrix.name }}
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container: ${{ matrix.image || 'swift:6.3' }}
@@ -40,29 +46,22 @@ jobs:
       matrix:
         include:
           - name: tests
-            run: .ci/run tools lint rules tests
-          - name: release, seeds, smoke
-            run: .ci/run tools release seeds smoke
+            run: .ci/run tools lint rules tests docs
+          - name: release, example, seeds, smoke
+            run: .ci/run tools release example seeds smoke
           - name: page
             image: swift:6.3-bookworm
             run: .ci/run tools release page alerts
           - name: counters
             image: swift:6.3-bookworm
             run: .ci/run tools counters
-          - name: mutants
-            run: .ci/run tools mutants
-          - name: fuzz
-            run: .ci/run tools fuzz
-          - name: address sanitizer
-            run: .ci/run tools asan
-          - name: thread sanitizer
-            run: .ci/run tools tsan
     steps:
       - uses: actions/checkout@v4
       - run: ${{ matrix.run }}
 
   containers:
     name: containers, manifests, chaos
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -71,10 +70,11 @@ jobs:
       - run: sudo .ci/engine
       # Chaos needs root to drop and delay packets. For runs without an engine, the program comes from the image.
       - run: sudo --preserve-env=UNUM_SOURCE Tests/Deploy/run tools files units image network tutorial unreachable
-      - run: sudo Tests/Deploy/run compose pods proxy canaries chaos_engine chaos_netns monitored tests_in_image
+      - run: sudo Tests/Deploy/run compose pods proxy canaries chaos_engine chaos_netns monitored
 
   arm64:
     name: the image on arm64
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04-arm
     timeout-minutes: 60
     steps:
@@ -84,6 +84,7 @@ jobs:
 
   planted:
     name: planted bugs, port mappings, seals, the next version
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
@@ -96,3 +97,25 @@ jobs:
       - run: .ci/run tools release mapped sealed system disks
       # Both steps build changed programs, and share a build.
       - run: UNUM_BINARY=.build-shipped/unum Tests/Deploy/run planted upgrade
+
+  nightly:
+    name: mutants, fuzzing, sanitizers
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container: swift:6.3
+    env:
+      # The next job tests the image.
+      UNUM_WITHOUT_CONTAINERS: 1
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/run nightly
+
+  image:
+    name: the tests in the image
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: docker build --target test .

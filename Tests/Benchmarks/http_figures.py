@@ -9,7 +9,6 @@ import re
 import socket
 import statistics
 import subprocess
-import sys
 import time
 
 ROUNDS = 7             # The machine does other things too: a median of seven survives three bad rounds.
@@ -19,7 +18,6 @@ MIXED_SECONDS = 10
 IDLE_SECONDS = 20      # 50 probe periods.
 STARTS, JOINS, TOGETHER = 20, 10, 5
 SETTLE_SECONDS = 8     # News of the joins travels for a few seconds; after this time the nodes are idle.
-MANY = 1000            # The largest cluster with a figure of its own.
 
 
 class Failed(Exception):
@@ -273,50 +271,5 @@ def together(binary, *_):
     yield "100 start together: all know all", f"{statistics.median(times):.2f} s median, {max(times):.2f} worst"
 
 
-@contextlib.contextmanager
-def company(count):
-    """Runs `count` nodes in one process, which know each other and seldom probe. Yields the address of one."""
-    root = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
-    subprocess.run(["swift", "build", "-c", "release", "--product", "operations"], cwd=root, check=True,
-                   env=os.environ | {"UNUM_COUNTERS": "1"}, stdout=sys.stderr)
-    # Each node has two sockets.
-    process = subprocess.Popen(
-        ["bash", "-c", 'ulimit -n "$(ulimit -H -n)" && exec "$0" company "$1"',
-         os.path.join(root, ".build/release/operations"), str(count)],
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    try:
-        if not (found := re.search(r"gossip on (\S+)", process.stdout.readline())):
-            raise Failed(f"the company of {count} ended with {process.wait()}")
-        yield found.group(1)
-    finally:
-        process.kill()
-        process.wait()
-
-
-def many(binary, *_):
-    """One node under default settings among a thousand others."""
-    with company(MANY) as seed, node(binary, [seed]) as one:
-        one.wait(is_ready, limit=60)
-        # Asked seldom, because listing a thousand members is more work than knowing them.
-        while (alive := one.metric('unum_members{status="alive"}')) <= MANY:
-            if time.monotonic() - one.started > 120:
-                raise Failed(f"{alive:.0f} members after two minutes")
-            time.sleep(0.1)
-        yield f"{MANY:,} others known", f"after {time.monotonic() - one.started:.1f} s"
-        # Let the node settle after its join, so that the figures are those of an idle node.
-        time.sleep(max(0, one.started + 70 - time.monotonic()))
-        before = one.processor_seconds()
-        time.sleep(IDLE_SECONDS)
-        yield "idle among them: share of a core", f"{(one.processor_seconds() - before) / IDLE_SECONDS:.2%}"
-        yield "resident among them", resident([one])
-        costs = []
-        for _ in range(10):
-            before = one.processor_seconds()
-            one.get("/members")
-            costs.append((one.processor_seconds() - before) * 1000)
-        yield "/members of all", f"{statistics.median(costs):.1f} ms of processor"
-        yield "resident after ten of them", resident([one])
-
-
 PARTS = {"fast-path": fast_path, "exact": exact, "mixed": mixed, "memory": memory, "start": start,
-         "together": together, "many": many}
+         "together": together}

@@ -134,6 +134,6 @@ def link(products, name, objects, output):
     files = objects / f"{name}.objects"
     write(files, "\n".join([*others, *(str(path) for path in sorted(objects.glob("*.o")))]))
     # A program's main function has another name in a debug build, so that tests can be linked with it.
-    options = ["-Xlinker", "--defsym=main=unum_main"] if name == "unum" else []
+    options = ["-Xlinker", "--defsym=main=UnumCLI_main"] if name == "unum" else []
     # The cryptography has files in C++.
     run(["swiftc", "-emit-executable", "-o", str(output), *options, f"@{files}", "-lstdc++"])

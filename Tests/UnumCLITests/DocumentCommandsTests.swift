@@ -33,6 +33,7 @@ import Testing
   private func run(of command: String, in path: String) throws -> Run? {
     var words = command.split(separator: " ").map(String.init)
     if let words = DocumentCommandsTests.deployment[command] { return .byTheDeployment(words) }
+    if command == "docker build --target test ." { return .byTheChecks(["--target test"]) }
     if command.hasPrefix("swift run -c release unum local") { return .asLocal(Array(words.dropFirst(5))) }
     if command.hasPrefix("swift run -c release unum simulate") { return .asForecast(Array(words.dropFirst(5))) }
     if command == "unum simulate --trials 16 --seconds 10" { return .quotedByTest("SimulateTrialsTests.swift") }
@@ -83,7 +84,6 @@ import Testing
       "-e ADVERTISE_ADDR=172.17.0.3 -e CLUSTER_ADDR=172.17.0.2 -p 8081:8080"
     ],
     "docker run -e CLUSTER_ADDR=172.17.0.2 -p 8082:8080 unum": ["-e CLUSTER_ADDR=172.17.0.4 -p 8083:8080"],
-    "docker build --target test .": ["--target test"],
     "docker compose -f deploy/compose.yaml up --build --wait": ["--file deploy/compose.yaml", "--build --wait"],
     "CLUSTER_SIZE=10 docker compose -f deploy/compose.yaml up --wait --scale more=5": [
       "CLUSTER_SIZE=8 ", "--scale more=3",

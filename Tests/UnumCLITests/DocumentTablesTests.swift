@@ -183,12 +183,13 @@ import UnumSimulation
   @Test func `every check of CI is listed in the tests' page and runs in the workflow`() throws {
     let script = try Document.file(".ci/run")
     let list = try #require(script.firstMatch(of: /\nchecks=\(([a-z ]+)\)/)).output.1.split(separator: " ")
+    let nightly = try #require(script.firstMatch(of: /\nnightly=\(([a-z ]+)\)/)).output.1.split(separator: " ")
     let rows = Document.rows(try Document("Tests/README.md").section("## Before a change"))
-    #expect(rows.flatMap { $0[0].split(separator: ", ") } == list)
+    #expect(rows.flatMap { $0[0].split(separator: ", ") } == list + nightly)
     let workflow = try Document.file(".github/workflows/ci.yml")
     let run = Set(workflow.matches(of: /\.ci\/run ([a-z ]+)/).flatMap { $0.output.1.split(separator: " ") })
     // The workflow calls the deployment's own script, step by step.
-    #expect(run.union(["deploy"]) == Set(list))
+    #expect(run.union(["deploy"]) == Set(list).union(["nightly"]))
     let deployment = try Document.file("Tests/Deploy/run")
     let steps = try #require(deployment.firstMatch(of: /\nsteps=\(([a-z_ ]+)\)/)).output.1.split(separator: " ")
     let deployed = workflow.matches(of: /Tests\/Deploy\/run ([a-z_ ]+)/).flatMap { $0.output.1.split(separator: " ") }

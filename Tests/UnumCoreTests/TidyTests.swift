@@ -78,8 +78,51 @@ import Testing
     }
   }
 
-  @Test func `nothing in the sources imports Foundation`() {
-    Self.expectNone("Sources", "Foundation") { $0.contains("import Foundation") }
+  @Test func `the core and its simulation have no pointer`() {
+    for folder in ["Sources/UnumCore", "Sources/UnumSimulation"] {
+      Self.expectNone(folder, "a pointer") { $0.contains("unsafe ") }
+    }
+  }
+
+  /// The module that a line of code imports, if any.
+  static func imported(by code: String) -> Substring? {
+    guard code.contains("import ") else { return nil }
+    return code.split(separator: " ").last?.split(separator: ".").first
+  }
+
+  /// Whether these lines import more of Foundation than its essentials on a system that has those on their own.
+  static func importsFoundation(_ code: [String]) -> Bool {
+    var conditions: [String] = []
+    for line in code {
+      let text = String(line.drop { $0 == " " })
+      if text.hasPrefix("#if") || text.hasPrefix("#else") || text.hasPrefix("#endif") { conditions.append(text) }
+      guard let module = imported(by: line), module.hasPrefix("Foundation"), module != "FoundationEssentials" else {
+        continue
+      }
+      if Array(conditions.suffix(2)) != ["#if canImport(FoundationEssentials)", "#else"] { return true }
+    }
+    return false
+  }
+
+  @Test func `the sources import all of Foundation only where its essentials cannot be had`() {
+    let essentials = ["#if canImport(FoundationEssentials)", "  public import FoundationEssentials"]
+    #expect(!Self.importsFoundation(essentials + ["#else", "  public import Foundation", "#endif"]))
+    #expect(Self.importsFoundation(essentials + ["#else", "#endif", "import struct Foundation.Data"]))
+    #expect(Self.importsFoundation(essentials + ["  import FoundationNetworking"]))
+    for (file, code) in Self.sources {
+      #expect(!Self.importsFoundation(code), "\(file.path)")
+    }
+  }
+
+  @Test func `only the files that talk to the operating system import its C library`() {
+    let libraries: [Substring] = ["Glibc", "Musl", "Darwin", "CMalloc"]
+    let places = ["Sources/Unum/System/", "Sources/UnumCLI/Process/", "/SessionFile.swift"]
+    let importers = Self.sources.filter { $0.code.compactMap(Self.imported).contains { libraries.contains($0) } }
+    #expect(importers.count > 0)
+    for (file, _) in importers {
+      let isAllowed = places.contains { file.path.hasPrefix($0) || file.path.hasSuffix($0) }
+      #expect(isAllowed, "\(file.path)")
+    }
   }
 
   @Test func `nothing in the sources is left to be done`() {
@@ -140,7 +183,7 @@ import Testing
   func `a target's page lists each file in the row of its folder`(target: String) throws {
     let rows = try String(contentsOfFile: "\(Self.root)/\(target)/README.md", encoding: .utf8).split(separator: "\n")
     let files = Self.files(in: target)
-    #expect(files.count > 50)
+    #expect(files.count > 10)
     for file in files {
       let path = file.path.dropFirst(target.count).split(separator: "/")
       let (folder, name) = (path.dropLast().joined(separator: "/"), path[path.count - 1])

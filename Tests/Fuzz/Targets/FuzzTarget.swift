@@ -14,8 +14,6 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case node
   /// Pages of members and queues of rumours.
   case pages
-  /// Bytes that a client sends on one connection.
-  case http
   /// Options, variables, hosts and addresses.
   case options
   /// Sealed datagrams, and what clients send as a token.
@@ -28,7 +26,6 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .roundtrip: try WireTarget.runRoundTrip(bytes)
     case .node: try NodeTarget.run(bytes)
     case .pages: try PagesTarget.run(bytes)
-    case .http: try HTTPTarget.run(bytes)
     case .options: try OptionsTarget.run(bytes)
     case .seals: try SealsTarget.run(bytes)
     }
