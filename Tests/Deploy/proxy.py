@@ -1,5 +1,5 @@
 """Puts nginx in front of three real nodes, with the file of deploy/nginx as it is, and asks them over TLS as clients do, also
-while one node is killed and another one hangs.
+while one node is killed and another one hangs. No write may happen twice.
 
     python3 -B Tests/Deploy/proxy.py PROGRAM NGINX
 
@@ -7,12 +7,14 @@ It restarts itself in namespaces of its own. So the nodes can have the addresses
 whatever reason, all that it started ends too.
 """
 
+import concurrent.futures
 import contextlib
 import http.client
 import json
 import os
 import pathlib
 import signal
+import socket
 import ssl
 import subprocess
 import sys
@@ -76,6 +78,11 @@ class Cluster:
                  "--http", f"{address}:8080", "--join", ",".join(seeds), "--allowed-host", NAME,
                  "--token-file", self.tokens, "--trace-from", "any", *options], stderr=log)
 
+    def wait_until_whole(self):
+        for address in NODES:
+            eventually(f"{address} is ready", lambda: plainly(address, "/readyz") == 200)
+        eventually("all nodes get a write", lambda: plainly(NODES[0], "/set/0?wait=3", "write") == 200)
+
     def kill(self, address):
         self.processes[address].kill()
         self.processes[address].wait()
@@ -121,6 +128,31 @@ def plainly(address, path, token=None):
         return 0
     finally:
         connection.close()
+
+
+def stamp(address):
+    """The generation and the value that a node holds."""
+    with contextlib.closing(http.client.HTTPConnection(address, 8080, timeout=TIMEOUT)) as connection:
+        connection.request("GET", "/get")
+        return tuple(map(int, connection.getresponse().getheader("ETag").strip('"').split(".")))
+
+
+def is_listening(address, port):
+    with socket.socket() as probe:
+        return probe.connect_ex((address, port)) == 0
+
+
+@contextlib.contextmanager
+def proxy(nginx, directory):
+    """A new nginx, which knows of no failure yet."""
+    with open(directory / "nginx.log", "a", encoding="utf-8") as log:
+        process = subprocess.Popen([nginx, "-e", "stderr", "-p", directory, "-c", directory / "nginx.conf"], stderr=log)
+    eventually("nginx listens", lambda: is_listening(NAME, 443))
+    try:
+        yield
+    finally:
+        process.terminate()
+        process.wait()
 
 
 def network():
@@ -177,7 +209,7 @@ def long_poll(trust):
     thread.start()
     yield
     thread.join()
-    expect("a long poll", found, [(304, "")])
+    expect("a long poll", found, [(204, "")])
 
 
 def check_refusal(cluster, client):
@@ -191,6 +223,49 @@ def check_refusal(cluster, client):
     cluster.kill(node)
     cluster.start(node)
     eventually("the node is back", lambda: plainly(node, "/readyz") == 200)
+
+
+def check_death_while_waiting(cluster, client, method):
+    """A node is killed while a write that it has taken waits for a copy on a node that hangs."""
+    node = client.node()
+    witness, hangs = (address for address in NODES if address != node)
+    generation = stamp(witness)[0]
+    cluster.processes[hangs].send_signal(signal.SIGSTOP)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        answer = pool.submit(client.ask, "/set/11?wait=3&timeout=7s", method, "write")
+        eventually("another node has the write", lambda: stamp(witness) == (generation + 1, 11))
+        cluster.kill(node)
+        cluster.processes[hangs].send_signal(signal.SIGCONT)
+        expect(f"a {method} whose node was killed", answer.result()[0], 504)
+    expect(f"the stamp after that {method}", stamp(witness), (generation + 1, 11))
+    cluster.start(node)
+
+
+def check_death_before_answer(cluster, client, method):
+    """A write that does not wait leaves no time to kill its node. So we take the node's place, read the write and hang up."""
+    node = client.node()
+    cluster.kill(node)
+    with socket.create_server((node, 8080)) as server, concurrent.futures.ThreadPoolExecutor() as pool:
+        server.settimeout(TIMEOUT)
+        answer, request = pool.submit(client.ask, "/set/12", method, "write"), b""
+        # The other nodes connect, too, and some of them say nothing.
+        while b" /set/12 " not in request:
+            with server.accept()[0] as connection, contextlib.suppress(OSError):
+                connection.settimeout(0.2)
+                request = connection.recv(1 << 16)
+        expect(f"a {method} that got no answer", answer.result()[0], 504)
+    expect("whether nginx says that it forwards", b"\r\nX-Forwarded-For: 127.0.0.1\r\n" in request, True)
+    cluster.start(node)
+
+
+def check_death_before_write(cluster, client, method):
+    """A write that could not be sent goes to another node, once, and the client reads it there."""
+    node = client.node()
+    generation = stamp(node)[0]
+    cluster.kill(node)
+    expect(f"a {method} whose node is gone", client.ask("/set/13", method, "write"), (200, "13"))
+    expect(f"the stamp after that {method}", stamp(client.node()), (generation + 1, 13))
+    cluster.start(node)
 
 
 class Stream:
@@ -233,13 +308,15 @@ class Stream:
             thread.join()
 
     def check(self, fault, slow, unknown):
-        """Checks that no client saw an error. `slow` answers were slow, and `unknown` of them left the outcome of a write
-        open."""
+        """Checks that no client saw an error. `slow` answers were slow, and the number of writes whose outcome stayed
+        open is one of `unknown`."""
         print(f"{fault}: {self.answers} answers, {len(self.failed)} errors, {self.unknown} unknown writes, slow: {self.slow}",
               flush=True)
         if self.failed or not self.answers:
             sys.exit(f"clients see errors when {fault}: {self.failed[:3]}")
-        expect(f"slow answers and unknown writes when {fault}", (len(self.slow), self.unknown), (slow, unknown))
+        expect(f"slow answers when {fault}", len(self.slow), slow)
+        if self.unknown not in unknown:
+            sys.exit(f"unknown writes when {fault}: {self.unknown}, not one of {list(unknown)}")
 
 
 def check_failures(cluster, client, trust):
@@ -247,13 +324,15 @@ def check_failures(cluster, client, trust):
         time.sleep(0.5)
         cluster.kill(client.node())
         time.sleep(1)
-        stream.check("a node is killed", 0, 0)
+        # Each writer may have had a write on its way. Its next ones may go into other connections that the node has not closed yet.
+        stream.check("a node is killed", 0, range(CLIENTS * 2))
+        stream.unknown = 0
         hangs = client.node()
         cluster.processes[hangs].send_signal(signal.SIGSTOP)
         eventually("clients leave the node that hangs", lambda: len(stream.slow) == CLIENTS)
         # If they came back to it, they would have waited again by then.
         time.sleep(GIVEN_UP + 0.5)
-        stream.check("a node hangs", CLIENTS, CLIENTS // 2)
+        stream.check("a node hangs", CLIENTS, [CLIENTS // 2])
         cluster.processes[hangs].send_signal(signal.SIGCONT)
 
 
@@ -264,15 +343,19 @@ def check(program, nginx, directory):
     cluster = Cluster(program, directory)
     for address in NODES:
         cluster.start(address)
-    with open(directory / "nginx.log", "w", encoding="utf-8") as log:
-        subprocess.Popen([nginx, "-e", "stderr", "-p", directory, "-c", directory / "nginx.conf"], stderr=log)
-    for address in NODES:
-        eventually(f"{address} is ready", lambda: plainly(address, "/readyz") == 200)
-    client = Client(trust)
-    with long_poll(trust):
-        check_requests(client, trust)
-    check_refusal(cluster, client)
-    check_failures(cluster, client, trust)
+    for death in (check_death_while_waiting, check_death_before_answer, check_death_before_write):
+        # nginx has other rules for POST than for GET and PUT.
+        for method in ("GET", "POST"):
+            cluster.wait_until_whole()
+            with proxy(nginx, directory):
+                death(cluster, Client(trust), method)
+    cluster.wait_until_whole()
+    with proxy(nginx, directory):
+        client = Client(trust)
+        with long_poll(trust):
+            check_requests(client, trust)
+        check_refusal(cluster, client)
+        check_failures(cluster, client, trust)
     for log in directory.glob("*.log"):
         expect(f"tokens in {log.name}", log.read_bytes().count(SECRET.encode()), 0)
 
