@@ -317,7 +317,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def send_events(self, node, seen):
         """Goes on until the client closes the connection, which makes it readable."""
         with contextlib.suppress(ConnectionError):
-            self.answer(200, "retry: 1000\n\n")
+            self.answer(200, "retry: 1000\n")
             while node.runs and not select.select([self.connection], [], [], POLL_INTERVAL)[0]:
                 if not node.paused and (stamp := node.event(seen)):
                     self.wfile.write(f"id: {stamp[0]}.{stamp[1]}\nevent: value\ndata: {{}}\n\n".encode())

@@ -80,16 +80,17 @@ def watch(address, seen, stays):
                     continue
                 if not (piece := stream.recv(1 << 16)):
                     break
+                # A stream may stay without an event, so only its status tells it from a refusal.
+                is_answered = is_answered or bool(re.match(rb"HTTP/1\.[01] 200 ", rest + piece))
+                # The head of the answer, the sizes of chunks and signs of life are lines that we pass over.
                 *events, rest = (rest + piece).split(b"\n\n")
-                # The first one is the head of the answer with `retry`. A refusal has no empty line like this.
-                is_answered = is_answered or bool(events)
                 for event in events:
                     if identity := re.search(rb"^id: (\d+)\.(-?\d+)$", event, re.MULTILINE):
                         yield int(identity[1]), int(identity[2])
     except OSError as error:
         raise Unanswered(f"GET /watch: {error!r}") from error
     if not is_answered:
-        raise Refused(f"/watch sent no events, but {rest[:80]!r}")
+        raise Refused(f"/watch sent no stream, but {rest[:80]!r}")
 
 
 def write(address, value):

@@ -144,7 +144,8 @@ spec:
           resources:
             requests:
               cpu: 50m
-              memory: 32Mi
+              # A node at rest has some 28 MB; clients and members add to that.
+              memory: 48Mi
             limits:
               memory: 128Mi
           securityContext:
