@@ -73,7 +73,8 @@ package final class Trace: Sendable {
   /// How many events were run again, how long that took, and whether it ended in exactly the node's state.
   package typealias Summary = (events: Int, time: Duration, isExact: Bool)
 
-  private let playback: NIOLockedValueBox<Recorder.Playback>
+  private let progress: NIOLockedValueBox<(playback: Recorder.Playback, events: Int)>
+  private let began = Instant.sinceBoot
   private let node: Node
   private let teller: ReplayText
   private let tracer: Tracer
@@ -82,22 +83,26 @@ package final class Trace: Sendable {
   private static let piece = 256
 
   fileprivate init(_ playback: Recorder.Playback, of node: Node, _ teller: ReplayText, by tracer: Tracer) {
-    (self.playback, self.node, self.teller, self.tracer) = (NIOLockedValueBox(playback), node, teller, tracer)
+    (progress, self.node, self.teller, self.tracer) = (NIOLockedValueBox((playback, 0)), node, teller, tracer)
   }
 
   deinit { tracer.state.withLockedValue { $0.isRunning = false } }
 
-  /// Runs the recorded events again, and hands over their lines piece by piece.
-  package func run(_ take: ([Line]) async throws -> Void) async throws -> Summary {
-    let began = Instant.sinceBoot
-    var events = 0
-    while case let steps = playback.withLockedValue({ past in (0..<Trace.piece).compactMap { _ in past.next() } }), !steps.isEmpty {
-      events += steps.count
-      try await take(steps.flatMap(teller.lines))
-      await Task.yield()
+  /// Runs the next few events again, and returns their lines; nil after the last event.
+  package func nextLines() -> [Line]? {
+    let steps = progress.withLockedValue { progress in
+      let steps = (0..<Trace.piece).compactMap { _ in progress.playback.next() }
+      progress.events += steps.count
+      return steps
     }
+    return steps.isEmpty ? nil : steps.flatMap(teller.lines)
+  }
+
+  /// Compares the end of the replay with the node. Call it once, after the last lines.
+  package func finish() -> Summary {
+    let (playback, events) = progress.withLockedValue { $0 }
     // A description includes every field of every part, even fields that are added later.
-    let isExact = String(describing: playback.withLockedValue { $0.node }) == String(describing: node)
+    let isExact = String(describing: playback.node) == String(describing: node)
     tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
     if !isExact { tracer.log.write(LogLines.replayDiffers) }
     return (events, .sinceBoot - began, isExact)

@@ -17,24 +17,25 @@ enum TraceText {
     return reply
   }
 
-  private static func writeText(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
-    let summary = try await trace.run { lines in
+  @concurrent private static func writeText(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
+    while let lines = trace.nextLines() {
       let text = lines.map { line in
         let mark = line.mark.isEmpty ? "  " : line.mark
         return "\(Timestamp.text(microseconds: line.time)) \(mark) \(ForeignText.visible(line.text, limit: .max))\n"
       }
       try await writer.write(text: text.joined())
     }
+    let summary = trace.finish()
     let end = summary.isExact ? "ended in the node's own state" : "ENDED IN A DIFFERENT STATE from the node: please report this"
     try await writer.write(text: "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
   }
 
   /// One object, put together from its pieces: the lines without their brackets, and the end without its first brace.
-  private static func writeJSON(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
+  @concurrent private static func writeJSON(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
     try await writer.write(text: #"{"lines":["#)
     var comma = ""
-    let summary = try await trace.run { lines in
-      guard !lines.isEmpty else { return }
+    while let lines = trace.nextLines() {
+      guard !lines.isEmpty else { continue }
       let objects = lines.map { line in
         let direction = line.mark == "<<" ? "in" : line.mark == ">>" ? "out" : "none"
         return ["time": Timestamp.text(microseconds: line.time), "direction": direction, "text": line.text]
@@ -42,6 +43,7 @@ enum TraceText {
       try await writer.write(text: comma + JSON.text(objects).dropFirst().dropLast())
       comma = ","
     }
+    let summary = trace.finish()
     let end = JSON.TraceEnd(events: summary.events, tookMs: summary.time.milliseconds, exact: summary.isExact)
     try await writer.write(text: "]," + JSON.text(end).dropFirst() + "\n")
   }
@@ -49,7 +51,7 @@ enum TraceText {
 
 extension ResponseBodyWriter {
   /// Writes a piece of a stream, unless it is empty, and returns when the connection has room for more.
-  mutating func write(text: String) async throws {
+  @concurrent mutating func write(text: String) async throws {
     if !text.isEmpty { try await write(ByteBuffer(string: text)) }
   }
 }
