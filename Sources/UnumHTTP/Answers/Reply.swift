@@ -12,7 +12,7 @@ struct Reply: Sendable {
   var fields: Fields
   var body = ""
   /// Writes a body whose length nobody knows yet, in place of `body`.
-  var stream: (@Sendable (inout any ResponseBodyWriter) async throws -> Void)?
+  var stream: (@concurrent @Sendable (inout any ResponseBodyWriter) async throws -> Void)?
 
   static let plainText = "text/plain; charset=utf-8"
 

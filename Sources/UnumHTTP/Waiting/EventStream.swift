@@ -29,7 +29,7 @@ struct EventStream: Sendable {
   private static let pulse: Duration = .seconds(3)
 
   /// Writes events until the client is sent away or gone, or the node ends.
-  func write(to writer: inout any ResponseBodyWriter, until dismissal: Withdrawal) async throws {
+  @concurrent func write(to writer: inout any ResponseBodyWriter, until dismissal: Withdrawal) async throws {
     let changes = node.changes(of: topics)
     dismissal.whenWithdrawn { [bell = changes.bell] in bell.finish() }
     try await withThrowingTaskGroup(of: Void.self) { tasks in

@@ -50,7 +50,7 @@ final class WaitingRoom: Sendable {
     deinit { leave() }
 
     /// Waits here. If the server stops meanwhile, the client is sent away.
-    func wait<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+    @concurrent func wait<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
       defer { withExtendedLifetime(self) {} }
       return try await withGracefulShutdownHandler(operation: body) { [dismissal] in dismissal.withdraw() }
     }
