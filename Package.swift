@@ -24,14 +24,7 @@ let isFuzzing = Context.environment["UNUM_FUZZ"] != nil
 
 /// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
 /// library.
-let fuzzed: [Target.Dependency] = [
-  "Unum",
-  "UnumCore",
-  "UnumCLI",
-  .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-  .product(name: "NIOCore", package: "swift-nio"),
-  .product(name: "NIOEmbedded", package: "swift-nio"),
-]
+let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP"]
 
 /// Whether to also build the program of frequent operations, whose instructions and allocations `Tests/Benchmarks/counters`
 /// counts. Nobody else needs it.
@@ -42,13 +35,14 @@ let isCounting = Context.environment["UNUM_COUNTERS"] != nil
 /// of what a build compiles.
 let isSanitized = Context.environment["UNUM_SANITIZED"] != nil
 
-// The products of other packages that several targets use.
+// The products of other packages that our targets use.
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let httpTypes: Target.Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
 let hummingbird: Target.Dependency = .product(name: "Hummingbird", package: "hummingbird")
 let hummingbirdCore: Target.Dependency = .product(name: "HummingbirdCore", package: "hummingbird")
+let hummingbirdTesting: Target.Dependency = .product(name: "HummingbirdTesting", package: "hummingbird")
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let locks: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
@@ -110,38 +104,22 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
-      name: "UnumSimulationTests",
-      dependencies: [
-        "Unum", "UnumCore", "UnumSimulation", .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-      ],
-      exclude: ["LEDGER.md"], swiftSettings: strict),
+      name: "UnumSimulationTests", dependencies: ["Unum", "UnumCore", "UnumSimulation", locks], exclude: ["LEDGER.md"],
+      swiftSettings: strict),
     .testTarget(
-      name: "UnumTests",
-      dependencies: [
-        "Unum",
-        "UnumCore",
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-        .product(name: "NIOCore", package: "swift-nio"),
-        .product(name: "NIOEmbedded", package: "swift-nio"),
-        .product(name: "NIOHTTP1", package: "swift-nio"),
-        .product(name: "NIOPosix", package: "swift-nio"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ],
-      swiftSettings: strict
-    ),
+      name: "UnumTests", dependencies: ["Unum", "UnumCore", lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
+      swiftSettings: strict),
+    .testTarget(
+      name: "UnumHTTPTests",
+      dependencies: ["Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio, nioPosix],
+      swiftSettings: strict),
     .testTarget(
       name: "UnumClientTests", dependencies: ["UnumClient", "UnumCore", httpClient, locks, nio, nioPosix],
       swiftSettings: strict),
     .testTarget(
       name: "UnumCLITests",
-      dependencies: [
-        "UnumCLI", "Unum", "UnumClient", "UnumCore", "UnumSimulation",
-        .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-        .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
-      ],
-      swiftSettings: strict
-    ),
+      dependencies: ["Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio, nioPosix, system],
+      swiftSettings: strict),
     .testTarget(
       name: "FuzzTests", dependencies: fuzzed, path: "Tests/Fuzz",
       exclude: ["Corpus", "Program", "README.md", "dictionary", "run"], sources: ["Targets", "Replay"],
@@ -158,7 +136,7 @@ if isFuzzing {
   package.targets += [
     .target(
       name: "UnumCLI",
-      dependencies: ["Unum", "UnumCore", .product(name: "Logging", package: "swift-log")],
+      dependencies: ["Unum", "UnumCore", "UnumHTTP", logging, system],
       sources: ["Configuration"], swiftSettings: strict),
     .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(
@@ -174,12 +152,7 @@ if isCounting {
   package.targets.append(
     .executableTarget(
       name: "operations",
-      dependencies: [
-        "Unum",
-        "UnumCore",
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "NIOPosix", package: "swift-nio"),
-      ],
+      dependencies: ["Unum", "UnumCore"],
       path: "Tests/Benchmarks/Operations", swiftSettings: strict))
 }
 

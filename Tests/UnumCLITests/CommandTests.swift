@@ -1,5 +1,6 @@
 // The program from outside: what it prints, where, and the status with which it ends.
 
+import Unum
 import Foundation
 import Testing
 
@@ -59,7 +60,7 @@ import Testing
   @Test func versionIsOnStandardOutput() async throws {
     let outcome = try await Running.run(["--version"])
     #expect(outcome.status == 0)
-    #expect(outcome.standardOutput == Version.current + "\n")
+    #expect(outcome.standardOutput == UnumNode.version + "\n")
     #expect(outcome.standardError == "")
   }
 

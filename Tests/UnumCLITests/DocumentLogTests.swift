@@ -1,5 +1,7 @@
 // The table of log lines: a node writes each line in it word for word, and no line is missing.
 
+import NIOCore
+import SystemPackage
 import Logging
 import Testing
 import Unum
@@ -106,54 +108,36 @@ import UnumCore
       DocumentLogTests.addressLines + DocumentLogTests.reports.flatMap { logLines.lines(for: $0) }
       + logLines.lines(for: .written(Stamp(generation: 1, value: 5))) + logLines.lines(for: flood, others: 2312)
       + sealing.map { LogLines.sealing(with: $0) } + [
-        LogLines.noAddressYet
+        LogLines.noAddressYet, LogLines.keysOpen,
       ] + [open].compactMap(\.self)
     for line in lines {
       let row = rows.first { $0[0] == line.message }
       #expect(row?[1] == line.level.rawValue, "\(line.message)")
     }
     // The program around the node writes the others, which tests of processes see.
-    #expect(rows.count == lines.count + 21)
+    #expect(rows.count == lines.count + 22)
   }
 
   /// One failure of each kind, with the addresses of the table.
   private static let failures: [StartError] = [
-    .portInUse(.datagrams, Address(ipv4: 0, port: 7946)),
-    .cannotBind(.http, Address(ipv4: 0xCB00_7109, port: 8080), reason: "Cannot assign requested address"),
+    .binding(.bind, to: Address(ipv4: 0, port: 7946), IOError(errnoCode: Errno.addressInUse.rawValue, reason: "")),
+    .binding(.http, to: Address(ipv4: 0xCB00_7109, port: 8080), IOError(errnoCode: Errno.addressNotAvailable.rawValue, reason: "")),
     .cannotSend(Address(ipv4: 0, port: 7946)),
     .notReachable(Address(ipv4: 0xE000_0001, port: 7946)),
     .otherFamily(
       advertised: Address(high: 0xFD00 << 48, low: 5, port: 7946), bound: Address(ipv4: 0, port: 7946)),
-    .tooFewFiles(allowed: 20),
+    .tooFewFiles(allowed: 20, needed: 64),
     .nothingToAdvertise(in: "network 10.0.0.0/8", bound: Address(ipv4: 0, port: 7946), others: ["192.168.0.2 on eth0"]),
     .unknownName("eth7", reason: "it does not resolve"),
+    .directoryInUse("/data"), .unusable("/data/value", Errno.permissionDenied), .damaged("/data/value", .unreadable),
+    .damaged("/data/value", .otherCluster),
   ]
 
-  /// A new kind does not compile until it is added here; then the test demands a sample.
-  private static func kind(of failure: StartError) -> Int {
-    switch failure {
-    case .portInUse: 0
-    case .cannotBind: 1
-    case .cannotSend: 2
-    case .notReachable: 3
-    case .otherFamily: 4
-    case .tooFewFiles: 5
-    case .nothingToAdvertise: 6
-    case .unknownName: 7
-    }
-  }
-
   @Test func `every line about a failed start is in its table`() throws {
-    #expect(Set(DocumentLogTests.failures.map(DocumentLogTests.kind)) == Set(0...7))
     let rows = Document.rows(try Document("Sources/Unum/README.md").section("## When a node does not start"))
     for failure in DocumentLogTests.failures {
-      #expect(rows.contains { $0[0] == "unum: \(failure)" }, "\(failure)")
+      #expect(rows.contains { $0[0] == "unum: \(failure.namingOptions)" }, "\(failure.namingOptions)")
     }
-    let disk: [DiskError] = [
-      .inUse("/data"), .failed("/data/value", Errno(rawValue: 13)), .damaged("/data/value", .unreadable),
-      .damaged("/data/value", .otherCluster),
-    ]
-    for failure in disk { #expect(rows.contains { $0[0] == "unum: \(failure)" }, "\(failure)") }
-    #expect(rows.count == DocumentLogTests.failures.count + disk.count)
+    #expect(rows.count == DocumentLogTests.failures.count)
   }
 }

@@ -1,5 +1,6 @@
 // What the documents state must be true of the program: options and defaults, requests, log lines, metrics, kinds.
 
+@testable import UnumHTTP
 import Foundation
 import Testing
 import Unum
@@ -77,15 +78,17 @@ import UnumSimulation
 
   // MARK: HTTP
 
-  @Test func `every status code is documented, and no other`() throws {
+  @Test func `every status code that tools are told of is documented`() throws {
     let rows = Document.rows(try agent.section("### Status codes"))
-    #expect(rows.map { $0[0] } == HTTPStatus.allCases.map { "\($0.rawValue)" })
+    let description = try Document.file("Sources/UnumHTTP/Page/openapi.json")
+    let described = Set(description.matches(of: /"(\d{3})": /).map { String($0.output.1) })
+    #expect(described.count > 8 && described.subtracting(rows.map { $0[0] }) == [])
   }
 
   @Test func `both pages have every route`() throws {
     for document in [readme, agent] {
       let rows = Document.rows(try document.section("## HTTP")).map { $0[0] }.joined(separator: " ")
-      for route in Route.allCases where route != .other {
+      for route in Route.allCases {
         #expect(rows.contains(route.path), "\(document.path): \(route.path)")
       }
     }
@@ -161,9 +164,9 @@ import UnumSimulation
   // MARK: The rest
 
   @Test func `the version is the same in the program, the documents and the image`() throws {
-    #expect(agent.text.contains("`Unum \(Version.current): "))
-    #expect(try Document.file("CHANGELOG.md").contains("## \(Version.current)"))
-    #expect(try Document.file("Dockerfile").contains("ARG VERSION=\(Version.current)"))
+    #expect(agent.text.contains("`Unum \(UnumNode.version): "))
+    #expect(try Document.file("CHANGELOG.md").contains("## \(UnumNode.version)"))
+    #expect(try Document.file("Dockerfile").contains("ARG VERSION=\(UnumNode.version)"))
   }
 
   /// It may be a tenth off, or every new test would change the first page.

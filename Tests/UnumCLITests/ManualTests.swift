@@ -1,5 +1,6 @@
 // The manual page says what the program's help says: every command and every option, in the same words.
 
+import Unum
 import Foundation
 import Testing
 
@@ -99,7 +100,7 @@ import Testing
   }
 
   @Test func `the manual page is about this version`() {
-    #expect(source.contains("\"Unum \(Version.current)\""))
+    #expect(source.contains("\"Unum \(UnumNode.version)\""))
   }
 
   /// Lines of the examples that no longer work would mislead more than no example.

@@ -1,5 +1,6 @@
 // All options as a table: what is given, and what results.
 
+import UnumHTTP
 import Logging
 import Testing
 import Unum
@@ -8,12 +9,12 @@ import UnumCore
 @testable import UnumCLI
 
 private func configuration(
-  _ flags: [Setting: String] = [:], _ environment: [String: String] = [:], hostName: String = "host"
+  _ flags: [Setting: String] = [:], _ environment: [String: String] = [:]
 ) throws(ConfigurationError) -> ServeConfiguration {
-  try resolve(flags: flags, environment: environment, hostName: hostName)
+  try resolve(flags: flags, environment: environment)
 }
 
-private func agent(_ flags: [Setting: String]) throws -> AgentConfiguration { try configuration(flags).agent }
+private func agent(_ flags: [Setting: String]) throws -> AgentConfiguration { try AgentConfiguration(configuration(flags).node) }
 
 /// A configuration as text, to compare all of it at once.
 private func words(_ configuration: ServeConfiguration) -> String { "\(configuration)" }
@@ -21,11 +22,11 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
 @Suite(.ownThreads) struct ResolveTests {
   @Test func nothingGivenMeansTheDefaults() throws {
     let both = try configuration()
-    let agent = both.agent
+    let agent = try AgentConfiguration(both.node)
     #expect(agent.bind.description == "0.0.0.0:7946")
-    #expect(agent.http.description == "0.0.0.0:8080")
+    #expect(try both.server.bindAddress().description == "0.0.0.0:8080")
     #expect(agent.advertise == nil)
-    #expect(agent.name == "host")
+    #expect(agent.name == AgentConfiguration.cut(Machine.hostName))
     #expect(agent.cluster == "unum")
     #expect(agent.seeds == [])
     #expect(agent.notify == [])
@@ -64,7 +65,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   func anAddressToBindIsAnAddressWithOrWithoutItsPort(text: String, address: String) throws {
     #expect(try agent([.bind: text]).bind.description == address)
     let http = address.hasSuffix(":7946") ? String(address.dropLast(4)) + "8080" : address
-    #expect(try agent([.http: text]).http.description == http)
+    #expect(try configuration([.http: text]).server.bindAddress().description == http)
   }
 
   @Test(arguments: [
@@ -137,8 +138,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
       let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
       #expect(error?.remedy.hasSuffix("or the word none") == true)
       #expect(try words(configuration([:], [setting.variable: text])) == words(configuration()))
-      let none = try configuration([setting: "none"], [setting.variable: "a"]).agent
-      #expect(none.seeds + none.notify == [] && none.forgetsMembers == (setting == .join))
+      let none = try configuration([setting: "none"], [setting.variable: "a"]).node
+      #expect(none.seeds + none.notifyPeers == [] && none.forgetsMembers == (setting == .join))
     }
   }
 
@@ -172,13 +173,6 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   func aNameThatIsBlankTooLongOrForgesLinesIsRefused(name: String) {
     #expect(throws: ConfigurationError.self) { try configuration([.name: name]) }
     #expect(throws: ConfigurationError.self) { try configuration([.cluster: name]) }
-  }
-
-  @Test func aHostNameIsCutBetweenCharactersAndNeverRefused() throws {
-    let name = { (host: String) in try configuration(hostName: host).agent.name }
-    #expect(try name("x" + String(repeating: "é", count: 40)) == "x" + String(repeating: "é", count: 31))
-    #expect(try name("") == "unnamed")
-    #expect(try name("a\nb") == "ab")
   }
 
   @Test(arguments: [("TRACE", Logger.Level.trace), ("critical", .critical), ("Warning", .warning)])

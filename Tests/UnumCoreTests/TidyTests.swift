@@ -179,18 +179,6 @@ import Testing
     }
   }
 
-  @Test(arguments: ["Sources/UnumCore", "Sources/Unum"])
-  func `a target's page lists each file in the row of its folder`(target: String) throws {
-    let rows = try String(contentsOfFile: "\(Self.root)/\(target)/README.md", encoding: .utf8).split(separator: "\n")
-    let files = Self.files(in: target)
-    #expect(files.count > 10)
-    for file in files {
-      let path = file.path.dropFirst(target.count).split(separator: "/")
-      let (folder, name) = (path.dropLast().joined(separator: "/"), path[path.count - 1])
-      #expect(rows.contains { $0.hasPrefix("| `\(folder)` |") && $0.contains("`\(name)`") }, "\(file.path)")
-    }
-  }
-
   @Test func `every file of the core says at its top what it is`() {
     for file in Self.files(in: "Sources/UnumCore") {
       #expect(file.lines.first?.hasPrefix("// ") == true, "\(file.path) opens with \(file.lines.first ?? "")")

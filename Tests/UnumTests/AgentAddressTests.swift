@@ -79,34 +79,12 @@ import UnumCore
     #expect(found.httpPort(of: http) == (isTold ? 8080 : 0))
   }
 
-  @Test func aNodeWithHTTPOnLoopbackAdvertisesNoPort() async throws {
-    let log = Log()
-    var configuration = AgentConfiguration(
-      bind: Address(ipv4: 0, port: 0), http: Support.loopback, advertise: .literal(Address(ipv4: 0x0A01_0203, port: 0)),
-      name: "n1")
-    configuration.stopTimes.drain = .seconds(60)
-    configuration.stopTimes.leave = .seconds(60)
-    let agent = try await Agent.start(
-      configuration: configuration, version: "1.2.3", udp: Support.group, http: Support.group, logger: log.logger)
-    #expect(agent.identity.httpPort == 0)
-    #expect(agent.status().members.map(\.httpPort) == [0])
-    #expect(agent.httpAddress.port != 0)
-    #expect(
-      log.contains(
-        "HTTP \(agent.httpAddress) (this machine only, so other nodes learn no HTTP port), cluster unum"))
-    await agent.stop()
-  }
-
   @Test func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
-    let both = Address(high: 0, low: 0, port: 0)
-    let one = try await Support.start(name: "n1", bind: both, advertise: Address(high: 0, low: 1, port: 0))
-    let two = try await Support.start(
-      name: "n2", seeds: ["\(one.identity.address)"], bind: both, advertise: Support.loopback)
-    try await Support.eventually("they know each other") {
-      one.status().members.count == 2 && two.status().members.count == 2
-    }
-    await two.stop()
-    await one.stop()
+    let one = try await Support.start { ($0.bind, $0.advertise) = ("[::]:0", "::1") }
+    let two = try await Support.start("n2", joining: one) { ($0.bind, $0.advertise) = ("[::]:0", "127.0.0.1") }
+    try await Support.eventually("they know each other") { one.node.members.count == 2 && two.node.members.count == 2 }
+    try await two.stop()
+    try await one.stop()
   }
 
   @Test(

@@ -14,14 +14,14 @@ import UnumCore
   private let stamp = Stamp(generation: 7, value: -5)
   private let lineage = Lineage(recent: 1, older: 2)
 
-  private func open(cluster: String = "unum") throws(DiskError) -> Disk { try Disk(directory, cluster: cluster) }
+  private func open(cluster: String = "unum") throws(StartError) -> Disk { try Disk(directory, cluster: cluster) }
 
   /// Opens the file again. Another test may be starting a process, which holds all our files until its program runs.
   private func reopen() async throws -> Disk {
     var disk: Disk?
     try await Support.eventually("nobody else has the directory") {
-      do throws(DiskError) { disk = try open() } catch {
-        guard case .inUse = error else { throw error }
+      do throws(StartError) { disk = try open() } catch {
+        guard error == .directoryInUse(directory) else { throw error }
       }
       return disk != nil
     }
@@ -54,16 +54,25 @@ import UnumCore
   {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let log = Log()
-    let agent = try await Support.start(data: directory, log: log)
-    for generation in 1...20 as ClosedRange<UInt64> {
-      agent.notify(Stamp(generation: generation, value: 1), .unknown, by: "n2") { _ in }
+    let one = try await Support.start(log: log) { $0.dataDirectory = directory }
+    for generation in 1...20 as ClosedRange<UInt64> { try await one.node.merge(Stamp(generation: generation, value: 1)) }
+    #expect(try await one.node.set(7) == Stamp(generation: 21, value: 7))
+    #expect(log.contains("NewVal: 7 Gen: 21 Notifier: self"))
+    try await one.stop()
+  }
+
+  @Test func `the write that a failing disk interrupts is unknown, and later ones are refused`() async throws {
+    let one = try await Support.start { $0.dataDirectory = directory }
+    try await one.node.set(1)
+    try FileManager.default.removeItem(atPath: directory)
+    // The node's own look at its file, every five seconds, may come first.
+    let first = await #expect(throws: WriteError.self) { try await one.node.set(2) }
+    #expect(first?.description.contains("removed or renamed") == true)
+    try await Support.eventually("it is not ready") { one.node.state != .ready }
+    guard case .notReady = await #expect(throws: WriteError.self, performing: { try await one.node.set(3) }) else {
+      throw CancellationError()
     }
-    let isLogged = Collected<Bool>()
-    agent.set(7) { _ in isLogged.add(log.contains("NewVal: 7 Gen: 21 Notifier: self")) }
-    try await Support.eventually("it is answered") { !isLogged.all.isEmpty }
-    #expect(isLogged.all == [true])
-    #expect(agent.published == Stamp(generation: 21, value: 7))
-    await agent.stop()
+    try await one.stop()
   }
 
   @Test func `a directory belongs to one node, and a file to one cluster`() async throws {
@@ -72,8 +81,8 @@ import UnumCore
     #expect { try open() } throws: { "\($0)".contains("is in use by another process") }
     await close(disk)
     await close(try await reopen())
-    #expect { try open(cluster: "other") } throws: { ($0 as? DiskError)?.isDamage == true }
-    #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? DiskError)?.isDamage == false }
+    #expect { try open(cluster: "other") } throws: { ($0 as? StartError)?.cause == .data }
+    #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? StartError)?.cause == .machine }
   }
 
   @Test func `members last seen are found again, and an empty list does not replace them`() async throws {

@@ -9,7 +9,7 @@ import UnumCore
   private static let texts = (1...3).map { number in Base64.text((0..<32).map { $0 &* 7 &+ UInt8(number) }) }
 
   private func ring(_ text: String, mode: SealMode = .require) throws(SecretProblem) -> KeyRing<ClusterKey> {
-    try KeyFile.ring(in: Array(text.utf8), mode: mode)
+    try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
   @Test func `a file has a key on each line, and may name the mode`() throws {
@@ -83,39 +83,5 @@ import UnumCore
     var bytes = Base64.bytes(Array(signature.utf8)) ?? []
     bytes[bit / 8] ^= 1 << (bit % 8)
     return Base64.text(bytes)
-  }
-
-  /// The status of a notify to a node with these rules.
-  private func status(_ access: AccessRules, signature: String? = nil, token: String? = nil) throws -> String {
-    let backend = FakeBackend()
-    let connection = try TestConnection(
-      backend, table: ConnectionTable(access: access, wall: { 0 }), from: "127.0.0.1")
-    var fields = signature.map { "unum-signature:  \($0) \r\n" } ?? ""
-    if let token { fields += "Authorization: Bearer \(token)\r\n" }
-    let answer = try connection.exchange("POST /notify/-5/7?notifier=n1 HTTP/1.1\r\nHost: a\r\n\(fields)\r\n")
-    #expect(answer.contains(" 200 ") == (backend.published == Self.stamp))
-    return String(answer.dropFirst("HTTP/1.1 ".count).prefix(3))
-  }
-
-  @Test func `a node with a key takes notifies from members, and from those with a token`() throws {
-    let signatures = NotifySignatures(try Sealing.ring(1), cluster: "unum")
-    let signature = signatures.signature(of: Self.stamp, .unknown, by: "n1")
-    let token = String(repeating: "w", count: 24)
-    let tokens = AccessRules(tokens: [AccessToken(.write, Array(token.utf8))])
-    for access in [AccessRules().accepting(signatures), tokens.accepting(signatures)] {
-      #expect(try status(access) == "401")
-      #expect(try status(access, signature: signature) == "200")
-      #expect(try status(access, signature: "x" + signature.dropFirst()) == "401")
-    }
-    #expect(try status(tokens.accepting(signatures), token: token) == "200")
-    #expect(try status(AccessRules(opensNotify: true).accepting(signatures)) == "200")
-    #expect(try status(tokens, signature: signature) == "401", "a node without keys knows no signature")
-  }
-
-  @Test func `until seals are required, notifies need no signature`() throws {
-    for mode in [SealMode.accept, .prefer] {
-      let signatures = NotifySignatures(try Sealing.ring(1, mode: mode), cluster: "unum")
-      #expect(try status(AccessRules().accepting(signatures)) == "200")
-    }
   }
 }

@@ -15,13 +15,6 @@ enum Support {
   static func ownLoopback(_ number: UInt8) -> Address { Address(ipv4: 0x7F00_0100 | UInt32(number), port: 0) }
   static let group = MultiThreadedEventLoopGroup.singleton
 
-  /// A node that waits for its seeds as long as a busy machine needs.
-  static var patient: Settings {
-    var settings = Settings()
-    settings.joinTimeout = .seconds(60)
-    return settings
-  }
-
   /// Waits until the condition holds; fails the test if that takes too long. The limit is far above the need, so that a
   /// busy machine fails nothing.
   static func eventually(
@@ -51,20 +44,46 @@ enum Support {
     try await channel.close()
   }
 
+  /// A node on loopback, which waits for its seeds and its goodbyes as long as a busy machine needs.
+  static func configuration(_ name: String = "n1", joining seed: TestNode? = nil) -> UnumNode.Configuration {
+    var configuration = UnumNode.Configuration(seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "127.0.0.1:0")
+    configuration.tuning.joinTimeout = .seconds(60)
+    // Without seeds, writes wait this long for somebody who knows more.
+    configuration.tuning.firstStampTimeout = .milliseconds(100)
+    configuration.leaveTime = .seconds(60)
+    return configuration
+  }
+
+  /// Starts a node, with these changes to the usual configuration.
   static func start(
-    name: String = "n1", seeds: [String] = [], notify: [String] = [], bind: Address = loopback,
-    http: Address = loopback, advertise: Address? = nil, data: String? = nil, log: Log = Log(),
-    settings: Settings = patient
-  ) async throws -> Agent {
-    var configuration = AgentConfiguration(
-      bind: bind, http: http, advertise: advertise.map { .literal($0) }, name: name, seeds: seeds, notify: notify,
-      settings: settings)
-    configuration.data = data
-    // A busy machine may let a test stand still for longer than clients usually have.
-    configuration.limits.requestSeconds = 600
-    configuration.stopTimes.drain = .seconds(60)
-    configuration.stopTimes.leave = .seconds(60)
-    return try await Agent.start(
-      configuration: configuration, version: "1.2.3", udp: group, http: group, logger: log.logger)
+    _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(), on loops: any EventLoopGroup = group,
+    _ change: (inout UnumNode.Configuration) -> Void = { _ in }
+  ) async throws -> TestNode {
+    var configuration = configuration(name, joining: seed)
+    change(&configuration)
+    let node = UnumNode(configuration: configuration, eventLoopGroup: loops, logger: log.logger)
+    let running = Task { try await node.run() }
+    try await node.waitUntilStarted()
+    return TestNode(node: node, address: try #require(node.address), running: running)
+  }
+
+  /// Two nodes that know each other.
+  static func pair(log: Log = Log(), _ change: (inout UnumNode.Configuration) -> Void = { _ in }) async throws -> (TestNode, TestNode) {
+    let one = try await start("n1", change)
+    let two = try await start("n2", joining: one, log: log, change)
+    try await eventually("they know each other") { [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.state == .ready } }
+    return (one, two)
+  }
+}
+
+/// A node and the task that runs it.
+struct TestNode {
+  let node: UnumNode
+  let address: Address
+  let running: Task<Void, any Error>
+
+  func stop() async throws {
+    running.cancel()
+    try await running.value
   }
 }

@@ -1,6 +1,7 @@
 // Options and addresses: lines of `option=value` or `VARIABLE=value`, as people write them, and every way in which the
 // program reads an address from text.
 
+import UnumHTTP
 import Unum
 import UnumCore
 
@@ -16,18 +17,17 @@ enum OptionsTarget {
     let text = String(decoding: bytes, as: UTF8.self)
     var flags: [Setting: String] = [:]
     var environment: [String: String] = [:]
-    var hostName = "host"
     for line in text.split(separator: "\n") {
       try fuzzAddress(String(line))
       guard let equals = line.firstIndex(of: "=") else {
-        hostName = String(line)
+        try checkLabel(AgentConfiguration.cut(String(line)))
         continue
       }
       let (name, value) = (String(line[..<equals]), String(line[line.index(after: equals)...]))
       if let setting = Setting(rawValue: name) { flags[setting] = value } else { environment[name] = value }
     }
     do {
-      try checkConfiguration(try resolve(flags: flags, environment: environment, hostName: hostName))
+      try checkConfiguration(try resolve(flags: flags, environment: environment))
     } catch let error as ConfigurationError {
       let line = ForeignText.visible(error.description, limit: .max)
       try expect(!line.contains(where: \.isNewline), "an error of several lines: \(line)")
@@ -41,7 +41,7 @@ enum OptionsTarget {
 
   /// The same bytes as a file of tokens: each token that it gives can travel in a request.
   private static func checkTokens(_ bytes: [UInt8]) throws(BrokenRule) {
-    guard let tokens = try? TokenFile.tokens(in: bytes) else { return }
+    guard let tokens = try? AccessTokens.tokens(in: bytes) else { return }
     try expect(!tokens.isEmpty, "a file without tokens passed")
     for token in tokens {
       let isVisible = token.bytes.allSatisfy { $0 > 0x20 && $0 < 0x7F }
@@ -51,7 +51,7 @@ enum OptionsTarget {
 
   /// The same bytes as a file of keys: each key that it gives has one text, which is in the file.
   private static func checkKeys(_ bytes: [UInt8]) throws(BrokenRule) {
-    guard let ring = try? KeyFile.ring(in: bytes, mode: .require) else { return }
+    guard let ring = try? ClusterKeys.ring(in: bytes, mode: .require) else { return }
     // The mark that some editors put in front belongs to no key.
     let bytes = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes.dropFirst(3)) : bytes
     let texts = Set(
@@ -61,12 +61,11 @@ enum OptionsTarget {
   }
 
   private static func checkConfiguration(_ configuration: ServeConfiguration) throws(BrokenRule) {
-    let agent = configuration.agent
-    for label in [agent.name, agent.cluster] {
-      try expect((1...Wire.maximumName).contains(label.utf8.count), "a label of \(label.utf8.count) bytes")
-      try expect(ForeignText.isVisible(label), "control characters in \(label)")
+    guard let agent = try? AgentConfiguration(configuration.node), let http = try? configuration.server.bindAddress() else {
+      throw BrokenRule("options passed that the libraries refuse")
     }
-    for address in [agent.bind, agent.http] { try checkSpelling(address) }
+    for label in [agent.name, agent.cluster] { try checkLabel(label) }
+    for address in [agent.bind, http] { try checkSpelling(address) }
     if case .literal(let advertise) = agent.advertise {
       try expect(advertise.with(port: 1).isReachable, "\(advertise) is advertised")
       try checkSpelling(advertise)
@@ -79,17 +78,19 @@ enum OptionsTarget {
       }
     }
     try expect((1...10_000).contains(agent.settings.size ?? 1), "a size of \(agent.settings.size ?? 0)")
-    try expect(!agent.forgetsMembers || agent.seeds.isEmpty, "none together with \(agent.seeds)")
+    try expect(!agent.given.forgetsMembers || agent.seeds.isEmpty, "none together with \(agent.seeds)")
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
-    // A host name keeps its spaces. A label that people type loses those at both ends, and must not be blank.
-    let spaces: [Character?] = [" ", "\t"]
-    let isTyped = !spaces.contains(agent.name.first) && !spaces.contains(agent.name.last)
-    let again = try? resolve(
-      flags: [.join: agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ","), .bind: agent.bind.description],
-      environment: isTyped ? [Setting.name.variable: agent.name] : [:], hostName: agent.name)
-    try expect(again?.agent.seeds == agent.seeds, "\(agent.seeds) reads otherwise the second time")
-    try expect(again?.agent.bind == agent.bind, "\(agent.bind) reads otherwise the second time")
-    try expect(again?.agent.name == agent.name, "\(agent.name) reads otherwise the second time")
+    let seeds = agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ",")
+    let again = try? AgentConfiguration(
+      resolve(flags: [.join: seeds, .bind: agent.bind.description], environment: [Setting.name.variable: agent.name]).node)
+    try expect(again?.seeds == agent.seeds, "\(agent.seeds) reads otherwise the second time")
+    try expect(again?.bind == agent.bind, "\(agent.bind) reads otherwise the second time")
+    try expect(again?.name == agent.name, "\(agent.name) reads otherwise the second time")
+  }
+
+  private static func checkLabel(_ label: String) throws(BrokenRule) {
+    try expect((1...Wire.maximumName).contains(label.utf8.count), "a label of \(label.utf8.count) bytes")
+    try expect(ForeignText.isVisible(label), "control characters in \(label)")
   }
 
   /// Reads one text as an address, and as the bytes of one.

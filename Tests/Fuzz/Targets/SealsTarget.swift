@@ -1,5 +1,6 @@
 // Secrets: sealed datagrams that are right, changed or invented, and the fields in which clients send tokens.
 
+@testable import UnumHTTP
 import UnumCore
 
 @testable import Unum
@@ -67,7 +68,7 @@ enum SealsTarget {
   /// The value of an Authorization field: only the token itself allows anything.
   private static func checkAuthorization(_ bytes: [UInt8]) throws(BrokenRule) {
     let token = String(repeating: "t", count: AccessToken.shortest)
-    let rules = AccessRules(tokens: [AccessToken(.write, Array(token.utf8)), AccessToken(.read, Array("r".utf8))])
+    let rules = AccessRules(tokens: try? AccessTokens(text: "write \(token)\nread r\(token)"), opensNotify: false)
     let field = String(decoding: bytes, as: UTF8.self)
     for field in [field, "Bearer " + field] {
       let words = field.split(separator: " ")

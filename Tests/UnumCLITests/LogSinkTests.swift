@@ -1,3 +1,4 @@
+import SystemPackage
 import Logging
 import NIOCore
 import NIOPosix

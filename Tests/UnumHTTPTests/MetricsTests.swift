@@ -1,14 +1,13 @@
 // The page of metrics, read by a strict parser.
 
-import NIOConcurrencyHelpers
 import Testing
-import UnumCore
+import Unum
 
-@testable import Unum
+@testable import UnumHTTP
 
 /// Parses Prometheus' text format 0.0.4 literally, and refuses what its description does not allow.
 private struct MetricsPage {
-  struct Sample: Equatable {
+  struct Line: Equatable {
     var name: String
     var labels: [String: String]
     var value: Double
@@ -20,7 +19,7 @@ private struct MetricsPage {
 
   var types: [String: String] = [:]
   var helps: [String: String] = [:]
-  var samples: [Sample] = []
+  var samples: [Line] = []
 
   init(_ text: String) throws {
     guard text.hasSuffix("\n") else { throw Malformed(description: "the last line does not end") }
@@ -57,7 +56,7 @@ private struct MetricsPage {
     samples.first { $0.name == name && $0.labels == labels }?.value
   }
 
-  private static func sample(_ line: Substring) throws -> Sample {
+  private static func sample(_ line: Substring) throws -> Line {
     var rest = Array(line.unicodeScalars)[...]
     func isName(_ scalar: Unicode.Scalar) -> Bool {
       switch scalar {
@@ -85,7 +84,7 @@ private struct MetricsPage {
     guard !name.isEmpty, rest.popFirst() == " ", let value = Double(text(rest)) else {
       throw Malformed(description: "sample: \(line)")
     }
-    return Sample(name: name, labels: labels, value: value)
+    return Line(name: name, labels: labels, value: value)
   }
 
   private static func quoted(_ rest: inout ArraySlice<Unicode.Scalar>) throws -> String {
@@ -114,12 +113,12 @@ private struct MetricsPage {
 }
 
 @Suite(.ownThreads) struct MetricsTests {
-  private func page(_ backend: FakeBackend, _ shell: [Metric] = []) throws -> MetricsPage {
-    try MetricsPage(MetricsText.render(backend.status(), backend.readiness, shell: shell))
+  private func page(_ sample: Sample, _ shell: [Metric] = []) throws -> MetricsPage {
+    try MetricsPage(MetricsText.render(sample.status(), sample.readiness, shell: shell))
   }
 
   @Test func `everything that is promised is on the page`() throws {
-    let page = try page(FakeBackend())
+    let page = try page(Sample())
     let promised = [
       "unum_value", "unum_generation", "unum_sets_total", "unum_contested_writes", "unum_lost_writes_total",
       "unum_restored_writes_total",
@@ -133,7 +132,7 @@ private struct MetricsPage {
   }
 
   @Test func `names follow the conventions`() throws {
-    let page = try page(FakeBackend(), RequestCounts().metrics)
+    let page = try page(Sample(), RequestCounts().metrics(watchers: 0, of: 1))
     for (name, type) in page.types {
       #expect(name.hasPrefix("unum_"))
       #expect(name.hasSuffix("_total") == (type == "counter"), "\(name)")
@@ -143,17 +142,15 @@ private struct MetricsPage {
   }
 
   @Test func `values are those of the node`() throws {
-    let backend = FakeBackend()
-    backend.state.withLockedValue { state in
-      state.stamp = Stamp(generation: 9, value: -7)
-      state.members = [
-        FakeBackend.member("a", 1, isSelf: true), FakeBackend.member("b", 2), FakeBackend.member("c", 3),
-        FakeBackend.member("d", 4, status: .dead),
+    var sample = Sample()
+      sample.stamp = Stamp(generation: 9, value: -7)
+      sample.members = [
+        Sample.member("a", 1, isSelf: true), Sample.member("b", 2), Sample.member("c", 3),
+        Sample.member("d", 4, status: .dead),
       ]
-      state.readiness = .starting
-      state.addressProblem = .unreachable
-    }
-    let page = try page(backend)
+      sample.readiness = .starting
+      sample.addressProblem = .unreachable
+    let page = try page(sample)
     #expect(page.value("unum_value") == -7)
     #expect(page.value("unum_generation") == 9)
     #expect(page.value("unum_members", ["status": "alive"]) == 3)
@@ -164,15 +161,15 @@ private struct MetricsPage {
     #expect(page.value("unum_local_health") == 2)
     #expect(page.value("unum_ready") == 0)
     #expect(page.value("unum_advertised_address_refused") == 1)
-    #expect(try self.page(FakeBackend()).value("unum_advertised_address_refused") == 0)
+    #expect(try self.page(Sample()).value("unum_advertised_address_refused") == 0)
     #expect(page.value("unum_datagrams_total", ["kind": "ping", "direction": "sent"]) == 0)
     #expect(page.value("unum_refused_total", ["reason": "not_member"]) == 0)
   }
 
   @Test func `the largest integers are written out`() throws {
-    let backend = FakeBackend()
-    backend.state.withLockedValue { $0.stamp = Stamp(generation: .max, value: .min) }
-    let text = MetricsText.render(backend.status(), backend.readiness, shell: [])
+    var sample = Sample()
+    sample.stamp = Stamp(generation: .max, value: .min)
+    let text = MetricsText.render(sample.status(), sample.readiness, shell: [])
     #expect(text.contains("\nunum_value -9223372036854775808\n"))
     #expect(text.contains("\nunum_generation 18446744073709551615\n"))
   }
@@ -183,7 +180,7 @@ private struct MetricsPage {
       Metric(name: name, help: "One\\two\nthree.", labels: [("host", label)], value: value)
     }
     let page = try page(
-      FakeBackend(),
+      Sample(),
       [metric("unum_a_total", hostile, 1), metric("unum_b_total", "x", 2.5), metric("unum_a_total", "", 3)])
     #expect(page.value("unum_a_total", ["host": hostile]) == 1)
     #expect(page.value("unum_a_total", ["host": ""]) == 3)
@@ -194,34 +191,10 @@ private struct MetricsPage {
   @Test func `numbers that are not finite are written as Prometheus writes them`() throws {
     let values: [Double] = [.infinity, -.infinity, 1e300, 0.1]
     let page = try page(
-      FakeBackend(),
+      Sample(),
       values.enumerated().map {
         Metric(name: "unum_x", help: "X.", labels: [("i", "\($0)")], isCounter: false, value: $1)
       })
     for (index, value) in values.enumerated() { #expect(page.value("unum_x", ["i": "\(index)"]) == value) }
-  }
-
-  @Test func `requests are counted on the page itself`() throws {
-    let counts = RequestCounts()
-    let connection = try TestConnection(FakeBackend(), counts: counts)
-    _ = try connection.exchange(request("GET /get") + request("GET /set/x"))
-    let text = try connection.exchange(request("GET /metrics"))
-    #expect(text.contains("Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n"))
-    let page = try MetricsPage(body(text))
-    #expect(page.value("unum_http_requests_total", ["route": "get", "status": "200"]) == 1)
-    #expect(page.value("unum_http_requests_total", ["route": "set", "status": "400"]) == 1)
-    #expect(page.value("unum_http_connections") == 1)
-  }
-
-  @Test func `every pair of route and status has a counter of its own`() {
-    let counts = RequestCounts()
-    for (index, (route, status)) in pairs.enumerated() {
-      for _ in 0...index { counts.count(route, status) }
-    }
-    for (index, (route, status)) in pairs.enumerated() { #expect(counts.answers(route, status) == UInt64(index + 1)) }
-  }
-
-  private var pairs: [(Route, HTTPStatus)] {
-    Route.allCases.flatMap { route in HTTPStatus.allCases.map { (route, $0) } }
   }
 }

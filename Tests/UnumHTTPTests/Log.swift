@@ -1,0 +1,1 @@
+../UnumTests/Log.swift

@@ -1,0 +1,85 @@
+// What people and programs see: the list of members, as a table and as JSON.
+
+import Foundation
+import Testing
+import Unum
+
+@testable import UnumHTTP
+@testable import Unum
+
+@Suite(.ownThreads) struct MembersTextTests {
+  @Test func `the list of members is JSON with exact integers`() throws {
+    var sample = Sample()
+      sample.stamp = Stamp(generation: 3, value: .min)
+      sample.members = [Sample.member("a\"\n", 1, isSelf: true), Sample.member("b", 2, status: .suspect)]
+      sample.members[1].stamp = nil
+      sample.members[1].httpPort = 0
+      sample.members[1].roundTrip = nil
+      sample.members[1].lastHeard = nil
+      sample.losses = [
+        LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
+      ]
+    let text = JSON.text(JSON.Members(sample.status()))
+    #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
+    let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
+    let members = try #require(json["members"] as? [[String: Any]])
+    #expect(members.map { $0["name"] as? String } == ["a\"\n", "b"])
+    #expect(members.map { $0["status"] as? String } == ["alive", "suspect"])
+    #expect(members.map { $0["address"] as? String } == ["10.0.0.1:7946", "10.0.0.2:7946"])
+    #expect(members.map { $0["self"] as? Bool } == [true, false])
+    #expect(members[0]["rtt_ms"] as? Double == 1.204)
+    #expect(members[0]["last_heard_ms"] as? Double == 250)
+    #expect(members[0]["generation"] as? Int == 3)
+    #expect(members[0]["http_port"] as? Int == 8080 && members[1]["http_port"] is NSNull)
+    #expect(members[1]["generation"] is NSNull && members[1]["rtt_ms"] is NSNull)
+    #expect((json["convergence"] as? [String: Int]) == ["current": 1, "behind": 0, "unheard": 0])
+    #expect((json["recent_losses"] as? [[String: Any]])?.count == 1)
+  }
+
+  @Test func `the table of members is aligned and ends with what is known of their copies`() {
+    var sample = Sample()
+      sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
+      sample.losses = [
+        LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
+      ]
+      sample.unknownWrites = 2
+      sample.contestedWrites = 3
+    let lines = MembersText.text(sample.status()).split(separator: "\n", omittingEmptySubsequences: false)
+    #expect(
+      lines[..<3] == [
+        "NAME         ADDRESS          HTTP  STATUS  INCARNATION       GENERATION  VALUE  RTT       COPY",
+        "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   1795219200000000  3           -5     1.204 ms  this node",
+        "longer-name  10.0.0.200:7946  8080  alive   1795219200000000  3           -5     1.204 ms  current",
+      ])
+    #expect(lines[4].hasPrefix("Value 42, generation 0: 1 of 1 other is current."))
+    #expect(
+      lines[5...] == [
+        "Of 7 writes to this node, 1 is lost, and 5 more may be; the last:",
+        "  2 (generation 1) to 3 (generation 1)",
+        "",
+      ])
+  }
+
+  /// The last two have letters of Hangul that look like spaces, and a quote with an invisible mark behind it.
+  @Test(arguments: [
+    ("a  10.0.0.1:7946  8080  alive", "\"a  10.0.0.1:7946  8080  alive\""), ("", "\"\""), ("a\"  b", "\"a\\\"  b\""),
+    ("größe-1", "größe-1"), ("a\u{3164}\u{3164}b", #""a\u{3164}\u{3164}b""#),
+    ("a\"\u{FE0F}  x", #""a\"\u{FE0F}  x""#),
+  ])
+  func `a name cannot forge a column of the table of members`(name: String, shown: String) {
+    var sample = Sample()
+    sample.members = [Sample.member(name, 2), Sample.member("b", 3)]
+    let lines = MembersText.text(sample.status()).split(separator: "\n")
+    #expect(lines[1].hasPrefix("\(shown)  "))
+    // Two spaces after the widest name, which may be the heading, the address begins in each line.
+    let width = max(4, shown.count) + 2
+    #expect(lines[0].dropFirst(width).hasPrefix("ADDRESS"))
+    #expect(lines[1].dropFirst(width).hasPrefix("10.0.0.2:7946"))
+    #expect(lines[2].dropFirst(width).hasPrefix("10.0.0.3:7946"))
+  }
+
+  @Test(arguments: [(0, "0.000"), (1, "0.001"), (1204, "1.204"), (60_000_000, "60000.000")])
+  func `milliseconds have three decimals`(microseconds: Int, text: String) {
+    #expect(Duration.microseconds(microseconds).inMilliseconds == text)
+  }
+}

@@ -1,0 +1,79 @@
+// The routes in somebody else's router. `Tests/System` has what they answer, as the program serves them.
+
+import HTTPTypes
+import Hummingbird
+import HummingbirdTesting
+import Logging
+import NIOCore
+import Testing
+import Unum
+
+@testable import UnumHTTP
+
+@Suite(.ownThreads, .timeLimit(.minutes(5))) struct MountedRoutesTests {
+  private let token = String(repeating: "w", count: 24)
+
+  /// Runs an application that has a node, its routes under `/unum`, and a route of its own.
+  private func run(
+    keys: ClusterKeys? = nil, _ configuration: UnumRoutes.Configuration = .init(), only: Set<Route> = Set(Route.allCases),
+    _ test: @Sendable (any TestClientProtocol, UnumNode) async throws -> Void
+  ) async throws {
+    var settings = UnumNode.Configuration(name: "n1", bind: "127.0.0.1:0")
+    (settings.keys, settings.traceMemory, settings.tuning.firstStampTimeout) = (keys, 1 << 20, .milliseconds(100))
+    let node = UnumNode(configuration: settings, logger: Log().logger)
+    let router = Router()
+    router.get("/hello") { _, _ in "hello \(node.current.value)" }
+    UnumRoutes(node: node, configuration: configuration).add(to: router.group("/unum"), only: only)
+    try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
+      try await node.waitUntilReady()
+      try await test(client, node)
+    }
+  }
+
+  @Test func `the routes work under a prefix, beside the application's own`() async throws {
+    try await run(only: [.get, .set, .trace]) { client, _ in
+      let written = try await client.execute(uri: "/unum/set/5", method: .post)
+      #expect(String(buffer: written.body) == "5" && written.headers[.eTag] == #""1.5""#)
+      #expect(written.headers[.unumState] == "ready" && written.headers[.unumCluster] == "unum")
+      #expect(String(buffer: try await client.execute(uri: "/hello", method: .get).body) == "hello 5")
+      #expect(try await client.execute(uri: "/unum/get?sen=1.5", method: .get).status == .badRequest)
+      #expect(try await client.execute(uri: "/unum/metrics", method: .get).status == .notFound, "it was left out")
+      #expect(try await client.execute(uri: "/unum/trace", method: .get).status == .forbidden, "the client's address is unknown")
+    }
+  }
+
+  @Test func `a long poll ends with a write inside the application`() async throws {
+    try await run { client, node in
+      async let poll = client.execute(uri: "/unum/get?after=0.42&wait=200s", method: .get)
+      while try await !String(buffer: client.execute(uri: "/unum/metrics", method: .get).body).contains("\nunum_http_watchers 1\n") {}
+      try await node.set(7)
+      #expect(String(buffer: try await poll.body) == "7")
+    }
+  }
+
+  /// The status of a notify to a node with these keys and rules.
+  private func status(_ keys: ClusterKeys?, _ rules: UnumRoutes.Configuration, _ fields: HTTPFields, is expected: Int) async throws {
+    try await run(keys: keys, rules) { client, node in
+      let answer = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: fields)
+      #expect(answer.status.code == expected && (node.current.value == -5) == (expected == 200), "\(fields)")
+    }
+  }
+
+  @Test func `a node with a key takes notifies from members, and from those with a token`() async throws {
+    let key = ClusterKeys.generate()
+    let keys = try ClusterKeys(text: key)
+    let signature = NotifySignatures(keys.ring, cluster: "unum").signature(of: Stamp(generation: 7, value: -5), .unknown, by: "n1")
+    let tokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
+    for rules in [UnumRoutes.Configuration(), tokens] {
+      try await status(keys, rules, [:], is: 401)
+      try await status(keys, rules, [.unumSignature: signature], is: 200)
+      try await status(keys, rules, [.unumSignature: String(signature.reversed())], is: 401)
+    }
+    try await status(keys, tokens, [.authorization: "Bearer \(token)"], is: 200)
+    try await status(nil, tokens, [.unumSignature: signature], is: 401)
+    var open = UnumRoutes.Configuration()
+    open.opensNotify = true
+    try await status(keys, open, [:], is: 200)
+    try await status(try ClusterKeys(text: key, mode: .prefer), UnumRoutes.Configuration(), [:], is: 200)
+  }
+}

@@ -1,0 +1,1 @@
+../UnumSimulationTests/OwnThreads.swift

@@ -1,0 +1,28 @@
+// A made-up state of a node, for tests of what is written about it.
+
+@testable import UnumCore
+
+struct Sample {
+  var stamp = Stamp.initial
+  var readiness = ReadinessState.ready(.first)
+  var members: [Member] = []
+  var losses: [LostWrite] = []
+  var contestedWrites = 0
+  var unknownWrites: UInt64 = 0
+  var addressProblem: RefusedAddress?
+
+  func status() -> StatusSnapshot {
+    StatusSnapshot(
+      stamp: stamp, readiness: .first, addressProblem: addressProblem, isLeaving: false, members: members,
+      convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7, contestedWrites: contestedWrites,
+      lostWrites: UInt64(losses.count), restoredWrites: 0, unknownWrites: unknownWrites, recentLosses: losses, clocksAhead: 0,
+      retractions: 0, localHealth: 2, counters: Counters())
+  }
+
+  static func member(_ name: String, _ last: UInt32, status: MemberStatus = .alive, isSelf: Bool = false) -> Member {
+    Member(
+      name: name, address: Address(ipv4: 0x0A00_0000 + last, port: 7946), httpPort: 8080, status: status,
+      incarnation: 1_795_219_200_000_000, stamp: Stamp(generation: 3, value: -5), lastHeard: .milliseconds(250),
+      roundTrip: .microseconds(1204), convergence: isSelf ? nil : .current, isSelf: isSelf)
+  }
+}

@@ -1,0 +1,343 @@
+// A node inside an application, on real sockets, as far as possible through what the library makes public.
+
+import Dispatch
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import ServiceLifecycle
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads, .timeLimit(.minutes(5))) struct NodeTests {
+  // MARK: The value
+
+  @Test func `a write on one node is read on the other`() async throws {
+    let log = Log()
+    let (one, two) = try await Support.pair(log: log)
+    var updates = two.node.updates.makeAsyncIterator()
+    #expect(await updates.next() == .initial)
+    let stamp = try await one.node.set(5)
+    #expect(stamp == Stamp(generation: 1, value: 5) && one.node.current == stamp)
+    #expect(await updates.next() == stamp)
+    #expect(two.node.current == stamp)
+    try await Support.eventually("the reader is told who") { log.contains("info NewVal: 5 Gen: 1 Notifier: n1") }
+    try await two.stop()
+    #expect(await updates.next() == nil, "the updates end with the node")
+    try await one.stop()
+  }
+
+  @Test func `a slow reader gets the newest value once, and each reader has its own place`() async throws {
+    let one = try await Support.start()
+    var (slow, other) = (one.node.updates.makeAsyncIterator(), one.node.updates.makeAsyncIterator())
+    #expect(await slow.next() == .initial)
+    for value in 1...100 as ClosedRange<Int64> { try await one.node.set(value) }
+    #expect(await slow.next()?.value == 100)
+    #expect(await other.next()?.value == 100)
+    // This wakes the readers, and is no news.
+    try await one.node.merge(one.node.current, .unknown, from: "x")
+    try await one.stop()
+    #expect(await slow.next() == nil)
+  }
+
+  @Test func `a reader that is cancelled ends, and the node goes on`() async throws {
+    let one = try await Support.start()
+    let reading = Task { for await _ in one.node.updates {} }
+    reading.cancel()
+    await reading.value
+    #expect(try await one.node.set(1).value == 1)
+    try await one.stop()
+  }
+
+  @Test func `many writers each get a generation of their own`() async throws {
+    let one = try await Support.start()
+    let generations = try await withThrowingTaskGroup(of: UInt64.self) { tasks in
+      for value in 1...400 as ClosedRange<Int64> { tasks.addTask { try await one.node.set(value).generation } }
+      return try await tasks.reduce(into: []) { $0.append($1) }
+    }
+    #expect(generations.sorted() == Array(1...400))
+    #expect(one.node.current.generation == 400)
+    try await one.stop()
+  }
+
+  @Test func `whoever has merged a stamp reads it, even if two bring it at once`() async throws {
+    let one = try await Support.start()
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      for _ in 0..<4 {
+        tasks.addTask {
+          for generation in 1...5_000 as ClosedRange<UInt64> {
+            try await one.node.merge(Stamp(generation: generation, value: 1))
+            try #require(one.node.current.generation >= generation)
+          }
+        }
+      }
+      try await tasks.waitForAll()
+    }
+    let error = await #expect(throws: WriteError.self) { try await one.node.merge(Stamp(generation: .max, value: 1)) }
+    guard case .aboveCeiling = error else { throw try #require(error) }
+    try await one.stop()
+  }
+
+  @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
+    let (one, two) = try await Support.pair { $0.size = 3 }
+    let receipt = try await one.node.set(5, waitFor: .majority, timeout: .seconds(60))
+    #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3) && two.node.current == receipt.stamp)
+    let error = await #expect(throws: WriteError.self) { try await one.node.set(6, waitFor: .count(3), timeout: .milliseconds(50)) }
+    guard case .tooFewCopies(let short) = error else { throw try #require(error) }
+    #expect(short.needed == 3 && one.node.current == short.stamp && short.stamp.value == 6)
+    try await two.stop()
+    try await one.stop()
+  }
+
+  @Test func `a concurrent write, or a cancellation, ends the wait for copies`() async throws {
+    let one = try await Support.start()
+    let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
+    try await Support.eventually("it is written") { one.node.current.value == 5 }
+    try await one.node.merge(Stamp(generation: 1, value: 9))
+    guard case .failure(WriteError.overwritten) = await replaced.result else { throw CancellationError() }
+    let cancelled = Task { try await one.node.set(7, waitFor: .count(2), timeout: .seconds(3600)) }
+    try await Support.eventually("it is written") { one.node.current.value == 7 }
+    cancelled.cancel()
+    guard case .failure(WriteError.tooFewCopies) = await cancelled.result else { throw CancellationError() }
+    try await one.stop()
+  }
+
+  @Test func `without a size there is no majority, and nothing is written`() async throws {
+    let one = try await Support.start()
+    await #expect(throws: WriteError.noSize) { try await one.node.set(5, waitFor: .majority) }
+    #expect(one.node.current == .initial)
+    try await one.stop()
+  }
+
+  // MARK: Members
+
+  /// On a machine that is busy for seconds, a node may find the other one dead before either can say anything. That
+  /// says nothing about goodbyes, so another pair tries.
+  @Test func `the events begin with the members, and tell of one that leaves`() async throws {
+    for attempt in 1... {
+      let (one, two) = try await Support.pair()
+      var events = one.node.memberEvents.makeAsyncIterator()
+      let first = [await events.next(), await events.next()].compactMap { if case .changed(let member) = $0 { member.name } else { nil } }
+      #expect(first.sorted() == ["n1", "n2"])
+      try await two.stop()
+      var status: MemberStatus?
+      while status != .left, status != .dead, let event = await events.next() {
+        if case .changed(let member) = event, member.name == "n2" { status = member.status }
+      }
+      try await Support.eventually("it knows that it is cut off") { one.node.state == .alone || status == .left }
+      try await one.stop()
+      guard status == .dead, attempt < 4 else { return #expect(status == .left) }
+    }
+  }
+
+  @Test func `only a new status, name or incarnation is an event, and so is a member that is gone`() async throws {
+    let one = try await Support.start()
+    let member = try #require(one.node.members.first)
+    var (busier, restarted, suspect) = (member, member, member)
+    (busier.roundTrip, busier.stamp) = (.seconds(1), Stamp(generation: 1, value: 1))
+    restarted.incarnation += 1
+    suspect.status = .suspect
+    #expect(MemberEvent.between([member], and: [busier]) == [])
+    for other in [restarted, suspect] { #expect(MemberEvent.between([member], and: [other]) == [.changed(other)]) }
+    #expect(MemberEvent.between([member], and: []) == [.forgotten(member.address)])
+    try await one.stop()
+  }
+
+  // MARK: Start and stop
+
+  @Test func `a node does nothing until it runs, and a write that comes just before waits for that`() async throws {
+    let log = Log()
+    let node = UnumNode(configuration: Support.configuration("n 1"), logger: log.logger)
+    #expect(node.state == .starting && node.members == [] && node.address == nil && log.all == [])
+    async let early = node.set(5)
+    let group = ServiceGroup(services: [node], logger: Logger(label: "services"))
+    async let running: Void = group.run()
+    try await node.waitUntilReady()
+    #expect(try await early.value == 5)
+    let address = try #require(node.address)
+    #expect(log.contains("info Unum \(UnumNode.version): \"n 1\" at \(address) (the bound address), UDP \(address), no HTTP, cluster unum, no seeds"))
+    await group.triggerGracefulShutdown()
+    try await running
+    #expect(node.state == .leaving && log.all.last == "info Stopped")
+    await #expect(throws: WriteError.notReady(reason: "leaving the cluster")) { try await node.set(6) }
+    await #expect(throws: UnumNode.Stopped.self) { try await node.waitUntilReady() }
+    await #expect(throws: StartError.self) { try await node.run() }
+    try await expectFree(address)
+  }
+
+  /// The port can be bound again, though another test may have taken it for a while.
+  private func expectFree(_ address: Address) async throws {
+    try await Support.eventually("the port is free again") {
+      guard let again = try? await Datagrams.bind(to: address, loop: Support.group.next()) else { return false }
+      await again.close()
+      return true
+    }
+  }
+
+  @Test func `a node without a majority is not ready, and says why`() async throws {
+    let one = try await Support.start { ($0.size, $0.tuning.joinTimeout) = (3, .milliseconds(100)) }
+    for await state in one.node.states where state != .starting {
+      guard case .unready(let reason) = state else { throw CancellationError() }
+      #expect(reason.contains("has met 1 of the 2 nodes"))
+      await #expect(throws: WriteError.notReady(reason: reason)) { try await one.node.set(1) }
+      break
+    }
+    let waiting = Task { try await one.node.waitUntilReady() }
+    waiting.cancel()
+    await #expect(throws: CancellationError.self) { try await waiting.value }
+    let two = try await Support.start("n2", joining: one) { $0.size = 3 }
+    try await one.node.waitUntilReady()
+    try await two.stop()
+    try await one.stop()
+  }
+
+  @Test func `a port in use is an error for whoever runs the node or waits for it, and names no option`() async throws {
+    let first = try await Support.start()
+    let error = await #expect(throws: StartError.self) { try await Support.start { $0.bind = "\(first.address)" } }
+    #expect(error?.cause == .portInUse && error?.settings == [.bind])
+    #expect(error?.description == "UDP address \(first.address) is in use by another process; stop it or choose another with the setting bind")
+    try await first.stop()
+  }
+
+  @Test func `a wrong setting is named before anything is opened`() async throws {
+    let cases: [(StartError.Setting, (inout UnumNode.Configuration) -> Void)] = [
+      (.bind, { $0.bind = "localhost" }), (.advertise, { $0.advertise = "0.0.0.0" }), (.seeds, { $0.seeds = ["a b"] }),
+      (.notifyPeers, { $0.notifyPeers = ["a:0"] }), (.name, { $0.name = "" }), (.cluster, { $0.cluster = "a\nb" }),
+      (.size, { $0.size = 0 }), (.dataDirectory, { $0.dataDirectory = "" }),
+    ]
+    for (setting, change) in cases {
+      let error = await #expect(throws: StartError.self) { try await Support.start("n1", change) }
+      #expect(error?.cause == .configuration && error?.settings == [setting])
+    }
+  }
+
+  @Test func `a host name is cut between characters, and never refused`() {
+    #expect(AgentConfiguration.cut("x" + String(repeating: "é", count: 40)) == "x" + String(repeating: "é", count: 31))
+    #expect(AgentConfiguration.cut("") == "unnamed")
+    #expect(AgentConfiguration.cut("a\nb") == "ab")
+  }
+
+  @Test func `a node whose loop hangs gives no sign of life`() async throws {
+    let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    let one = try await Support.start(on: loops)
+    try await one.node.checkLiveness()
+    let (isFree, end) = (NIOLockedValueBox(false), DispatchSemaphore(value: 0))
+    loops.next().execute { end.wait() }
+    async let wasFree = { () async throws -> Bool in
+      try await one.node.checkLiveness()
+      return isFree.withLockedValue { $0 }
+    }()
+    // Time enough for a check that does not need the hanging loop.
+    for _ in 0..<1000 { try await Support.group.next().submit {}.get() }
+    isFree.withLockedValue { $0 = true }
+    end.signal()
+    #expect(try await wasFree)
+    try await one.stop()
+    try await loops.shutdownGracefully()
+  }
+
+  // MARK: Keys
+
+  @Test func `keys can be replaced, and keys that open a node are a warning`() async throws {
+    let (log, key) = (Log(), ClusterKeys.generate())
+    let keys = try ClusterKeys(text: key)
+    let (one, two) = try await Support.pair(log: log) { $0.keys = keys }
+    #expect(two.node.replaceKeys(with: try ClusterKeys(text: key + "\n" + ClusterKeys.generate())))
+    #expect(log.contains("1 more key is accepted") && !log.contains("warning The new keys open"))
+    #expect(two.node.replaceKeys(with: try ClusterKeys(text: key, mode: .prefer)))
+    #expect(log.contains("warning The new keys open"))
+    try await two.stop()
+    try await one.stop()
+    let plain = try await Support.start()
+    #expect(!plain.node.replaceKeys(with: keys))
+    try await plain.stop()
+  }
+
+  // MARK: Sockets
+
+  @Test func `what strangers send is counted, and summed up in the log`() async throws {
+    let log = Log()
+    let one = try await Support.start(log: log) { $0.reportInterval = .milliseconds(200) }
+    try await Support.send([], to: one.address)
+    try await Support.send(Array("hello".utf8), to: one.address)
+    try await Support.send([UInt8](repeating: 0, count: Wire.maximumSize + 1), to: one.address)
+    try await Support.send([UInt8](repeating: 0, count: 5000), to: one.address)
+    try await Support.eventually("each is refused") {
+      let counters = try #require(one.node.status()).counters
+      return counters.dropped(.oversized) == 2 && DropReason.allCases.map(counters.dropped).reduce(0, +) == 4
+    }
+    // Each line counts what came since the one before it.
+    let told = {
+      log.all.filter { $0.hasPrefix("notice Dropped in the last 0.2 s: ") }
+        .flatMap { $0.matches(of: /(\d+) [a-z]{2,}/) }.reduce(0) { $0 + (Int($1.output.1) ?? 0) }
+    }
+    try await Support.eventually("the log tells of all") { told() >= 4 }
+    try await Support.send(Array("hello".utf8), to: one.address)
+    try await Support.eventually("and of the next one") { told() >= 5 }
+    #expect(told() == 5, "of none twice")
+    #expect(one.node.current == .initial)
+    try await one.stop()
+  }
+
+  @Test func `the ticker posts to extra peers`() async throws {
+    let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+    let one = try await Support.start { ($0.notifyPeers, $0.tuning.notifyInterval) = (["\(server.address)"], .milliseconds(50)) }
+    try await Support.eventually("two posts come") { server.requests.all.count >= 2 }
+    #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))
+    try await Support.eventually("they are counted") {
+      one.node.metrics.contains { $0.name == "unum_notifies_sent_total" && $0.labels.first?.1 == "delivered" && $0.value >= 1 }
+    }
+    try await one.stop()
+    try await server.close()
+  }
+
+  @Test func `members learn the port of an application's own server`() async throws {
+    let one = try await Support.start { $0.httpPort = 9 }
+    let two = try await Support.start("n2", joining: one)
+    try await Support.eventually("they know each other") { two.node.members.count == 2 }
+    #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": 9, "n2": 0])
+    try await two.stop()
+    try await one.stop()
+  }
+
+  @Test func `a node that loses its socket stays a member`() async throws {
+    let (one, two) = try await Support.pair()
+    try await one.node.agent?.datagrams.currentChannel()?.close()
+    try await Support.eventually("it is bound anew, and says so") {
+      one.node.metrics.contains { $0.name == "unum_datagram_rebinds_total" && $0.value == 1 }
+    }
+    try await one.node.set(9)
+    try await Support.eventually("it is heard again") { two.node.current.value == 9 }
+    try await two.node.set(10)
+    try await Support.eventually("and hears") { one.node.current.value == 10 }
+    try await two.stop()
+    try await one.stop()
+  }
+
+  // MARK: Traces
+
+  private func lines(of node: UnumNode, about: String? = nil) throws -> [String] {
+    let trace = try node.trace(last: .seconds(600), about: about)
+    #expect(throws: Trace.Refusal.busy) { try node.trace(last: .seconds(1), about: nil) }
+    let lines = sequence(state: trace) { $0.nextLines() }.joined().map { "\($0.mark) \($0.text)" }
+    #expect(trace.finish().isExact)
+    return lines
+  }
+
+  @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
+    let (one, two) = try await Support.pair { $0.traceMemory = 1 << 20 }
+    try await one.node.set(5, waitFor: .all, timeout: .seconds(60))
+    let all = try lines(of: one.node)
+    #expect(all.contains { $0.hasPrefix("<< request ") && $0.hasSuffix(": set 5") }, "\(all)")
+    #expect(all.contains { $0.hasPrefix(">> ") && $0.contains("holds 5 of generation 1") }, "\(all)")
+    #expect(all.contains { $0.contains("Member: n2") }, "\(all)")
+    let about = try lines(of: one.node, about: "n2")
+    #expect(!about.isEmpty && about.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
+    #expect(try lines(of: one.node, about: "n").isEmpty, "a part of a name is none")
+    #expect(one.node.metrics.filter { $0.name == "unum_replays_total" }.map(\.value) == [3, 0])
+    try await two.stop()
+    try await one.stop()
+  }
+}
