@@ -111,14 +111,19 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "UnumHTTPTests",
-      dependencies: ["Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio, nioPosix],
+      dependencies: [
+        "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio, nioPosix,
+      ],
       swiftSettings: strict),
     .testTarget(
       name: "UnumClientTests", dependencies: ["UnumClient", "UnumCore", httpClient, locks, nio, nioPosix],
       swiftSettings: strict),
     .testTarget(
       name: "UnumCLITests",
-      dependencies: ["Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio, nioPosix, system],
+      dependencies: [
+        "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio, nioPosix,
+        system,
+      ],
       swiftSettings: strict),
     .testTarget(
       name: "FuzzTests", dependencies: fuzzed, path: "Tests/Fuzz",

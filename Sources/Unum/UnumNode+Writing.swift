@@ -51,7 +51,8 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
     case .overwritten: self = .overwritten(receipt)
     case .unknown:
       self = .unknown(
-        reason: "The value \(receipt.stamp.value) was written here, as generation \(receipt.stamp.generation), but this node "
+        reason:
+          "The value \(receipt.stamp.value) was written here, as generation \(receipt.stamp.generation), but this node "
           + "cannot tell whether the present value was written on top of it")
     }
   }
@@ -80,7 +81,9 @@ extension UnumNode {
   /// - Returns: who holds it, and how long that took.
   /// - Throws: a ``WriteError``. Three of its cases mean that the value was written all the same.
   @discardableResult
-  public func set(_ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)) async throws(WriteError) -> Receipt {
+  public func set(_ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)) async throws(WriteError)
+    -> Receipt
+  {
     let receipt = try await set(value, waitFor: goal, timeout: timeout, until: Withdrawal())
     if let error = WriteError(receipt) { throw error }
     return receipt
@@ -150,7 +153,8 @@ extension Answer {
     case .overloaded: .failure(.overloaded)
     case .notReady(let state): .failure(.notReady(reason: state.inWords))
     case .notStored(let reason):
-      .failure(.unknown(reason: "This write waited for the disk in vain (\(reason)), and may still appear after a restart"))
+      .failure(
+        .unknown(reason: "This write waited for the disk in vain (\(reason)), and may still appear after a restart"))
     }
   }
 }

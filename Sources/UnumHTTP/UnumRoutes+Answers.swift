@@ -34,8 +34,12 @@ extension UnumRoutes {
 
   private func readiness(_ format: Format) throws(Refusal) -> Reply {
     let state = node.readiness
-    if state.isReady { return Reply(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords)) }
-    throw Refusal(.serviceUnavailable, "not_ready", format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords).")
+    if state.isReady {
+      return Reply(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords))
+    }
+    throw Refusal(
+      .serviceUnavailable, "not_ready", format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords)."
+    )
   }
 
   /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
@@ -45,14 +49,16 @@ extension UnumRoutes {
     guard let seen = try call.stamp("seen"), seen > node.current, call.request.method != .head else { return }
     let lacks = "This node does not hold generation \(seen.generation) yet"
     guard !rights(of: call).isDisjoint(with: [.notify, .write]) else {
-      throw .notNow("behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
+      throw .notNow(
+        "behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
     }
     do {
       try await node.merge(seen)
     } catch .aboveCeiling(let ceiling) {
       // If members hold it, this node will have it in a moment.
       throw .notNow(
-        "above_ceiling", "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
+        "above_ceiling",
+        "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
     } catch {
       throw Refusal(error)
     }
@@ -78,12 +84,16 @@ extension UnumRoutes {
     try await mergeSeen(call)
     let tags = call.request.headers[.ifNoneMatch]
     if let after { return try await poll(call, after: after, for: wait ?? .zero) }
-    if let known = tags.flatMap({ Stamp(text: $0) }), let time = call.request.headers[.prefer].flatMap(WaitTime.preferred) {
+    if let known = tags.flatMap({ Stamp(text: $0) }),
+      let time = call.request.headers[.prefer].flatMap(WaitTime.preferred)
+    {
       return try await poll(call, after: known, for: time)
     }
     let stamp = node.current
     // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
-    let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains { $0 == "*" || Stamp(text: String($0)) == stamp }
+    let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
+      $0 == "*" || Stamp(text: String($0)) == stamp
+    }
     return isKnown == true ? value(stamp, call.format).emptied(.notModified) : value(stamp, call.format)
   }
 
@@ -125,7 +135,8 @@ extension UnumRoutes {
   /// from loopback for everybody, and usually says so.
   private func trace(_ call: Call) throws(Refusal) -> Reply {
     let isForwarded = call.request.headers.contains { field in
-      ["forwarded", "via", "x-real-ip"].contains(field.name.canonicalName) || field.name.canonicalName.hasPrefix("x-forwarded-")
+      ["forwarded", "via", "x-real-ip"].contains(field.name.canonicalName)
+        || field.name.canonicalName.hasPrefix("x-forwarded-")
     }
     guard configuration.showsTraces || call.client.address?.isLoopback == true && !isForwarded else {
       throw Refusal(
@@ -140,8 +151,11 @@ extension UnumRoutes {
       return TraceText.reply(try node.trace(last: last, about: call["about"]), call.format)
     } catch {
       switch error {
-      case .busy: throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
-      case .off: throw Refusal(.serviceUnavailable, "off", "This node records nothing: it runs with --trace-memory 0 (TRACE_MEMORY).")
+      case .busy:
+        throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
+      case .off:
+        throw Refusal(
+          .serviceUnavailable, "off", "This node records nothing: it runs with --trace-memory 0 (TRACE_MEMORY).")
       }
     }
   }
@@ -165,7 +179,8 @@ extension UnumRoutes {
     }
     return await seat.wait {
       do throws(WriteError) {
-        return receipt(try await node.set(value, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal), call.format)
+        return receipt(
+          try await node.set(value, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal), call.format)
       } catch {
         return written(.failure(error), call.format)
       }

@@ -1,9 +1,9 @@
 // The HTTP interface as Hummingbird routes: who may ask what, and what every answer has. `UnumRoutes+Answers` has the
 // answer of each route.
 
-import Logging
 import HTTPTypes
 public import Hummingbird
+import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 public import Unum
@@ -88,7 +88,8 @@ public final class UnumRoutes: Sendable {
     let opened = new.rights().subtracting(old.rights())
     guard !opened.isEmpty else { return }
     node.logger.warning(
-      "The new tokens open this node: anybody may \(opened.contains(.write) ? "write" : "read") now, which needed a token before")
+      "The new tokens open this node: anybody may \(opened.contains(.write) ? "write" : "read") now, which needed a token before"
+    )
   }
 
   private static func client(of context: some RequestContext) -> Client {
@@ -116,7 +117,9 @@ public final class UnumRoutes: Sendable {
     let (method, methods) = (call.request.method, call.route.methods(hasArguments: !call.arguments.isEmpty))
     let allowed = methods.map(\.rawValue).joined(separator: ", ")
     guard methods.contains(method) else {
-      var refusal = Refusal(.methodNotAllowed, "method_not_allowed", "\(method) is not a method of \(call.route.path); it takes \(allowed).")
+      var refusal = Refusal(
+        .methodNotAllowed, "method_not_allowed", "\(method) is not a method of \(call.route.path); it takes \(allowed)."
+      )
       if call.route == .set, method == .get { refusal.sentence = Call.noValue.sentence }
       refusal.fields = [(.allow, allowed)]
       throw refusal

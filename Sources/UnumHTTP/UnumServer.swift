@@ -95,20 +95,25 @@ public final class UnumServer: Service {
   }
 
   private func serve(at address: Address) async throws {
-    let table = try await loop.submit { [self] in NIOLoopBound(ConnectionTable(routes: routes, limits: limits), eventLoop: loop) }.get()
+    let table = try await loop.submit { [self] in
+      NIOLoopBound(ConnectionTable(routes: routes, limits: limits), eventLoop: loop)
+    }.get()
     let sweeps = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in table.value.sweep() }
     defer { sweeps.cancel() }
     // The node says what matters; the libraries would add how they work.
     var quiet = node.logger
     quiet.logLevel = max(quiet.logLevel, .error)
     let server = GuardedChannel(routes: routes, table: table).server(
-      configuration: ServerConfiguration(address: .hostname(address.host, port: Int(address.port)), backlog: limits.connections),
+      configuration: ServerConfiguration(
+        address: .hostname(address.host, port: Int(address.port)), backlog: limits.connections),
       onServerRunning: { [self] listener in await begin(listener, table) }, eventLoopGroup: loop, logger: quiet)
     let drain = Drain(node: node, time: configuration.drainTime) { [loop] in
       loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
     }
     // A group stops its services from last to first. Without names, it would describe them by reflection.
-    let services = [(server, "http"), (drain, "drain")].map { ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: $1) }
+    let services = [(server, "http"), (drain, "drain")].map {
+      ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: $1)
+    }
     do {
       try await ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: quiet)).run()
     } catch is CancellationError {

@@ -1,8 +1,8 @@
 // The program from outside: what it prints, where, and the status with which it ends.
 
-import Unum
 import Foundation
 import Testing
+import Unum
 
 @testable import UnumCLI
 

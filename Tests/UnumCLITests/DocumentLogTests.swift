@@ -1,8 +1,8 @@
 // The table of log lines: a node writes each line in it word for word, and no line is missing.
 
+import Logging
 import NIOCore
 import SystemPackage
-import Logging
 import Testing
 import Unum
 import UnumCore
@@ -121,7 +121,9 @@ import UnumCore
   /// One failure of each kind, with the addresses of the table.
   private static let failures: [StartError] = [
     .binding(.bind, to: Address(ipv4: 0, port: 7946), IOError(errnoCode: Errno.addressInUse.rawValue, reason: "")),
-    .binding(.http, to: Address(ipv4: 0xCB00_7109, port: 8080), IOError(errnoCode: Errno.addressNotAvailable.rawValue, reason: "")),
+    .binding(
+      .http, to: Address(ipv4: 0xCB00_7109, port: 8080),
+      IOError(errnoCode: Errno.addressNotAvailable.rawValue, reason: "")),
     .cannotSend(Address(ipv4: 0, port: 7946)),
     .notReachable(Address(ipv4: 0xE000_0001, port: 7946)),
     .otherFamily(

@@ -1,7 +1,7 @@
-import SystemPackage
 import Logging
 import NIOCore
 import NIOPosix
+import SystemPackage
 import Testing
 import Unum
 

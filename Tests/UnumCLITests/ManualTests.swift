@@ -1,8 +1,8 @@
 // The manual page says what the program's help says: every command and every option, in the same words.
 
-import Unum
 import Foundation
 import Testing
+import Unum
 
 @testable import UnumCLI
 

@@ -1,10 +1,10 @@
 // All options as a table: what is given, and what results.
 
-import UnumHTTP
 import Logging
 import Testing
 import Unum
 import UnumCore
+import UnumHTTP
 
 @testable import UnumCLI
 
@@ -14,7 +14,9 @@ private func configuration(
   try resolve(flags: flags, environment: environment)
 }
 
-private func agent(_ flags: [Setting: String]) throws -> AgentConfiguration { try AgentConfiguration(configuration(flags).node) }
+private func agent(_ flags: [Setting: String]) throws -> AgentConfiguration {
+  try AgentConfiguration(configuration(flags).node)
+}
 
 /// A configuration as text, to compare all of it at once.
 private func words(_ configuration: ServeConfiguration) -> String { "\(configuration)" }

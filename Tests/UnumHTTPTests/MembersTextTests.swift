@@ -4,21 +4,21 @@ import Foundation
 import Testing
 import Unum
 
-@testable import UnumHTTP
 @testable import Unum
+@testable import UnumHTTP
 
 @Suite(.ownThreads) struct MembersTextTests {
   @Test func `the list of members is JSON with exact integers`() throws {
     var sample = Sample()
-      sample.stamp = Stamp(generation: 3, value: .min)
-      sample.members = [Sample.member("a\"\n", 1, isSelf: true), Sample.member("b", 2, status: .suspect)]
-      sample.members[1].stamp = nil
-      sample.members[1].httpPort = 0
-      sample.members[1].roundTrip = nil
-      sample.members[1].lastHeard = nil
-      sample.losses = [
-        LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
-      ]
+    sample.stamp = Stamp(generation: 3, value: .min)
+    sample.members = [Sample.member("a\"\n", 1, isSelf: true), Sample.member("b", 2, status: .suspect)]
+    sample.members[1].stamp = nil
+    sample.members[1].httpPort = 0
+    sample.members[1].roundTrip = nil
+    sample.members[1].lastHeard = nil
+    sample.losses = [
+      LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
+    ]
     let text = JSON.text(JSON.Members(sample.status()))
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
     let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
@@ -38,12 +38,12 @@ import Unum
 
   @Test func `the table of members is aligned and ends with what is known of their copies`() {
     var sample = Sample()
-      sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
-      sample.losses = [
-        LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
-      ]
-      sample.unknownWrites = 2
-      sample.contestedWrites = 3
+    sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
+    sample.losses = [
+      LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
+    ]
+    sample.unknownWrites = 2
+    sample.contestedWrites = 3
     let lines = MembersText.text(sample.status()).split(separator: "\n", omittingEmptySubsequences: false)
     #expect(
       lines[..<3] == [

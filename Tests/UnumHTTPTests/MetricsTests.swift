@@ -143,13 +143,13 @@ private struct MetricsPage {
 
   @Test func `values are those of the node`() throws {
     var sample = Sample()
-      sample.stamp = Stamp(generation: 9, value: -7)
-      sample.members = [
-        Sample.member("a", 1, isSelf: true), Sample.member("b", 2), Sample.member("c", 3),
-        Sample.member("d", 4, status: .dead),
-      ]
-      sample.readiness = .starting
-      sample.addressProblem = .unreachable
+    sample.stamp = Stamp(generation: 9, value: -7)
+    sample.members = [
+      Sample.member("a", 1, isSelf: true), Sample.member("b", 2), Sample.member("c", 3),
+      Sample.member("d", 4, status: .dead),
+    ]
+    sample.readiness = .starting
+    sample.addressProblem = .unreachable
     let page = try page(sample)
     #expect(page.value("unum_value") == -7)
     #expect(page.value("unum_generation") == 9)

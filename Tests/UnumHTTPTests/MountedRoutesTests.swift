@@ -15,7 +15,8 @@ import Unum
 
   /// Runs an application that has a node, its routes under `/unum`, and a route of its own.
   private func run(
-    keys: ClusterKeys? = nil, _ configuration: UnumRoutes.Configuration = .init(), only: Set<Route> = Set(Route.allCases),
+    keys: ClusterKeys? = nil, _ configuration: UnumRoutes.Configuration = .init(),
+    only: Set<Route> = Set(Route.allCases),
     _ test: @Sendable (any TestClientProtocol, UnumNode) async throws -> Void
   ) async throws {
     var settings = UnumNode.Configuration(name: "n1", bind: "127.0.0.1:0")
@@ -38,21 +39,27 @@ import Unum
       #expect(String(buffer: try await client.execute(uri: "/hello", method: .get).body) == "hello 5")
       #expect(try await client.execute(uri: "/unum/get?sen=1.5", method: .get).status == .badRequest)
       #expect(try await client.execute(uri: "/unum/metrics", method: .get).status == .notFound, "it was left out")
-      #expect(try await client.execute(uri: "/unum/trace", method: .get).status == .forbidden, "the client's address is unknown")
+      #expect(
+        try await client.execute(uri: "/unum/trace", method: .get).status == .forbidden,
+        "the client's address is unknown")
     }
   }
 
   @Test func `a long poll ends with a write inside the application`() async throws {
     try await run { client, node in
       async let poll = client.execute(uri: "/unum/get?after=0.42&wait=200s", method: .get)
-      while try await !String(buffer: client.execute(uri: "/unum/metrics", method: .get).body).contains("\nunum_http_watchers 1\n") {}
+      while try await !String(buffer: client.execute(uri: "/unum/metrics", method: .get).body).contains(
+        "\nunum_http_watchers 1\n")
+      {}
       try await node.set(7)
       #expect(String(buffer: try await poll.body) == "7")
     }
   }
 
   /// The status of a notify to a node with these keys and rules.
-  private func status(_ keys: ClusterKeys?, _ rules: UnumRoutes.Configuration, _ fields: HTTPFields, is expected: Int) async throws {
+  private func status(_ keys: ClusterKeys?, _ rules: UnumRoutes.Configuration, _ fields: HTTPFields, is expected: Int)
+    async throws
+  {
     try await run(keys: keys, rules) { client, node in
       let answer = try await client.execute(uri: "/unum/notify/-5/7?notifier=n1", method: .post, headers: fields)
       #expect(answer.status.code == expected && (node.current.value == -5) == (expected == 200), "\(fields)")
@@ -62,7 +69,8 @@ import Unum
   @Test func `a node with a key takes notifies from members, and from those with a token`() async throws {
     let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)
-    let signature = NotifySignatures(keys.ring, cluster: "unum").signature(of: Stamp(generation: 7, value: -5), .unknown, by: "n1")
+    let signature = NotifySignatures(keys.ring, cluster: "unum").signature(
+      of: Stamp(generation: 7, value: -5), .unknown, by: "n1")
     let tokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
     for rules in [UnumRoutes.Configuration(), tokens] {
       try await status(keys, rules, [:], is: 401)

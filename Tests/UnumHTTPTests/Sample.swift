@@ -15,7 +15,8 @@ struct Sample {
     StatusSnapshot(
       stamp: stamp, readiness: .first, addressProblem: addressProblem, isLeaving: false, members: members,
       convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7, contestedWrites: contestedWrites,
-      lostWrites: UInt64(losses.count), restoredWrites: 0, unknownWrites: unknownWrites, recentLosses: losses, clocksAhead: 0,
+      lostWrites: UInt64(losses.count), restoredWrites: 0, unknownWrites: unknownWrites, recentLosses: losses,
+      clocksAhead: 0,
       retractions: 0, localHealth: 2, counters: Counters())
   }
 

@@ -12,12 +12,15 @@ import Unum
 
 @Suite(.ownThreads, .timeLimit(.minutes(5))) struct ServerTests {
   private func server(
-    at address: String = "127.0.0.1:0", log: Log = Log(), on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
+    at address: String = "127.0.0.1:0", log: Log = Log(),
+    on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
     _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) -> UnumServer {
     var configuration = UnumNode.Configuration(name: "n1", bind: "127.0.0.1:0")
     change(&configuration)
-    return UnumServer(node: UnumNode(configuration: configuration, logger: log.logger), configuration: .init(address: address), eventLoopGroup: loops)
+    return UnumServer(
+      node: UnumNode(configuration: configuration, logger: log.logger), configuration: .init(address: address),
+      eventLoopGroup: loops)
   }
 
   private func running(_ server: UnumServer, _ test: () async throws -> Void) async throws {
@@ -32,7 +35,9 @@ import Unum
   @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
   func `members learn the port that the server got`(address: String) async throws {
     let server = server(at: address)
-    try await running(server) { #expect(server.node.members.map(\.httpPort) == [server.address?.port] && server.address?.port != 0) }
+    try await running(server) {
+      #expect(server.node.members.map(\.httpPort) == [server.address?.port] && server.address?.port != 0)
+    }
   }
 
   @Test func `a node with HTTP on loopback advertises no port`() async throws {
@@ -40,7 +45,8 @@ import Unum
     let server = server(log: log) { ($0.bind, $0.advertise) = (":0", "10.1.2.3") }
     try await running(server) {
       #expect(server.node.members.map(\.httpPort) == [0])
-      #expect(log.contains("HTTP \(try #require(server.address)) (this machine only, so other nodes learn no HTTP port)"))
+      #expect(
+        log.contains("HTTP \(try #require(server.address)) (this machine only, so other nodes learn no HTTP port)"))
     }
   }
 
@@ -85,7 +91,9 @@ import Unum
     let room = WaitingRoom(limit: 3, share: 1)
     let greedy = try (1...3).map { try room.enter(Client(address: Address(high: 1, low: $0, port: 1))) }
     let dismissed = NIOLockedValueBox([Int]())
-    for (index, seat) in greedy.enumerated() { seat.dismissal.whenWithdrawn { dismissed.withLockedValue { $0.append(index) } } }
+    for (index, seat) in greedy.enumerated() {
+      seat.dismissal.whenWithdrawn { dismissed.withLockedValue { $0.append(index) } }
+    }
     #expect(throws: Refusal.self) { try room.enter(Client(address: Address(high: 1, low: 9, port: 1))) }
     let other = try room.enter(Client(address: Address(high: 2, low: 1, port: 1)))
     withExtendedLifetime((greedy, other)) { #expect(dismissed.withLockedValue { $0 } == [0] && room.count == 3) }

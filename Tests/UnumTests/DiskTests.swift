@@ -55,7 +55,9 @@ import UnumCore
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let log = Log()
     let one = try await Support.start(log: log) { $0.dataDirectory = directory }
-    for generation in 1...20 as ClosedRange<UInt64> { try await one.node.merge(Stamp(generation: generation, value: 1)) }
+    for generation in 1...20 as ClosedRange<UInt64> {
+      try await one.node.merge(Stamp(generation: generation, value: 1))
+    }
     #expect(try await one.node.set(7) == Stamp(generation: 21, value: 7))
     #expect(log.contains("NewVal: 7 Gen: 21 Notifier: self"))
     try await one.stop()

@@ -84,7 +84,9 @@ import UnumCore
     let (one, two) = try await Support.pair { $0.size = 3 }
     let receipt = try await one.node.set(5, waitFor: .majority, timeout: .seconds(60))
     #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3) && two.node.current == receipt.stamp)
-    let error = await #expect(throws: WriteError.self) { try await one.node.set(6, waitFor: .count(3), timeout: .milliseconds(50)) }
+    let error = await #expect(throws: WriteError.self) {
+      try await one.node.set(6, waitFor: .count(3), timeout: .milliseconds(50))
+    }
     guard case .tooFewCopies(let short) = error else { throw try #require(error) }
     #expect(short.needed == 3 && one.node.current == short.stamp && short.stamp.value == 6)
     try await two.stop()
@@ -119,7 +121,9 @@ import UnumCore
     for attempt in 1... {
       let (one, two) = try await Support.pair()
       var events = one.node.memberEvents.makeAsyncIterator()
-      let first = [await events.next(), await events.next()].compactMap { if case .changed(let member) = $0 { member.name } else { nil } }
+      let first = [await events.next(), await events.next()].compactMap {
+        if case .changed(let member) = $0 { member.name } else { nil }
+      }
       #expect(first.sorted() == ["n1", "n2"])
       try await two.stop()
       var status: MemberStatus?
@@ -157,7 +161,10 @@ import UnumCore
     try await node.waitUntilReady()
     #expect(try await early.value == 5)
     let address = try #require(node.address)
-    #expect(log.contains("info Unum \(UnumNode.version): \"n 1\" at \(address) (the bound address), UDP \(address), no HTTP, cluster unum, no seeds"))
+    #expect(
+      log.contains(
+        "info Unum \(UnumNode.version): \"n 1\" at \(address) (the bound address), UDP \(address), no HTTP, cluster unum, no seeds"
+      ))
     await group.triggerGracefulShutdown()
     try await running
     #expect(node.state == .leaving && log.all.last == "info Stopped")
@@ -197,7 +204,9 @@ import UnumCore
     let first = try await Support.start()
     let error = await #expect(throws: StartError.self) { try await Support.start { $0.bind = "\(first.address)" } }
     #expect(error?.cause == .portInUse && error?.settings == [.bind])
-    #expect(error?.description == "UDP address \(first.address) is in use by another process; stop it or choose another with the setting bind")
+    #expect(
+      error?.description
+        == "UDP address \(first.address) is in use by another process; stop it or choose another with the setting bind")
     try await first.stop()
   }
 
@@ -283,11 +292,15 @@ import UnumCore
 
   @Test func `the ticker posts to extra peers`() async throws {
     let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-    let one = try await Support.start { ($0.notifyPeers, $0.tuning.notifyInterval) = (["\(server.address)"], .milliseconds(50)) }
+    let one = try await Support.start {
+      ($0.notifyPeers, $0.tuning.notifyInterval) = (["\(server.address)"], .milliseconds(50))
+    }
     try await Support.eventually("two posts come") { server.requests.all.count >= 2 }
     #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))
     try await Support.eventually("they are counted") {
-      one.node.metrics.contains { $0.name == "unum_notifies_sent_total" && $0.labels.first?.1 == "delivered" && $0.value >= 1 }
+      one.node.metrics.contains {
+        $0.name == "unum_notifies_sent_total" && $0.labels.first?.1 == "delivered" && $0.value >= 1
+      }
     }
     try await one.stop()
     try await server.close()

@@ -46,7 +46,8 @@ enum Support {
 
   /// A node on loopback, which waits for its seeds and its goodbyes as long as a busy machine needs.
   static func configuration(_ name: String = "n1", joining seed: TestNode? = nil) -> UnumNode.Configuration {
-    var configuration = UnumNode.Configuration(seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "127.0.0.1:0")
+    var configuration = UnumNode.Configuration(
+      seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "127.0.0.1:0")
     configuration.tuning.joinTimeout = .seconds(60)
     // Without seeds, writes wait this long for somebody who knows more.
     configuration.tuning.firstStampTimeout = .milliseconds(100)
@@ -68,10 +69,14 @@ enum Support {
   }
 
   /// Two nodes that know each other.
-  static func pair(log: Log = Log(), _ change: (inout UnumNode.Configuration) -> Void = { _ in }) async throws -> (TestNode, TestNode) {
+  static func pair(log: Log = Log(), _ change: (inout UnumNode.Configuration) -> Void = { _ in }) async throws -> (
+    TestNode, TestNode
+  ) {
     let one = try await start("n1", change)
     let two = try await start("n2", joining: one, log: log, change)
-    try await eventually("they know each other") { [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.state == .ready } }
+    try await eventually("they know each other") {
+      [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.state == .ready }
+    }
     return (one, two)
   }
 }

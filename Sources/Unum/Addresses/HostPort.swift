@@ -106,7 +106,9 @@ extension HostPort {
     guard let colon = text.lastIndex(of: ":") else { return nil }
     let port = text[text.index(after: colon)...]
     let isNumber = !port.isEmpty && port.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
-    guard isNumber, UInt16(port) == nil, HostPort(typed: String(text[...colon]) + "1", defaultPort: 1) != nil else { return nil }
+    guard isNumber, UInt16(port) == nil, HostPort(typed: String(text[...colon]) + "1", defaultPort: 1) != nil else {
+      return nil
+    }
     // Nobody needs to see all digits of a long number.
     return port.prefix(20)
   }
@@ -119,7 +121,9 @@ extension Address {
     let text = isPortAlone ? "0.0.0.0" + given : given
     let remedy = "give ip, ip:port or [ipv6]:port, such as 0.0.0.0:\(defaultPort) or [::]:\(defaultPort)"
     guard let address = HostPort(typed: text, defaultPort: defaultPort)?.address else {
-      guard let port = HostPort.impossiblePort(text) else { throw .wrong(setting, "not an IP address and port", remedy) }
+      guard let port = HostPort.impossiblePort(text) else {
+        throw .wrong(setting, "not an IP address and port", remedy)
+      }
       throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535, or 0 for any free one")
     }
     guard address.isUnspecified || address.with(port: 1).isReachable else {

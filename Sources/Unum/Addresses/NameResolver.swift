@@ -36,7 +36,10 @@ package final class NameResolver: Sendable {
   ///   - loop: on which `receiver` is called.
   ///   - threads: wait for the system's resolver.
   ///   - bound: the address of our socket. Addresses that it cannot send to are left out.
-  package init(seeds: [String], loop: any EventLoop, threads: NIOThreadPool = .singleton, bound: Address, receiver: @escaping Receiver) {
+  package init(
+    seeds: [String], loop: any EventLoop, threads: NIOThreadPool = .singleton, bound: Address,
+    receiver: @escaping Receiver
+  ) {
     self.seeds = seeds.map { HostPort($0, defaultPort: DefaultPort.gossip) }
     self.loop = loop
     self.threads = threads
@@ -111,7 +114,9 @@ package struct LookupFailure: Error, Equatable {
 
 extension NameResolver {
   /// All addresses of a host, in the system's order of preference. A numeric one is returned at once.
-  package static func lookUp(_ host: HostPort, on loop: any EventLoop, threads: NIOThreadPool = .singleton) -> EventLoopFuture<[Address]> {
+  package static func lookUp(_ host: HostPort, on loop: any EventLoop, threads: NIOThreadPool = .singleton)
+    -> EventLoopFuture<[Address]>
+  {
     if let numeric = Address(ip: host.host, port: host.port) { return loop.makeSucceededFuture([numeric]) }
     return threads.runIfActive(eventLoop: loop) {
       do throws(NameLookup.Failure) {

@@ -53,7 +53,8 @@ struct AddressWatcher: Sendable {
   private func move(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) {
     guard let agent, !agent.isLeaving else { return }
     let identity = Identity(
-      address: new.address, name: agent.configuration.name, httpPort: new.httpPort(of: agent.bindings.withLockedValue { $0.http }))
+      address: new.address, name: agent.configuration.name,
+      httpPort: new.httpPort(of: agent.bindings.withLockedValue { $0.http }))
     agent.bindings.withLockedValue { $0.identity = identity }
     agent.eventLog.use(new)
     agent.log(LogLines.moved(from: old, to: new, because: reason))

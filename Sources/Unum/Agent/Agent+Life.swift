@@ -55,7 +55,8 @@ extension Agent {
         configured: configuration.advertise, bound: datagrams.localAddress, seeds: configuration.seeds, loop: loop,
         lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogLines.noAddressYet) })
       return Agent(
-        configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log, advertised: advertised)
+        configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
+        advertised: advertised)
     } catch {
       await bound?.close()
       await disk?.close(with: nil, within: diskTime, on: loop)
@@ -73,7 +74,8 @@ extension Agent {
   ///   - isOpen: whether anybody may write there.
   func begin(http: Address?, isOpen: Bool) {
     let (advertised, signatures) = bindings.withLockedValue { ($0.found, $0.signatures) }
-    let identity = Identity(address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http))
+    let identity = Identity(
+      address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http))
     logStart(of: identity, advertised, http: http, isOpen: isOpen)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,
@@ -93,7 +95,8 @@ extension Agent {
     settings.hasDisk = disk != nil
     var system = SystemRandomNumberGenerator()
     let node = Node(
-      identity: identity, settings: settings, seed: system.next(), key: SecretKey(low: system.next(), high: system.next()),
+      identity: identity, settings: settings, seed: system.next(),
+      key: SecretKey(low: system.next(), high: system.next()),
       now: .system, restored: disk?.restored ?? .initial, lastSeen: disk?.lastSeen ?? [])
     core.withLockedValue { $0.node = node }
     datagrams.open { [weak self] bytes, sender, moreFollow in
@@ -111,9 +114,12 @@ extension Agent {
     eventLog.use(advertised)
     log(
       LogLines.started(
-        identity: identity, found: advertised.source, datagrams: datagramAddress, http: http, settings: configuration.settings))
+        identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
+        settings: configuration.settings))
     let keys = configuration.given.keys?.ring
-    if let open = LogLines.openToAll(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) { log(open) }
+    if let open = LogLines.openToAll(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
+      log(open)
+    }
     if let keys { log(LogLines.sealing(with: keys)) }
     if let disk { for line in LogLines.restored(disk) { log(line) } }
   }

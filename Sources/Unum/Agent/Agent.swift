@@ -69,7 +69,8 @@ final class Agent: Sendable {
     request(completion, isWrite: true) { .setRequested(value, $0) }
   }
 
-  func notify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void) {
+  func notify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void)
+  {
     request(completion) { .notified(stamp, lineage, by: notifier, $0) }
   }
 
@@ -125,7 +126,9 @@ extension Agent {
     let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.Outcome, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
-      guard var outcome = core.handle(event(identity)) else { return (identity, .init(), .notReady(core.isOver ? .leaving : .starting)) }
+      guard var outcome = core.handle(event(identity)) else {
+        return (identity, .init(), .notReady(core.isOver ? .leaving : .starting))
+      }
       if let answer = outcome.takeAnswer(to: identity) { return (identity, outcome, answer) }
       core.waiting[identity] = client
       return (identity, outcome, nil)

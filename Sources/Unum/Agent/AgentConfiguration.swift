@@ -41,7 +41,8 @@ package struct AgentConfiguration: Sendable {
     settings.reportInterval = min(max(given.reportInterval, .zero), AgentConfiguration.longestInterval)
     settings.size = given.size
     if let size = given.size, !(1...AgentConfiguration.maximumSize).contains(size) {
-      throw .wrong(.size, "\(size) is not a number of nodes", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
+      throw .wrong(
+        .size, "\(size) is not a number of nodes", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
     }
     if let path = given.dataDirectory, path.isEmpty || !ForeignText.isVisible(path) {
       throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
@@ -52,7 +53,9 @@ package struct AgentConfiguration: Sendable {
   private static func label(_ text: String, _ setting: StartError.Setting) throws(StartError) -> String {
     let remedy = "give 1 to \(Wire.maximumName) bytes of text in one line"
     guard !text.allSatisfy({ $0 == " " }) else { throw .wrong(setting, "is blank", remedy) }
-    guard text.utf8.count <= Wire.maximumName else { throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy) }
+    guard text.utf8.count <= Wire.maximumName else {
+      throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy)
+    }
     guard ForeignText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
     return text
   }
@@ -69,11 +72,15 @@ package struct AgentConfiguration: Sendable {
   }
 
   /// The hosts in order, each once.
-  private static func hosts(_ list: [String], _ setting: StartError.Setting, defaultPort: UInt16) throws(StartError) -> [String] {
+  private static func hosts(_ list: [String], _ setting: StartError.Setting, defaultPort: UInt16) throws(StartError)
+    -> [String]
+  {
     var hosts: [String] = []
     for host in list where !hosts.contains(host) {
       guard HostPort.isPlausible(host, defaultPort: defaultPort) else {
-        if let port = HostPort.impossiblePort(host) { throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535") }
+        if let port = HostPort.impossiblePort(host) {
+          throw .wrong(setting, "there is no port \(port)", "give one from 1 to 65535")
+        }
         throw .wrong(
           setting, "'\(host)' is not a host that can be reached",
           "give host, host:port or [ipv6]:port, such as node1:\(defaultPort)")

@@ -84,7 +84,9 @@ package final class Changes {
   private let listen: () -> Void
   private let forget: () -> Void
 
-  fileprivate init(bell: Bell, rings: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void) {
+  fileprivate init(
+    bell: Bell, rings: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
+  ) {
     (self.bell, self.rings, self.listen, self.forget) = (bell, rings, listen, forget)
   }
 

@@ -27,7 +27,9 @@ final class Tracer: Sendable {
   /// - Parameters:
   ///   - about: a member's name or address; everything if nil.
   ///   - copy: copies the node, and what happened to it before.
-  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Refusal) -> Trace {
+  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Refusal)
+    -> Trace
+  {
     let isFirst = state.withLockedValue { state in
       defer { state.isRunning = true }
       return !state.isRunning

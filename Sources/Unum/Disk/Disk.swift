@@ -10,11 +10,12 @@
 // inotify, which reports too late for the write that is under way.
 
 import NIOConcurrencyHelpers
-import protocol NIOCore.EventLoop
-import struct NIOCore.TimeAmount
 import NIOPosix
 import SystemPackage
 import UnumCore
+
+import protocol NIOCore.EventLoop
+import struct NIOCore.TimeAmount
 
 /// The store of one node: the file `value` in a directory that no other process uses.
 package final class Disk: Sendable {
@@ -66,13 +67,13 @@ package final class Disk: Sendable {
   }
 
   private static func lock(_ directory: String) throws(StartError) -> FileDescriptor {
-    try refusing(directory) { 
+    try refusing(directory) {
       let isNew = try Directory.create(directory)
       // Sync it even if it is not new: the process that made it may have been killed before it did this.
       do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
     }
     let path = directory + "/lock"
-    let lock = try refusing(path) {  try FileDescriptor.own(path, isNew: true) }
+    let lock = try refusing(path) { try FileDescriptor.own(path, isNew: true) }
     do {
       try lock.lock()
       return lock
@@ -92,12 +93,12 @@ package final class Disk: Sendable {
       file = try FileDescriptor.own(path, isNew: false)
     } catch {
       guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
-      let (file, store) = try refusing(path) { 
+      let (file, store) = try refusing(path) {
         try create(path, in: directory, cluster: cluster)
       }
       return (file, State(store: store, content: store.image), false)
     }
-    var bytes = try refusing(path) {  try content(of: file) }
+    var bytes = try refusing(path) { try content(of: file) }
     var (store, wasTorn): (StoreFile, Bool)
     do {
       (store, wasTorn) = try StoreFile.reading(bytes, cluster: cluster)
@@ -106,7 +107,7 @@ package final class Disk: Sendable {
       throw .damaged(path, error)
     }
     let (offset, slot) = store.again()
-    try refusing(path) { 
+    try refusing(path) {
       try file.overwrite(slot, at: offset)
       try file.sync()
       // Sync the name too: the process that made the file may have been killed before it did this.
@@ -187,7 +188,9 @@ extension Disk {
       let found = try Disk.content(of: file)
       return found.hasSameBytes(as: content) ? nil : fail("the file 'value' no longer holds what this node wrote")
     } catch {
-      return fail(error as? Errno == .noSuchFileOrDirectory ? "the data directory or its file 'value' was removed or renamed" : "\(error)")
+      return fail(
+        error as? Errno == .noSuchFileOrDirectory
+          ? "the data directory or its file 'value' was removed or renamed" : "\(error)")
     }
   }
 
@@ -273,7 +276,7 @@ extension Disk {
   /// directory back to the original cluster, with everything that was written to the copy meanwhile.
   private static func forgetMembers(in directory: String) throws(StartError) {
     let path = directory + "/members"
-    try refusing(path) { 
+    try refusing(path) {
       try Directory.remove(path)
       try Directory.sync(directory)
     }

@@ -105,7 +105,8 @@ package final class Notifier: Sendable {
   ///   - signatures: show that the posts are ours; nil for a node without keys.
   ///   - report: called when a member's port refuses, and when a member answers.
   package init(
-    peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton, times: Times = Times(),
+    peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
+    times: Times = Times(),
     signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }

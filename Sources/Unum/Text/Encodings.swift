@@ -1,10 +1,29 @@
-// Base64, times and percent-encoding, in the forms that Unum reads and writes. FoundationEssentials does the work.
+// JSON, Base64, times and percent-encoding, in the forms that Unum reads and writes. FoundationEssentials does the work.
+
+import UnumCore
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
   import Foundation
 #endif
+
+/// JSON (RFC 8259).
+package enum JSON {
+  /// One line, with sorted keys in snake_case, so that the same answer is always the same bytes.
+  package static func text(_ value: some Encodable) -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    encoder.keyEncodingStrategy = .convertToSnakeCase
+    // Only a number that is not finite cannot be encoded, and we have none.
+    return String(decoding: (try? encoder.encode(value)) ?? Data("null".utf8), as: UTF8.self)
+  }
+}
+
+extension Duration {
+  /// As JSON has times.
+  package var milliseconds: Double { Double(microseconds) / 1000 }
+}
 
 /// Base64 with padding (RFC 4648, section 4).
 package enum Base64 {
@@ -31,7 +50,9 @@ package enum Timestamp {
   package static func http(microseconds: UInt64) -> String {
     // FoundationEssentials has no such format, but the numbers are in the other one.
     let iso = Array(text(microseconds: microseconds))
-    let (year, month, day, time) = (String(iso[0..<4]), Int(String(iso[5..<7])) ?? 1, String(iso[8..<10]), String(iso[11..<19]))
+    let (year, month, day, time) = (
+      String(iso[0..<4]), Int(String(iso[5..<7])) ?? 1, String(iso[8..<10]), String(iso[11..<19])
+    )
     let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     // 1970-01-01 was a Thursday.
     let weekday = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"][Int(microseconds / 86_400_000_000 % 7)]

@@ -46,7 +46,7 @@ struct Health: AsyncParsableCommand {
   /// The address at which its own machine reaches a node with this setting.
   package static func target(flag: String?, environment: [String: String]) throws(ConfigurationError) -> Address {
     let options = GivenOptions(flags: flag.map { [.http: $0] } ?? [:], environment: environment)
-    let bound = try options.socket(.http, default: Address(ipv4: 0, port: DefaultPort.http))
+    let bound = try options.httpAddress()
     guard bound.port != 0 else {
       throw ConfigurationError(
         given: options.given(.http)?.description ?? "", problem: "with port 0 the node takes any free port",

@@ -1,7 +1,7 @@
 // What is wrong with an option, in one line: which option, which value, and what to do about it.
 
-import UnumHTTP
 import Unum
+import UnumHTTP
 
 /// An option or variable that cannot be used. It ends the program with status 64 (`EX_USAGE` of sysexits).
 package struct ConfigurationError: Error, Equatable, CustomStringConvertible {

@@ -61,7 +61,8 @@ extension GivenOptions {
     guard let given = given(setting),
       let wrong = names.first(where: { $0.contains(":") || !HostPort.isPlausible($0, defaultPort: DefaultPort.http) })
     else { return names }
-    throw given.error("'\(wrong)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
+    throw given.error(
+      "'\(wrong)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
   }
 
   /// A text without the spaces around it.

@@ -1,9 +1,9 @@
 // The files of secrets, as an operator names them: read at the start, and again on SIGHUP.
 
 import SystemPackage
-import UnumHTTP
 import Unum
 import UnumCore
+import UnumHTTP
 
 /// A file of secrets, and where its name came from.
 struct SecretFile: Sendable {

@@ -5,8 +5,8 @@
 
 package import Logging
 import Unum
-import UnumHTTP
 import UnumCore
+import UnumHTTP
 
 /// How the log is written.
 package struct LogSettings: Equatable, Sendable {

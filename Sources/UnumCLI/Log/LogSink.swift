@@ -7,9 +7,9 @@
 // handler, which writes on the caller's thread, and a non-blocking descriptor, because every other process at the same
 // terminal shares that flag.
 
+package import Logging
 import SystemPackage
 import Unum
-package import Logging
 import UnumCore
 
 #if canImport(FoundationEssentials)

@@ -4,10 +4,10 @@
 // is worse than a reported one. Rejected: writing them again later (a disk stays full for hours, and then old lines
 // would take the place of new ones).
 
-import SystemPackage
-import Unum
 import NIOConcurrencyHelpers
 import NIOPosix
+import SystemPackage
+import Unum
 import UnumCore
 
 /// Writes lines to a descriptor in order, from its own thread, and drops what does not fit.

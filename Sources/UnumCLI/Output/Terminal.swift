@@ -1,7 +1,7 @@
 // What the program itself prints for people: help on standard output, one-line errors on standard error.
 
-import SystemPackage
 import Logging
+import SystemPackage
 import Unum
 
 /// The two output streams that people read.

@@ -4,12 +4,12 @@
 // everything except a crash, which would end them all. Rejected: child processes, which would need supervising and
 // would outlive a parent that is killed.
 
-import UnumHTTP
 import ArgumentParser
 import Logging
 import ServiceLifecycle
 import Unum
 import UnumCore
+import UnumHTTP
 
 /// Runs several nodes in this process.
 struct Local: AsyncParsableCommand {

@@ -3,9 +3,9 @@
 import ArgumentParser
 import Logging
 import ServiceLifecycle
-import UnumHTTP
 import Unum
 import UnumCore
+import UnumHTTP
 
 /// Runs one node.
 struct Serve: AsyncParsableCommand {

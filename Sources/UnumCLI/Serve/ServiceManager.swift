@@ -7,11 +7,11 @@
 // there, so the first start of a cluster waits for nobody. Rejected: waiting until `/readyz` says yes. A node that
 // cannot understand its seeds may wait for days, and systemd would kill it after a minute and a half, again and again.
 
-import SystemPackage
 import Logging
-import UnumHTTP
+import SystemPackage
 import Unum
 import UnumCore
+import UnumHTTP
 
 /// The service manager that started this process and wants to hear from it.
 package struct ServiceManager: Equatable, Sendable {

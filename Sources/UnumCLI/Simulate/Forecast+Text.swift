@@ -145,78 +145,64 @@ extension Forecast {
 extension Forecast {
   /// For programs: one object. Times are in milliseconds, with the unit in their names; what did not happen is null.
   func json(changed: [ProtocolOption: String]) -> String {
-    let network = scenario.conditions
-    let options = ProtocolOption.allCases.compactMap { option in
-      changed[option].map { (option.rawValue, JSON.string($0)) }
-    }
-    return JSON.object([
-      (
-        "scenario",
-        JSON.object([
-          ("nodes", JSON.integer(scenario.nodes)), ("loss", number(network.loss)),
-          ("delay_ms", JSON.array([network.delay, network.delay + network.jitter].map { JSON.milliseconds($0) })),
-          ("killed", JSON.integer(scenario.kills)), ("vanished", JSON.integer(scenario.vanishings)),
-          ("seconds", number(scenario.duration.inSeconds)),
-          ("writes", JSON.integer(scenario.writes)),
-          ("write_rate", scenario.writeRate.map { JSON.integer($0) } ?? "null"), ("seed", JSON.integer(scenario.seed)),
-          ("settings", JSON.object(options)),
-        ])
-      ),
-      ("joining_ms", JSON.milliseconds(joining)), ("write", writeJSON), ("stream", streamJSON),
-      ("killed", json(of: losses.filter { !$0.isMachine })), ("vanished", json(of: losses.filter(\.isMachine))),
-      (
-        "false_alarms",
-        JSON.object([
-          ("suspicions", JSON.integer(falseAlarms.suspicions)), ("deaths", JSON.integer(falseAlarms.deaths)),
-          ("node_hours", number(nodeTime.inSeconds / 3600)),
-        ])
-      ),
-      ("traffic_per_node_second", json(of: perSecond)), ("traffic_per_node_write", perWrite.map(json(of:)) ?? "null"),
+    let alarms: JSONObject = [
+      "suspicions": falseAlarms.suspicions, "deaths": falseAlarms.deaths,
+      "node_hours": (nodeTime.inSeconds / 3600).printable,
+    ]
+    let object: JSONObject = [
+      "scenario": scenarioJSON(changed), "joining_ms": joining?.milliseconds, "write": writeJSON, "stream": streamJSON,
+      "killed": json(of: losses.filter { !$0.isMachine }), "vanished": json(of: losses.filter(\.isMachine)),
+      "false_alarms": alarms,
+      "traffic_per_node_second": json(of: perSecond), "traffic_per_node_write": perWrite.map(json(of:)),
       // This is text, because a program that reads all numbers as doubles would round it.
-      ("hash", JSON.string(String(hash, radix: 16))),
-    ])
+      "hash": String(hash, radix: 16),
+    ]
+    return JSON.text(object)
   }
 
-  private var writeJSON: String {
-    let found = convergence
-    let isEmpty = found.count == 0
-    let rows = Histogram(found.values).rows.map { row in
-      JSON.object([("from_ms", number(row.from)), ("count", JSON.integer(row.count))])
+  private func scenarioJSON(_ changed: [ProtocolOption: String]) -> JSONObject {
+    let network = scenario.conditions
+    let settings = Dictionary(uniqueKeysWithValues: changed.map { ($0.rawValue, $1) })
+    return [
+      "nodes": scenario.nodes, "loss": network.loss.printable,
+      "delay_ms": [network.delay, network.delay + network.jitter].map(\.milliseconds), "killed": scenario.kills,
+      "vanished": scenario.vanishings, "seconds": scenario.duration.inSeconds, "writes": scenario.writes,
+      "write_rate": scenario.writeRate, "seed": scenario.seed, "settings": settings,
+    ]
+  }
+
+  private var writeJSON: JSONObject {
+    let found = convergence.count == 0 ? nil : convergence
+    let rows = Histogram(convergence.values).rows.map { row -> JSONObject in
+      ["from_ms": row.from.printable, "count": row.count]
     }
-    return JSON.object([
-      ("median_ms", isEmpty ? "null" : number(found.median)),
-      ("p99_ms", isEmpty ? "null" : number(found.percentile(99))),
-      ("worst_ms", isEmpty ? "null" : number(found.greatest)),
-      ("converged", JSON.integer(found.count)), ("unfinished", JSON.integer(unfinishedWrites)),
-      ("histogram", JSON.array(rows)),
-    ])
+    return [
+      "median_ms": found?.median.printable, "p99_ms": found?.percentile(99).printable,
+      "worst_ms": found?.greatest.printable,
+      "converged": convergence.count, "unfinished": unfinishedWrites, "histogram": rows,
+    ]
   }
 
-  private var streamJSON: String {
-    guard let stream else { return "null" }
-    let found = stream.convergence
-    return JSON.object([
-      ("accepted", JSON.integer(stream.accepted)), ("lost", JSON.integer(stream.lost)),
-      ("told", JSON.integer(stream.told)), ("unfinished", JSON.integer(stream.unfinished)),
-      ("median_ms", found.count == 0 ? "null" : number(found.median)),
-      ("p99_ms", found.count == 0 ? "null" : number(found.percentile(99))),
-      ("traffic_per_node_second", json(of: stream.sent)),
-    ])
+  private var streamJSON: JSONObject? {
+    guard let stream else { return nil }
+    let found = stream.convergence.count == 0 ? nil : stream.convergence
+    return [
+      "accepted": stream.accepted, "lost": stream.lost, "told": stream.told, "unfinished": stream.unfinished,
+      "median_ms": found?.median.printable, "p99_ms": found?.percentile(99).printable,
+      "traffic_per_node_second": json(of: stream.sent),
+    ]
   }
 
-  private func json(of losses: [Loss]) -> String {
-    JSON.array(
-      losses.map { loss in
-        JSON.object([
-          ("node", JSON.string("n\(loss.node)")), ("at_ms", JSON.milliseconds(loss.time)),
-          ("first_ms", JSON.milliseconds(loss.first)), ("all_ms", JSON.milliseconds(loss.all)),
-        ])
-      })
+  private func json(of losses: [Loss]) -> [JSONObject] {
+    losses.map { loss in
+      [
+        "node": "n\(loss.node)", "at_ms": loss.time.milliseconds, "first_ms": loss.first?.milliseconds,
+        "all_ms": loss.all?.milliseconds,
+      ]
+    }
   }
 
-  private func json(of traffic: Traffic.Rate) -> String {
-    JSON.object([("packets", number(traffic.packets)), ("bytes", number(traffic.bytes))])
+  private func json(of traffic: Traffic.Rate) -> JSONObject {
+    ["packets": traffic.packets.printable, "bytes": traffic.bytes.printable]
   }
-
-  private func number(_ value: Double) -> String { Quantity.decimal(value, places: 6, isTrimmed: true) }
 }

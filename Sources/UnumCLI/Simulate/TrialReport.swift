@@ -74,32 +74,23 @@ struct TrialReport {
 
   /// For programs: one object.
   var json: String {
-    JSON.object([
-      ("trials", JSON.integer(sweep.trials)), ("first_seed", JSON.integer(plan.first)),
-      ("nodes", JSON.integer(plan.nodes)), ("fault_seconds", number(plan.faults.inSeconds)),
-      ("held", JSON.integer(sweep.trials - sweep.broken.count)),
-      (
-        "broken",
-        JSON.array(
-          sweep.broken.map { broken in
-            JSON.object([
-              ("seed", JSON.integer(broken.seed)), ("rule", JSON.string(broken.violation.rule.rawValue)),
-              ("detail", JSON.string(broken.violation.description)),
-              ("replay", JSON.string(plan.replay(of: broken.seed))),
-            ])
-          })
-      ),
-      ("faults", JSON.object(zip(FaultKind.allCases, sweep.faults).map { ($0.rawValue, JSON.integer($1)) })),
-      ("node_hours", number(nodeHours)), ("steps", JSON.integer(sweep.steps)),
-      ("hash", JSON.string(String(sweep.hash, radix: 16))),
-      ("settling_median_ms", settling(sweep.settling.median)),
-      ("settling_99_ms", settling(sweep.settling.percentile(99))),
-      ("settling_worst_ms", settling(sweep.settling.greatest)), ("too_slow", slowness.map(JSON.string) ?? "null"),
-      ("simulated_seconds", number(sweep.time.inSeconds)), ("seconds", number(elapsed.inSeconds)),
-    ])
+    let broken = sweep.broken.map { broken -> JSONObject in
+      [
+        "seed": broken.seed, "rule": broken.violation.rule.rawValue, "detail": broken.violation.description,
+        "replay": plan.replay(of: broken.seed),
+      ]
+    }
+    let faults = Dictionary(uniqueKeysWithValues: zip(FaultKind.allCases.map(\.rawValue), sweep.faults))
+    let object: JSONObject = [
+      "trials": sweep.trials, "first_seed": plan.first, "nodes": plan.nodes, "fault_seconds": plan.faults.inSeconds,
+      "held": sweep.trials - sweep.broken.count, "broken": broken, "faults": faults, "node_hours": nodeHours.printable,
+      "steps": sweep.steps, "hash": String(sweep.hash, radix: 16),
+      "settling_median_ms": settling(sweep.settling.median),
+      "settling_99_ms": settling(sweep.settling.percentile(99)), "settling_worst_ms": settling(sweep.settling.greatest),
+      "too_slow": slowness, "simulated_seconds": sweep.time.inSeconds, "seconds": elapsed.inSeconds,
+    ]
+    return JSON.text(object)
   }
 
-  private func settling(_ seconds: Double) -> String { sweep.settling.count > 0 ? number(seconds * 1000) : "null" }
-
-  private func number(_ value: Double) -> String { Quantity.decimal(value, places: 6, isTrimmed: true) }
+  private func settling(_ seconds: Double) -> Double? { sweep.settling.count > 0 ? (seconds * 1000).printable : nil }
 }

@@ -89,9 +89,11 @@ struct AccessRules: Equatable, Sendable {
   func refusal(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> Refusal {
     let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
     var refusal = Refusal(
-      .unauthorized, "token_needed", "This needs a token with the scope \(scope), as in curl -H 'Authorization: Bearer <token>'.")
+      .unauthorized, "token_needed",
+      "This needs a token with the scope \(scope), as in curl -H 'Authorization: Bearer <token>'.")
     if needed == .notify, hasKeys {
-      refusal.sentence = "No member signed this with a key of this node; write with /set, or see --open-notify. " + refusal.sentence
+      refusal.sentence =
+        "No member signed this with a key of this node; write with /set, or see --open-notify. " + refusal.sentence
     }
     var challenge = "Bearer realm=\"unum\""
     if !rightsOfToken(in: fields).isEmpty {

@@ -24,7 +24,8 @@ struct Refusal: Error, Sendable {
   static func badRequest(_ sentence: String) -> Refusal { Refusal(.badRequest, "bad_request", sentence) }
 
   /// For what may well succeed in a second.
-  static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable) -> Refusal {
+  static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable) -> Refusal
+  {
     var refusal = Refusal(status, reason, sentence)
     refusal.fields = [(.retryAfter, "1")]
     return refusal

@@ -27,7 +27,10 @@ struct Reply: Sendable {
   }
 
   /// Text for people or JSON for programs. A value comes bare, as in the original; sentences end with a newline.
-  init(_ format: Format, caching: String = "no-store", text: @autoclosure () -> String, json: @autoclosure () -> some Encodable) {
+  init(
+    _ format: Format, caching: String = "no-store", text: @autoclosure () -> String,
+    json: @autoclosure () -> some Encodable
+  ) {
     switch format {
     case .text: self.init(text(), type: Reply.plainText, caching: caching)
     case .json: self.init(JSON.text(json()) + "\n", type: "application/json", caching: caching)

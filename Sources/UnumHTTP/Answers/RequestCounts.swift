@@ -48,7 +48,8 @@ final class RequestCounts: Sendable {
         gauge("unum_http_connections", "Other open HTTP connections.", max(now.open - watchers, 0)),
         gauge("unum_http_connections_limit", "The most of them that may be open.", now.limit),
         Metric(
-          name: "unum_http_connections_refused_total", help: "HTTP connections closed or refused because too many were open.",
+          name: "unum_http_connections_refused_total",
+          help: "HTTP connections closed or refused because too many were open.",
           value: Double(now.refused)),
       ]
     }
@@ -63,7 +64,8 @@ final class RequestCounts: Sendable {
         labels: [("route", route), ("status", "\(status)")], value: Double(count))
     }
     let times = Metric(
-      name: "unum_http_request_seconds", help: "From a complete request to its answer, by route.", labels: [("route", route)],
+      name: "unum_http_request_seconds", help: "From a complete request to its answer, by route.",
+      labels: [("route", route)],
       tally.times)
     return tally.times.counts.isEmpty ? answers : answers + [times]
   }

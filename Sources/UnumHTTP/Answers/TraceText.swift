@@ -26,8 +26,10 @@ enum TraceText {
       try await writer.write(text: text.joined())
     }
     let summary = trace.finish()
-    let end = summary.isExact ? "ended in the node's own state" : "ENDED IN A DIFFERENT STATE from the node: please report this"
-    try await writer.write(text: "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
+    let end =
+      summary.isExact ? "ended in the node's own state" : "ENDED IN A DIFFERENT STATE from the node: please report this"
+    try await writer.write(
+      text: "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
   }
 
   /// One object, put together from its pieces: the lines without their brackets, and the end without its first brace.

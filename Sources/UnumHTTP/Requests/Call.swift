@@ -1,8 +1,8 @@
 // One request, and the ways to read a value from it. Each way has its sentence for a value that is wrong.
 
-import HummingbirdCore
 import HTTPTypes
 import Hummingbird
+import HummingbirdCore
 import Unum
 
 /// A request that the router has matched.
@@ -19,7 +19,9 @@ struct Call: Sendable {
     (self.route, self.request, self.client) = (route, request, client)
     self.arguments = arguments.map { Call.decoded(String($0)) }
     // Forms, and most clients' libraries, write a space as a plus.
-    let uri = request.uri.string.utf8.contains(UInt8(ascii: "+")) ? URI(request.uri.string.replacing("+", with: "%20")) : request.uri
+    let uri =
+      request.uri.string.utf8.contains(UInt8(ascii: "+"))
+      ? URI(request.uri.string.replacing("+", with: "%20")) : request.uri
     parameters = uri.queryParameters.map { (Call.decoded(String($0.key)), String($0.value)) }
     let named = parameters.first { $0.name == "format" }.flatMap { Format(rawValue: $0.value) }
     format = named ?? Format(accept: request.headers[.accept])
@@ -43,7 +45,8 @@ struct Call: Sendable {
   /// takes 401 as a sign that its member is alive. So anybody may get the error, and it does not say what our name is.
   func checkCluster(_ cluster: String) throws(Refusal) {
     // This compares bytes, as the hash in a datagram does.
-    guard let other = parameters.first(where: { $0.name == "cluster" && !$0.value.utf8.elementsEqual(cluster.utf8) }) else { return }
+    guard let other = parameters.first(where: { $0.name == "cluster" && !$0.value.utf8.elementsEqual(cluster.utf8) })
+    else { return }
     throw Refusal(
       .conflict, "other_cluster",
       "Nothing was done: this node does not belong to the cluster \(quoted(other.value)); check the address.")
@@ -59,7 +62,8 @@ struct Call: Sendable {
         // A long name may be a token that somebody put in the wrong place.
         let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"
         let known = (own + ["format", "cluster"]).joined(separator: ", ")
-        throw Refusal(.badRequest, "unknown_parameter", "Nothing was done: \(route.path) has no \(shown); it takes \(known).")
+        throw Refusal(
+          .badRequest, "unknown_parameter", "Nothing was done: \(route.path) has no \(shown); it takes \(known).")
       }
       guard seen.insert(name).inserted else { throw .badRequest("Nothing was done: \(name)= is given more than once.") }
     }
@@ -70,7 +74,9 @@ struct Call: Sendable {
   /// - Parameter expected: what it should be, in words.
   func parameter<Value>(_ name: String, is expected: String, _ read: (String) -> Value?) throws(Refusal) -> Value? {
     guard let text = self[name] else { return nil }
-    guard let value = read(text) else { throw .badRequest("Nothing was done: \(name)= is \(expected), and \(quoted(text)) is not.") }
+    guard let value = read(text) else {
+      throw .badRequest("Nothing was done: \(name)= is \(expected), and \(quoted(text)) is not.")
+    }
     return value
   }
 
@@ -80,7 +86,9 @@ struct Call: Sendable {
   }
 
   func time(_ name: String, longest: Duration = WaitTime.longest) throws(Refusal) -> Duration? {
-    try parameter(name, is: "a time of at most \(longest.inWords), as in 30s or 500ms") { WaitTime.parse($0, longest: longest) }
+    try parameter(name, is: "a time of at most \(longest.inWords), as in 30s or 500ms") {
+      WaitTime.parse($0, longest: longest)
+    }
   }
 
   private func quoted(_ text: String) -> String { "\"\(ForeignText.visible(text))\"" }
@@ -98,7 +106,9 @@ extension Call {
   func value() async throws(Refusal) -> Int64 {
     let text = arguments.isEmpty ? try await body() : arguments.joined(separator: "/")
     guard !text.isEmpty else { throw Call.noValue }
-    guard let value = Int64(text) else { throw .badRequest("A value is \(Call.integer), as in /set/5, and \(quoted(text)) is not.") }
+    guard let value = Int64(text) else {
+      throw .badRequest("A value is \(Call.integer), as in /set/5, and \(quoted(text)) is not.")
+    }
     return value
   }
 
@@ -116,7 +126,8 @@ extension Call {
   /// How many members must hold a write before it is answered, and how long to wait for them; nil for none.
   func copies() throws(Refusal) -> (goal: CopyGoal, time: Duration)? {
     let goal = try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
-      text == "majority" ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
+      text == "majority"
+        ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
     }
     let time = try time("timeout")
     guard goal != nil || time == nil else {
@@ -130,11 +141,15 @@ extension Call {
     guard arguments.count == 2 else {
       throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
     }
-    guard let value = Int64(arguments[0]) else { throw .badRequest("A value is \(Call.integer), and \(quoted(arguments[0])) is not.") }
+    guard let value = Int64(arguments[0]) else {
+      throw .badRequest("A value is \(Call.integer), and \(quoted(arguments[0])) is not.")
+    }
     guard let generation = UInt64(arguments[1]) else {
       throw .badRequest("A generation is an integer from 0 to \(UInt64.max), and \(quoted(arguments[1])) is not.")
     }
-    guard self["wait"] == nil else { throw .badRequest("A notify waits for no copies: leave wait= out, or write with /set.") }
+    guard self["wait"] == nil else {
+      throw .badRequest("A notify waits for no copies: leave wait= out, or write with /set.")
+    }
     // People and the original program send no lineage.
     let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
     // We cut a long name instead of refusing it: a name is no reason to lose the value that comes with it.

@@ -54,7 +54,9 @@ final class AcceptGuard: ChannelInboundHandler {
     guard error is IOError, let options = context.channel.syncOptions else { return context.fireErrorCaught(error) }
     // These fail only if the channel is closed, and then there is nothing to pause.
     try? options.setOption(.autoRead, value: false)
-    context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { try? options.setOption(.autoRead, value: true) }
+    context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
+      try? options.setOption(.autoRead, value: true)
+    }
   }
 
   private func turnAway(_ newcomer: any Channel) {

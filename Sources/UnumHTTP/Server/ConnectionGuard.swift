@@ -214,7 +214,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   /// Takes Hummingbird's answers, which assume HTTP/1.1 and a connection that stays open.
   func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-    guard case .answering(let version, var isLast) = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
+    guard case .answering(let version, var isLast) = phase else {
+      return promise?.fail(ChannelError.outputClosed) ?? ()
+    }
     switch unwrapOutboundIn(data) {
     case .head(var head):
       let isStream = !head.headers.contains(name: "Content-Length")
@@ -249,7 +251,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
     try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
   }
 
-  private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) { wire?.write(NIOAny(bytes), promise: promise) }
+  private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) {
+    wire?.write(NIOAny(bytes), promise: promise)
+  }
 
   private func finishAnswer() {
     guard case .answering(_, let isLast) = phase else { return }

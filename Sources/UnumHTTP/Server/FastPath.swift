@@ -24,14 +24,17 @@ final class FastPath {
 
   /// Fields that never change an answer here: what clients and proxies say about themselves.
   private static let harmless = [
-    "host", "accept-encoding", "connection", "content-length", "x-forwarded-for", "x-forwarded-proto", "x-forwarded-host", "x-real-ip",
+    "host", "accept-encoding", "connection", "content-length", "x-forwarded-for", "x-forwarded-proto",
+    "x-forwarded-host", "x-real-ip",
   ]
 
   init(_ routes: UnumRoutes) { self.routes = routes }
 
   /// What a request asks for, if it is plain and the client may do that; otherwise nil.
   func command(of request: Arrival) -> Command? {
-    guard request.head.version == .http1_1, !request.isLast, request.body == nil, let command = command(of: request.head) else { return nil }
+    guard request.head.version == .http1_1, !request.isLast, request.body == nil,
+      let command = command(of: request.head)
+    else { return nil }
     var authorization: [String] = []
     for (name, value) in request.head.headers {
       if name.isField("authorization") {

@@ -42,12 +42,14 @@ struct GuardedChannel: ServerChildChannel {
   func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
     let client = Client(address: channel.remoteAddress.flatMap { Address($0) })
     return http(for: client, logger).setup(channel: channel, logger: logger).flatMapThrowing { http in
-      try channel.syncOptions?.setOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
+      try channel.syncOptions?.setOption(
+        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
       try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
       let pipeline = channel.pipeline.syncOperations
       let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
       let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
-      try pipeline.addHandler(ConnectionGuard(client: client, table: table.value, wire: wire), position: .after(decoder))
+      try pipeline.addHandler(
+        ConnectionGuard(client: client, table: table.value, wire: wire), position: .after(decoder))
       return Value(http: http, client: client)
     }
   }
@@ -58,7 +60,8 @@ struct GuardedChannel: ServerChildChannel {
 
   private func http(for client: Client, _ logger: Logger) -> HTTP1Channel {
     let limits = HTTP1Channel.Configuration.DecoderConfiguration(
-      maxHeaderFieldSize: HTTPLimits.head, maxHeaderListSize: HTTPLimits.head, maxHeaderFieldCount: HTTPLimits.fieldCount)
+      maxHeaderFieldSize: HTTPLimits.head, maxHeaderListSize: HTTPLimits.head,
+      maxHeaderFieldCount: HTTPLimits.fieldCount)
     return HTTP1Channel(
       responder: { (request, writer: consuming ResponseWriter, _) in
         let context = ServerContext(source: ServerContext.Source(logger: logger, client: client))

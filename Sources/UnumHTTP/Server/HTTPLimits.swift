@@ -62,25 +62,32 @@ struct HTTPLimits: Sendable {
 
 /// The answers when a limit is exceeded, or the input is not a request at all.
 extension Refusal {
-  static let targetTooLong = Refusal(.uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
+  static let targetTooLong = Refusal(
+    .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
   static let bodyTooLong = Refusal(
-    .contentTooLarge, "too_large", "A body has at most \(HTTPLimits.body) bytes; only POST /set needs one, with the value.")
+    .contentTooLarge, "too_large",
+    "A body has at most \(HTTPLimits.body) bytes; only POST /set needs one, with the value.")
   static let tooSlow = Refusal(
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
-  static let evicted = notNow("overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
-  static let stalled = notNow("stalled", "This node stalled while your write waited, and did not apply it; send it again.")
+  static let evicted = notNow(
+    "overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
+  static let stalled = notNow(
+    "stalled", "This node stalled while your write waited, and did not apply it; send it again.")
   static let otherProtocol = Refusal(
-    .httpVersionNotSupported, "bad_request", "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
+    .httpVersionNotSupported, "bad_request",
+    "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
 
   init(_ error: HTTPParserError) {
     switch error {
     case .invalidVersion: self = .otherProtocol
     // Where the decoder expects "HTTP/", it found another protocol, or the rest of a target that contains a space.
-    case .invalidConstant: self = .badRequest("After its target, a request says HTTP/1.1 or HTTP/1.0; a blank in a target is %20.")
+    case .invalidConstant:
+      self = .badRequest("After its target, a request says HTTP/1.1 or HTTP/1.0; a blank in a target is %20.")
     case .headerOverflow:
       self.init(
         .requestHeaderFieldsTooLarge, "too_large",
-        "A request has at most \(HTTPLimits.fieldCount) header fields, and with its target they have at most \(HTTPLimits.head) bytes.")
+        "A request has at most \(HTTPLimits.fieldCount) header fields, and with its target they have at most \(HTTPLimits.head) bytes."
+      )
     default: self = .badRequest("This is not an HTTP request: \(error).")
     }
   }

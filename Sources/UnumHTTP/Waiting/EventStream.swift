@@ -64,7 +64,8 @@ struct EventStream: Sendable {
     if topics.contains(.log) {
       for line in node.recentLines where line.number > shownLine {
         shownLine = line.number
-        text += event("log", ["time": Timestamp.text(microseconds: line.time), "level": line.level, "message": line.message])
+        text += event(
+          "log", ["time": Timestamp.text(microseconds: line.time), "level": line.level, "message": line.message])
       }
     }
     return text
@@ -82,7 +83,9 @@ struct EventStream: Sendable {
     }.joined()
   }
 
-  private func event(_ name: String, _ data: some Encodable) -> String { "event: \(name)\ndata: \(JSON.text(data))\n\n" }
+  private func event(_ name: String, _ data: some Encodable) -> String {
+    "event: \(name)\ndata: \(JSON.text(data))\n\n"
+  }
 }
 
 /// One copy of the member list for all streams. Making it holds up the protocol, so it is made once for each change,
@@ -106,7 +109,8 @@ extension Stamp {
   /// Whether to show this stamp to a client that has another. No node will ever hold a generation above the ceiling:
   /// that client has made a mistake, or has a stamp that was given up.
   func isNews(after known: Stamp) -> Bool {
-    self > known || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers
+    self > known
+      || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers
   }
 }
 

@@ -32,7 +32,9 @@ final class WaitingRoom: Sendable {
     /// Frees the oldest seat of the machine that has the most, if that has more than its share and the newcomer's does
     /// not. A client that is sent away comes back at once, so a crowd would otherwise take turns for ever.
     mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
-      guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }), most.value > share else {
+      guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),
+        most.value > share
+      else {
         return nil
       }
       return entries.lazy.filter { $0.value.machine == most.key }.map(\.key).min().flatMap { remove($0) }
@@ -45,7 +47,9 @@ final class WaitingRoom: Sendable {
     let dismissal: Withdrawal
     private let leave: @Sendable () -> Void
 
-    fileprivate init(dismissal: Withdrawal, leave: @escaping @Sendable () -> Void) { (self.dismissal, self.leave) = (dismissal, leave) }
+    fileprivate init(dismissal: Withdrawal, leave: @escaping @Sendable () -> Void) {
+      (self.dismissal, self.leave) = (dismissal, leave)
+    }
 
     deinit { leave() }
 
@@ -77,7 +81,8 @@ final class WaitingRoom: Sendable {
     }
     guard let number else {
       throw .notNow(
-        "overloaded", "\(limit) clients wait for changes at this node, which is its limit; ask another node, or do not wait.")
+        "overloaded",
+        "\(limit) clients wait for changes at this node, which is its limit; ask another node, or do not wait.")
     }
     displaced?.dismissal.withdraw()
     client.seats.withLockedValue { $0 += 1 }
@@ -91,6 +96,8 @@ final class WaitingRoom: Sendable {
   /// Sends away those who wait for a change, so that they show their tokens again. Those who wait for copies stay: they
   /// were allowed to write.
   func dismissReaders() {
-    for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten { entry.dismissal.withdraw() }
+    for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
+      entry.dismissal.withdraw()
+    }
   }
 }

@@ -1,9 +1,9 @@
 // Options and addresses: lines of `option=value` or `VARIABLE=value`, as people write them, and every way in which the
 // program reads an address from text.
 
-import UnumHTTP
 import Unum
 import UnumCore
+import UnumHTTP
 
 @testable import UnumCLI
 
@@ -61,7 +61,8 @@ enum OptionsTarget {
   }
 
   private static func checkConfiguration(_ configuration: ServeConfiguration) throws(BrokenRule) {
-    guard let agent = try? AgentConfiguration(configuration.node), let http = try? configuration.server.bindAddress() else {
+    guard let agent = try? AgentConfiguration(configuration.node), let http = try? configuration.server.bindAddress()
+    else {
       throw BrokenRule("options passed that the libraries refuse")
     }
     for label in [agent.name, agent.cluster] { try checkLabel(label) }
@@ -82,7 +83,8 @@ enum OptionsTarget {
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
     let seeds = agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ",")
     let again = try? AgentConfiguration(
-      resolve(flags: [.join: seeds, .bind: agent.bind.description], environment: [Setting.name.variable: agent.name]).node)
+      resolve(flags: [.join: seeds, .bind: agent.bind.description], environment: [Setting.name.variable: agent.name])
+        .node)
     try expect(again?.seeds == agent.seeds, "\(agent.seeds) reads otherwise the second time")
     try expect(again?.bind == agent.bind, "\(agent.bind) reads otherwise the second time")
     try expect(again?.name == agent.name, "\(agent.name) reads otherwise the second time")

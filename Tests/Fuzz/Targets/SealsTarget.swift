@@ -1,9 +1,9 @@
 // Secrets: sealed datagrams that are right, changed or invented, and the fields in which clients send tokens.
 
-@testable import UnumHTTP
 import UnumCore
 
 @testable import Unum
+@testable import UnumHTTP
 
 private typealias Node = Seal<ClusterKey>
 

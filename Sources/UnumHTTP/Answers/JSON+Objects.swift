@@ -1,24 +1,9 @@
-// JSON as the interface writes it, and the objects that only it has. Tools rely on their names: we may add some, but
+// The objects that only the HTTP interface has. Tools rely on their names: we may add some, but
 // never change one.
 
 import Unum
 
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
-
-enum JSON {
-  /// One line, with sorted keys in snake_case, so that the same answer is always the same bytes.
-  static func text(_ value: some Encodable) -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    encoder.keyEncodingStrategy = .convertToSnakeCase
-    // Only a number that is not finite cannot be encoded, and we have none.
-    return String(decoding: (try? encoder.encode(value)) ?? Data("null".utf8), as: UTF8.self)
-  }
-
+extension JSON {
   /// Writes `null` for what is unknown, where `Codable` would leave out the key.
   @propertyWrapper struct OrNull<Value: Encodable>: Encodable {
     var wrappedValue: Value?
@@ -80,7 +65,10 @@ enum JSON {
     init(_ status: StatusSnapshot) {
       members = status.members.map(MemberObject.init)
       stamp = status.stamp
-      convergence = ["current": status.convergence.current, "behind": status.convergence.behind, "unheard": status.convergence.unheard]
+      convergence = [
+        "current": status.convergence.current, "behind": status.convergence.behind,
+        "unheard": status.convergence.unheard,
+      ]
       sets = status.sets
       contestedWrites = status.contestedWrites
       lostWrites = status.lostWrites
@@ -106,8 +94,6 @@ enum JSON {
 }
 
 extension Duration {
-  var milliseconds: Double { Double(microseconds) / 1000 }
-
   /// Milliseconds with three decimals, such as `1.204`, so that columns line up.
   var inMilliseconds: String { "\(microseconds / 1000).\(String(1000 + microseconds % 1000).dropFirst())" }
 }
