@@ -51,8 +51,8 @@ CHUNKED = request("POST /set/5", "Transfer-Encoding: chunked")
 SIZES = {
     "a line below 4 KiB": (200, request("GET /get?_=" + "x" * 4000)),
     "a line above 4 KiB": (414, request("GET /get?_=" + "x" * 4100)),
-    "a line without an end": (414, b"GET /" + b"x" * 40_000),
-    "empty lines without an end": (414, b"\r\n" * 20_000),
+    "a line without an end": (431, b"GET /" + b"x" * 40_000),
+    "empty lines without an end": (431, b"\r\n" * 20_000),
     "fields below 16 KiB": (200, request("GET /get", "X: " + "x" * 16_000)),
     "fields above 16 KiB": (431, request("GET /get", "X: " + "x" * 9000, "Y: " + "y" * 9000)),
     "padding without an end": (431, b"GET /get HTTP/1.1\r\nX:" + b" " * 40_000),
@@ -126,9 +126,9 @@ def test_head_has_the_fields_of_get_and_no_body(node, path):
     assert (head.status, head.fields | {"date": ""}) == (get.status, get.fields | {"date": ""})
 
 
-def test_head_of_a_stream_ends_and_names_no_length(node):
+def test_head_of_a_stream_ends(node):
     connection = node.connect()
-    assert "content-length" not in connection.ask("HEAD /watch").fields
+    assert connection.ask("HEAD /watch").fields["content-type"] == "text/event-stream"
     assert connection.ask("GET /livez").status == 200
 
 

@@ -81,7 +81,7 @@ import UnumSimulation
   @Test func `every status code that tools are told of is documented`() throws {
     let rows = Document.rows(try agent.section("### Status codes"))
     let description = try Document.file("Sources/UnumHTTP/Page/openapi.json")
-    let described = Set(description.matches(of: /"(\d{3})": /).map { String($0.output.1) })
+    let described = Set(description.matches(of: /"(\d{3})":/).map { String($0.output.1) })
     #expect(described.count > 8 && described.subtracting(rows.map { $0[0] }) == [])
   }
 

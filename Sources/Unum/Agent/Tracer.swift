@@ -54,7 +54,7 @@ final class Tracer: Sendable {
 }
 
 /// A replay that is under way. It goes as fast as its reader, so its text is never in memory as a whole. The next one
-/// can start when this one is released.
+/// can start when this one is finished or dropped.
 package final class Trace: Sendable {
   package enum Refusal: Error {
     /// Another replay is running.
@@ -76,6 +76,7 @@ package final class Trace: Sendable {
   package typealias Summary = (events: Int, time: Duration, isExact: Bool)
 
   private let progress: NIOLockedValueBox<(playback: Recorder.Playback, events: Int)>
+  private let isOver = Latch()
   private let began = Instant.sinceBoot
   private let node: Node
   private let teller: ReplayText
@@ -88,7 +89,11 @@ package final class Trace: Sendable {
     (progress, self.node, self.teller, self.tracer) = (NIOLockedValueBox((playback, 0)), node, teller, tracer)
   }
 
-  deinit { tracer.state.withLockedValue { $0.isRunning = false } }
+  deinit { release() }
+
+  private func release() {
+    if isOver.open() { tracer.state.withLockedValue { $0.isRunning = false } }
+  }
 
   /// Runs the next few events again, and returns their lines; nil after the last event.
   package func nextLines() -> [Line]? {
@@ -107,6 +112,7 @@ package final class Trace: Sendable {
     let isExact = String(describing: playback.node) == String(describing: node)
     tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
     if !isExact { tracer.log.write(LogLines.replayDiffers) }
+    release()
     return (events, .sinceBoot - began, isExact)
   }
 }

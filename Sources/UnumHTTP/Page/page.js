@@ -10,7 +10,7 @@ let view = null, shown = "", changed = 0;
 /** Asks the node. If it wants a token, the reader gives one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
-  const answer = await fetch(path, { ...options, headers: token ? { Authorization: `Bearer ${token}` } : {} });
+  const answer = await fetch(base + path, { ...options, headers: token ? { Authorization: `Bearer ${token}` } : {} });
   if (answer.status === 401 || answer.status === 403 && token) the("access").hidden = false;
   return answer;
 }

@@ -67,11 +67,13 @@ struct Arrival {
   /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
   private mutating func normalizeTarget() throws(Refusal) {
     guard head.method != .CONNECT, head.uri.utf8.allSatisfy({ $0 < 0x80 }) else { throw .noSuchPath }
+    // No client should send a fragment, and it is not part of a name.
+    if let fragment = head.uri.utf8.firstIndex(of: UInt8(ascii: "#")) { head.uri.removeSubrange(fragment...) }
     if head.uri.utf8.first == UInt8(ascii: "/") { return }
     if head.method == .OPTIONS, head.uri == "*" { return head.uri = "/" }
     guard head.uri.lowercased().hasPrefix("http://") else { throw .noSuchPath }
     let rest = head.uri.dropFirst("http://".count)
-    let host = rest.prefix { !"/?#".contains($0) }
+    let host = rest.prefix { !"/?".contains($0) }
     try Arrival.check(host: String(host), mayBeEmpty: false)
     head.headers.replaceOrAdd(name: "Host", value: String(host))
     head.uri = "/" + rest[host.endIndex...]

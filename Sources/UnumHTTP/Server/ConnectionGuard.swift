@@ -41,6 +41,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   let client: Client
+  let meter = ByteMeter()
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
   /// The place in the pipeline from which bytes go straight to the socket.
@@ -55,8 +56,8 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private var readsLeft = Int.max
   private var isReadDue = false
   private var inputEnded = false
-  /// Whether the present read has completed a request, and whether any has.
-  private var (readCompletedOne, isUsed) = (false, false)
+  /// Whether any request has been complete, and whether the last one had a body.
+  private var (isUsed, hadBody) = (false, false)
   /// `advance` is running, so code that it calls need not call it.
   private var isAdvancing = false
   /// The sweep at which the present request began to arrive; nil between requests.
@@ -85,6 +86,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     guard takesMore else { return }
     do throws(Refusal) {
       switch unwrapInboundIn(data) {
+      case .head where meter.isOtherProtocol: throw .otherProtocol
       case .head(let head): arriving = try Arrival(head, knownHost: &knownHost)
       case .body(let bytes): try arriving?.add(bytes)
       case .end: if let request = arriving.take() { enqueue(.success(request)) }
@@ -94,10 +96,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
     }
   }
 
-  /// The decoder says nothing about half a head, but the end of a read without a request gives it away.
   func channelReadComplete(context: ChannelHandlerContext) {
-    if !readCompletedOne || arriving != nil { requestBegan = requestBegan ?? table.tick }
-    readCompletedOne = false
+    // After a body we cannot tell whether the same read began another request. The next read shows it.
+    if meter.pending > 0 || arriving != nil || !hadBody && !meter.endsWithEmptyLine { requestBegan = requestBegan ?? table.tick }
+    if takesMore, meter.pending > HTTPLimits.request { enqueue(.failure(arriving == nil ? Refusal(.headerOverflow) : .bodyTooLong)) }
     advance()
   }
 
@@ -135,13 +137,13 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private func enqueue(_ entry: Result<Arrival, Refusal>) {
     switch entry {
     case .success(let request):
-      takesMore = !request.isLast
+      (takesMore, hadBody) = (!request.isLast, request.body != nil)
       if request.offersUpgrade { readsLeft = 4 }
     // Nobody knows where the next request would begin.
     case .failure: (takesMore, arriving) = (false, nil)
     }
     queue.append(entry)
-    (requestBegan, lastMoved, readCompletedOne, isUsed) = (nil, table.tick, true, true)
+    (requestBegan, lastMoved, meter.pending, isUsed) = (nil, table.tick, 0, true)
   }
 
   // MARK: One request after another

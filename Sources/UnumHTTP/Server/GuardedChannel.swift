@@ -48,8 +48,9 @@ struct GuardedChannel: ServerChildChannel {
       let pipeline = channel.pipeline.syncOperations
       let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
       let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
-      try pipeline.addHandler(
-        ConnectionGuard(client: client, table: table.value, wire: wire), position: .after(decoder))
+      let connection = ConnectionGuard(client: client, table: table.value, wire: wire)
+      try pipeline.addHandler(connection.meter, position: .before(decoder))
+      try pipeline.addHandler(connection, position: .after(decoder))
       return Value(http: http, client: client)
     }
   }

@@ -18,6 +18,8 @@ struct HTTPLimits: Sendable {
   /// Bytes of a body. Only `/set` reads one, and needs twenty. Clients may send one anywhere, but a larger one is a
   /// mistake.
   static let body = 4096
+  /// Bytes of a whole request, including blanks and the framing of chunks, which the other limits do not count.
+  static let request = 32_768
   /// Bytes of one read, after which the other connections get their turn. They hold 70 requests at most, which take the
   /// loop less than a millisecond, and which we keep while the first of them waits.
   static let read = 2048

@@ -1,0 +1,33 @@
+// Watches the bytes that go into NIO's decoder, which says nothing about half a head, skips padding without a limit,
+// and reads `RTSP/1.0` as `HTTP/1.0`.
+
+import NIOCore
+
+/// The part of `ConnectionGuard` that stands in front of the decoder. It changes nothing.
+final class ByteMeter: ChannelInboundHandler {
+  typealias InboundIn = ByteBuffer
+
+  /// The bytes since the read in which the last request was complete. The guard sets this back.
+  var pending = 0
+  /// Whether the last read ended as a head does.
+  private(set) var endsWithEmptyLine = true
+  /// The last bytes of the connection's first line, in which a client of another protocol gives itself away.
+  private var lineEnd: [UInt8] = []
+
+  private static let emptyLine = Array("\r\n\r\n".utf8)
+  /// The length of `HTTP/1.1` with its line end.
+  private static let versionLength = 10
+
+  var isOtherProtocol: Bool { lineEnd.starts(with: "RTSP/".utf8) }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    let bytes = unwrapInboundIn(data).readableBytesView
+    pending += bytes.count
+    endsWithEmptyLine = bytes.suffix(4).elementsEqual(ByteMeter.emptyLine.suffix(bytes.count))
+    if lineEnd.last != UInt8(ascii: "\n") {
+      let line = bytes.firstIndex(of: UInt8(ascii: "\n")).map { bytes[...$0] } ?? bytes
+      lineEnd = (lineEnd + line.suffix(ByteMeter.versionLength)).suffix(ByteMeter.versionLength)
+    }
+    context.fireChannelRead(data)
+  }
+}
