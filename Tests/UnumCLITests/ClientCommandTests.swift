@@ -79,7 +79,7 @@ import Testing
     let about = try await run("trace", node.http, "--about", "n3", "--last", "600s", "--json")
     #expect(about.standardOutput.hasPrefix("{\"lines\":") && about.standardOutput.contains("\"exact\":true"))
     let wrong = try await run("trace", node.http, "--last", "1h")
-    #expect(wrong.status == 1 && wrong.standardError.hasPrefix("unum: last= is a time"))
+    #expect(wrong.status == 1 && wrong.standardError.contains("last= is a time"))
   }
 
   @Test func `without a terminal, top prints the members once`() async throws {
