@@ -49,6 +49,7 @@ let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
+let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
 let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
 let system: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
 
@@ -67,6 +68,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+    .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.30.0"),
     .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
@@ -99,7 +101,7 @@ let package = Package(
       name: "UnumCLI",
       dependencies: [
         "Unum", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", arguments, httpClient, lifecycle, locks,
-        logging, nio, nioPosix, signals, system,
+        logging, nio, nioPosix, nioSSL, signals, system,
       ],
       swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
@@ -157,7 +159,7 @@ if isCounting {
   package.targets.append(
     .executableTarget(
       name: "operations",
-      dependencies: ["Unum", "UnumCore"],
+      dependencies: ["Unum", "UnumCore", logging, nioPosix],
       path: "Tests/Benchmarks/Operations", swiftSettings: strict))
 }
 

@@ -48,6 +48,8 @@ struct Document {
   /// Every document. A test compares this list with the tree, so that none is forgotten.
   static let paths = [
     ".github/CONTRIBUTING.md", ".github/SECURITY.md", "CHANGELOG.md", "README.md", "Sources/Unum/README.md",
+    "Sources/Unum/Unum.docc/Unum.md", "Sources/UnumClient/UnumClient.docc/UnumClient.md",
+    "Sources/UnumHTTP/UnumHTTP.docc/UnumHTTP.md",
     "Sources/UnumCore/README.md", "Sources/UnumSimulation/README.md", "Tests/Benchmarks/README.md",
     "Tests/Fuzz/README.md",
     "Tests/Mutation/README.md", "Tests/README.md", "Tests/UnumSimulationTests/LEDGER.md", "deploy/README.md",

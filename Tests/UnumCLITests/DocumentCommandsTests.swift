@@ -34,7 +34,7 @@ import Testing
     var words = command.split(separator: " ").map(String.init)
     if let words = DocumentCommandsTests.deployment[command] { return .byTheDeployment(words) }
     if command == "docker build --target test ." { return .byTheChecks(["--target test"]) }
-    if command.hasPrefix("swift run -c release unum local") { return .asLocal(Array(words.dropFirst(5))) }
+    if command.hasPrefix("swift run unum local") { return .asLocal(Array(words.dropFirst(3))) }
     if command.hasPrefix("swift run -c release unum simulate") { return .asForecast(Array(words.dropFirst(5))) }
     if command == "unum simulate --trials 16 --seconds 10" { return .quotedByTest("SimulateTrialsTests.swift") }
     if path == "README.md", words[0] == "curl" { return .byTest([try DocumentCommandsTests.sessionByHand()]) }
@@ -119,7 +119,7 @@ import Testing
         try await expect(command, run)
       }
     }
-    #expect(done.isSuperset(of: ["swift test", "swift run -c release unum local", ".ci/run"]))
+    #expect(done.isSuperset(of: ["swift test", "swift run unum local", ".ci/run"]))
     #expect(done.count >= 50)
     // A line that is no longer in any document.
     #expect(Set(DocumentCommandsTests.deployment.keys).subtracting(done) == [])

@@ -1,6 +1,5 @@
 // What the documents state must be true of the program: options and defaults, requests, log lines, metrics, kinds.
 
-@testable import UnumHTTP
 import Foundation
 import Testing
 import Unum
@@ -8,6 +7,7 @@ import UnumCore
 import UnumSimulation
 
 @testable import UnumCLI
+@testable import UnumHTTP
 
 @Suite(.ownThreads) struct DocumentTablesTests {
   private let readme: Document

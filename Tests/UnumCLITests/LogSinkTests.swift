@@ -5,6 +5,8 @@ import SystemPackage
 import Testing
 import Unum
 
+@testable import UnumCLI
+
 #if canImport(Glibc)
   import Glibc
 #elseif canImport(Musl)
@@ -83,11 +85,11 @@ import Unum
   }
 
   /// Tests of processes see that nobody else gets the priorities.
-  @Test func `the journal gets the priority of each line of text`() {
+  @Test func `the journal gets the priority of each line of text`() throws {
     let pipe = Pipe()
-    var file = stat()
-    #expect(unsafe fstat(pipe.writer, &file) == 0)
-    let writer = LogWriter(descriptor: Descriptor(pipe.writer), journal: "\(file.st_dev):\(file.st_ino)")
+    let file = try SystemPackage.FileDescriptor(rawValue: pipe.writer).stat()
+    let writer = LogWriter(
+      descriptor: Descriptor(pipe.writer), journal: "\(file.deviceID.rawValue):\(file.inode.rawValue)")
     defer { writer.close() }
     var log = logger(.text, writer)
     log.logLevel = .trace
@@ -185,9 +187,9 @@ import Unum
     writer.write("whole\n")
     #expect(writer.flush(within: .seconds(20)))
     writer.write(String(repeating: "x", count: 100_000) + "\n")
-    try await Support.eventually("the pipe is full") {
+    _ = try await eventually("the pipe is full") {
       var room = pollfd(fd: number, events: Int16(POLLOUT), revents: 0)
-      return unsafe poll(&room, 1, 0) == 0
+      return unsafe poll(&room, 1, 0) == 0 ? true : nil
     }
     writer.write("lost as well\n")
     _ = close(broken.reader)

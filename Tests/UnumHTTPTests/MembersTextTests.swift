@@ -4,7 +4,7 @@ import Foundation
 import Testing
 import Unum
 
-@testable import Unum
+@testable import UnumCore
 @testable import UnumHTTP
 
 @Suite(.ownThreads) struct MembersTextTests {

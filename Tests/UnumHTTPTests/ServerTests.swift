@@ -46,7 +46,8 @@ import Unum
     try await running(server) {
       #expect(server.node.members.map(\.httpPort) == [0])
       #expect(
-        log.contains("HTTP \(try #require(server.address)) (this machine only, so other nodes learn no HTTP port)"))
+        log.contains("HTTP \(server.address?.description ?? "") (this machine only, so other nodes learn no HTTP port)")
+      )
     }
   }
 

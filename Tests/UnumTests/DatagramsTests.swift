@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import SystemPackage
 import Testing
 import UnumCore
 
@@ -86,7 +87,7 @@ import UnumCore
   @Test func `a socket that cannot send to itself says why`() async throws {
     let (datagrams, _) = try await open()
     await datagrams.close()
-    #expect(await datagrams.sendToItself() == .notConnected)
+    #expect(await datagrams.sendToItself() == .socketNotConnected)
   }
 
   @Test func aDatagramThatIsTooLongArrivesTooLong() async throws {

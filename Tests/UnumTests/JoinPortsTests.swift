@@ -26,10 +26,10 @@ import UnumCore
     async throws
   {
     let (seed, received) = try await open()
-    let agent = try await Support.start(seeds: ["\(seed.localAddress)"])
+    let one = try await Support.start { $0.seeds = ["\(seed.localAddress)"] }
     try await Support.eventually("four joins arrive", within: .seconds(60)) { received.all.count >= 4 }
-    await agent.stop()
-    #expect(received.all.prefix(4).map { $0.from == agent.datagramAddress } == [true, false, false, true])
+    try await one.stop()
+    #expect(received.all.prefix(4).map { $0.from == one.address } == [true, false, false, true])
     for join in received.all { #expect(await isFree(join.from)) }
     await seed.close()
   }

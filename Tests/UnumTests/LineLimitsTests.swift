@@ -101,11 +101,11 @@ import UnumCore
 
   @Test func `a flood of notifies is a few lines, and the last value is among them`() async throws {
     let log = Log()
-    let agent = try await Support.start(log: log)
+    let one = try await Support.start(log: log)
     let count: UInt64 = 20_000
     let start = ContinuousClock.now
     for generation in 1...count {
-      agent.notify(Stamp(generation: generation, value: 5), .unknown, by: "stranger") { _ in }
+      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "stranger")
     }
     try await Support.eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: stranger") }
     let seconds = Int((ContinuousClock.now - start).inSeconds)
@@ -113,30 +113,25 @@ import UnumCore
     #expect(lines.count <= 6 + seconds)
     let others = lines.compactMap { $0.firstMatch(of: /and (\d+) more/).flatMap { Int($0.output.1) } }
     #expect(lines.count + others.reduce(0, +) == Int(count))
-    await agent.stop()
+    try await one.stop()
   }
 
   @Test func `a node that stops logs the lines that were held back`() async throws {
     let log = Log()
-    let agent = try await Support.start(log: log)
+    let one = try await Support.start(log: log)
     for generation in 1...UInt64(100) {
-      agent.notify(Stamp(generation: generation, value: 5), .unknown, by: "stranger") { _ in }
+      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "stranger")
     }
-    await agent.stop()
+    try await one.stop()
     #expect(log.contains("NewVal: 5 Gen: 100 Notifier: stranger"))
   }
 
   @Test(arguments: [false, true])
   func `the node that accepts a write logs it, even if the write had to wait`(mustWait: Bool) async throws {
     let log = Log()
-    var settings = Support.patient
-    settings.firstStampTimeout = mustWait ? .milliseconds(300) : .zero
-    let agent = try await Support.start(log: log, settings: settings)
-    let answers = Collected<Answer>()
-    agent.set(5) { answers.add($0) }
-    #expect(answers.all.isEmpty == mustWait)
-    try await Support.eventually("it is answered") { !answers.all.isEmpty }
+    let one = try await Support.start(log: log) { $0.tuning.firstStampTimeout = mustWait ? .milliseconds(300) : .zero }
+    try await one.node.set(5)
     #expect(log.all.filter { $0.contains("NewVal") } == ["info NewVal: 5 Gen: 1 Notifier: self"])
-    await agent.stop()
+    try await one.stop()
   }
 }

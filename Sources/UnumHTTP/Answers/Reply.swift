@@ -63,19 +63,21 @@ struct Reply: Sendable {
 
   /// The whole answer in HTTP/1.1. Rejected: NIO's encoder, which costs the fast path a third of its throughput.
   var bytes: ByteBuffer {
-    var text = ""
-    text.reserveCapacity(320 + body.utf8.count)
-    text += status == .ok ? "HTTP/1.1 200 OK" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)"
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(320 + body.utf8.count)
+    // Appending to a string or to a buffer takes several times as long.
+    func add(_ text: consuming String) { text.withUTF8 { unsafe bytes.append(contentsOf: $0) } }
+    add(status == .ok ? "HTTP/1.1 200 OK" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)")
     for (name, value) in fields {
-      text += "\r\n"
-      text += name.rawName
-      text += ": "
-      text += value
+      add("\r\n")
+      add(name.rawName)
+      add(": ")
+      add(value)
     }
-    text += "\r\nContent-Length: "
-    text += String(body.utf8.count)
-    text += "\r\n\r\n"
-    text += body
-    return ByteBuffer(string: text)
+    add("\r\nContent-Length: ")
+    add(String(body.utf8.count))
+    add("\r\n\r\n")
+    add(body)
+    return ByteBuffer(bytes: bytes)
   }
 }

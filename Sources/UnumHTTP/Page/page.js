@@ -2,6 +2,9 @@
 // Keeps the page up to date. It asks only the node that it came from, so all that it shows is what this node knows.
 
 const the = id => document.getElementById(id);
+/** An application may have mounted the routes under a prefix. */
+const base = location.pathname.replace(/\/+$/, "").replace(/^\/+/, "/");
+for (const link of document.querySelectorAll("footer a")) link.setAttribute("href", base + link.getAttribute("href"));
 const numbers = new Intl.NumberFormat("en");
 const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(1) : Math.round(time)} ms`;
 

@@ -54,7 +54,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private var takesMore = true
   /// How many more reads the client gets. After an offer of another protocol, the decoder keeps all that comes.
   private var readsLeft = Int.max
+  /// The channel does not read by itself: we ask for each read, which also saves a trip through all handlers.
   private var isReadDue = false
+  private var isWritable = true
   private var inputEnded = false
   /// Whether any request has been complete, and whether the last one had a body.
   private var (isUsed, hadBody) = (false, false)
@@ -74,6 +76,12 @@ final class ConnectionGuard: ChannelDuplexHandler {
   func handlerAdded(context: ChannelHandlerContext) {
     self.context = context
     table.add(self)
+  }
+
+  func channelActive(context: ChannelHandlerContext) {
+    context.fireChannelActive()
+    isReadDue = true
+    readIfThereIsRoom()
   }
 
   func handlerRemoved(context: ChannelHandlerContext) {
@@ -97,9 +105,14 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   func channelReadComplete(context: ChannelHandlerContext) {
+    isReadDue = true
     // After a body we cannot tell whether the same read began another request. The next read shows it.
-    if meter.pending > 0 || arriving != nil || !hadBody && !meter.endsWithEmptyLine { requestBegan = requestBegan ?? table.tick }
-    if takesMore, meter.pending > HTTPLimits.request { enqueue(.failure(arriving == nil ? Refusal(.headerOverflow) : .bodyTooLong)) }
+    if meter.pending > 0 || arriving != nil || !hadBody && !meter.endsWithEmptyLine {
+      requestBegan = requestBegan ?? table.tick
+    }
+    if takesMore, meter.pending > HTTPLimits.request {
+      enqueue(.failure(arriving == nil ? Refusal(.headerOverflow) : .bodyTooLong))
+    }
     advance()
   }
 
@@ -123,15 +136,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
     advance()
   }
 
-  func read(context: ChannelHandlerContext) {
-    isReadDue = true
-    readIfThereIsRoom(context)
-  }
-
-  private func readIfThereIsRoom(_ context: ChannelHandlerContext) {
-    guard isReadDue, queue.isEmpty, readsLeft > 0, context.channel.isWritable else { return }
+  private func readIfThereIsRoom() {
+    guard isReadDue, queue.isEmpty, readsLeft > 0, isWritable else { return }
     (isReadDue, readsLeft) = (false, readsLeft - 1)
-    context.read()
+    wire?.read()
   }
 
   private func enqueue(_ entry: Result<Arrival, Refusal>) {
@@ -154,21 +162,21 @@ final class ConnectionGuard: ChannelDuplexHandler {
     isAdvancing = true
     defer { isAdvancing = false }
     repeat {
-      while case .reading = phase, context.channel.isWritable, let entry = queue.popFirst() {
+      while case .reading = phase, isWritable, let entry = queue.popFirst() {
         switch entry {
         case .success(let request): start(request, context)
         case .failure(let refusal): refuse(refusal)
         }
       }
       settle(context)
-      context.flush()
-    } while isDue(context)
-    readIfThereIsRoom(context)
+      wire?.flush()
+    } while isDue
+    readIfThereIsRoom()
   }
 
   /// Whether the next request can start, as after a flush that made room.
-  private func isDue(_ context: ChannelHandlerContext) -> Bool {
-    if case .reading = phase { !queue.isEmpty && context.channel.isWritable } else { false }
+  private var isDue: Bool {
+    if case .reading = phase { !queue.isEmpty && isWritable } else { false }
   }
 
   /// What follows when no request is left to start.
@@ -241,7 +249,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
-    lastMoved = table.tick
+    (isWritable, lastMoved) = (context.channel.isWritable, table.tick)
     context.fireChannelWritabilityChanged()
     advance()
   }
@@ -293,7 +301,7 @@ extension ConnectionGuard {
   var standing: Standing {
     switch phase {
     case .closing(let isFlushed): isFlushed ? .answered(since: lastMoved) : .blocked(since: lastMoved)
-    case _ where context?.channel.isWritable == false: .blocked(since: lastMoved)
+    case _ where !isWritable: .blocked(since: lastMoved)
     case .answering: .busy(since: lastMoved)
     case .reading where !isUsed && table.tick - lastMoved <= 1: .unfinished(since: requestBegan ?? lastMoved)
     case .reading: requestBegan.map { .unfinished(since: $0) } ?? .idle(since: lastMoved)

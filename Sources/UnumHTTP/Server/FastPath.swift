@@ -54,7 +54,7 @@ final class FastPath {
 
   private func command(of head: HTTPRequestHead) -> Command? {
     if head.method == .GET, head.uri == "/get" { return .get }
-    guard head.method == .GET || head.method == .POST, head.uri.hasPrefix("/set/") else { return nil }
+    guard head.method == .GET || head.method == .POST, head.uri.utf8.starts(with: "/set/".utf8) else { return nil }
     return String(head.uri.utf8.dropFirst(5)).flatMap { Int64($0) }.map { .set($0) }
   }
 

@@ -45,6 +45,7 @@ struct GuardedChannel: ServerChildChannel {
       try channel.syncOptions?.setOption(
         .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
       try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
+      try channel.syncOptions?.setOption(.autoRead, value: false)
       let pipeline = channel.pipeline.syncOperations
       let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
       let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)

@@ -1,0 +1,19 @@
+// An application with a node inside: `example SEED…` joins a cluster, writes 5, and logs each value until Ctrl-C.
+
+import Logging
+import ServiceLifecycle
+import Unum
+
+let seeds = Array(CommandLine.arguments.dropFirst())
+
+let logger = Logger(label: "example")
+let node = UnumNode(configuration: .init(seeds: seeds, bind: "0.0.0.0:0"), logger: logger)
+let services = ServiceGroup(services: [node], gracefulShutdownSignals: [.sigint, .sigterm], logger: logger)
+async let running: Void = services.run()
+
+try await node.waitUntilReady()
+logger.info("The value is \(node.current.value)")
+let receipt = try await node.set(5, waitFor: .all)
+logger.info("\(receipt.copies) of \(node.members.count) members hold 5")
+for await stamp in node.updates { logger.info("Now it is \(stamp.value)") }
+try await running
