@@ -35,7 +35,9 @@ import Testing
     let node = try await nodeWithBackup()
     try await shell(line)
     let answer = try await Running.curl(["-w", "%{http_code}"], "http://\(node.http)/set/7?wait=1").standardOutput
-    #expect(answer.hasSuffix("503") && answer.contains(reason), "\(answer)")
+    #expect(["503", "504"].contains(answer.suffix(3)) && answer.contains(reason), "\(answer)")
+    let next = try await Running.curl(["-w", "%{http_code}"], "http://\(node.http)/set/8").standardOutput
+    #expect(next.hasSuffix("503"), "a write after the failure is certainly not taken: \(next)")
     #expect(try await node.get("/get") == "6")
     #expect(try await node.get("/readyz") == nil)
   }

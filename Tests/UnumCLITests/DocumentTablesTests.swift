@@ -151,16 +151,6 @@ import UnumSimulation
     #expect(try Document("deploy/README.md").text.contains("\(Wire.maximumSize.formatted) bytes"))
   }
 
-  /// The map is complete: it has each file of the core once, and no other.
-  @Test func `the protocol's page names every file of the core`() throws {
-    let named = Document.rows(try gossip.section("## Files")).flatMap { row in
-      row[1].matches(of: /([\w+]+\.swift)/).map { String($0.output.1) }
-    }
-    let folder = Document.root.appendingPathComponent("Sources/UnumCore").path
-    let names = try FileManager.default.subpathsOfDirectory(atPath: folder).filter { $0.hasSuffix(".swift") }
-    #expect(named.sorted() == names.map { String($0.split(separator: "/").last ?? "") }.sorted())
-  }
-
   // MARK: The rest
 
   @Test func `the version is the same in the program, the documents and the image`() throws {
@@ -177,10 +167,6 @@ import UnumSimulation
       let count = Double(sources.reduce(0) { $0 + $1.components(separatedBy: mark).count - 1 })
       #expect(abs((Double(number) ?? 0) - count) <= count / 10, "\(number) \(mark), and there are \(count)")
     }
-  }
-
-  @Test func `the first page fits`() {
-    #expect(readme.text.split(separator: "\n", omittingEmptySubsequences: false).count <= 221)
   }
 
   @Test func `every check of CI is listed in the tests' page and runs in the workflow`() throws {

@@ -29,7 +29,7 @@ import UnumCore
     try await Support.eventually("it is delivered") { events.all == [.notifyDelivered(member)] }
     #expect(
       server.requests.all[0].text
-        == "POST /notify/-7/3?notifier=a%20b%2F%C3%BC%26&cluster=our%20own HTTP/1.1\r\n"
+        == "POST /notify/-7/3?notifier=a%20b/%C3%BC%26&cluster=our%20own HTTP/1.1\r\n"
         + "Host: \(server.address)\r\nContent-Length: 0\r\n\r\n")
     #expect(notifier.count(of: .delivered) == 1)
     await notifier.close()

@@ -4,7 +4,10 @@
 struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
   private struct Field: Encodable {
     let value: any Encodable
-    func encode(to encoder: any Encoder) throws { try value.encode(to: encoder) }
+    func encode(to encoder: any Encoder) throws {
+      var container = encoder.singleValueContainer()
+      try container.encode(value)
+    }
   }
 
   private let fields: [String: Field]
