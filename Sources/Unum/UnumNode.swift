@@ -58,8 +58,8 @@ public final class UnumNode: Service {
   ///   - eventLoopGroup: the node takes one of these loops. If other work blocks that loop for half a second, members
   ///     suspect the node.
   ///   - threadPool: for calls that block, such as looking up names.
-  ///   - logger: gets a line for each change of the members and of the value, at a limited rate. It is called on the
-  ///     node's loop.
+  ///   - logger: gets a line for each change of the members and of the value, at a limited rate. It is called on
+  ///     several threads, the node's loop among them, so it should not block.
   public init(
     configuration: Configuration = Configuration(),
     eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, threadPool: NIOThreadPool = .singleton,
@@ -200,6 +200,8 @@ extension UnumNode {
 // MARK: What the HTTP interface needs besides
 
 extension UnumNode {
+  package var hasBegun: Bool { agent != nil }
+
   package var readiness: ReadinessState { shown.readiness }
 
   /// Checks the notifies of members; nil for a node without keys.

@@ -14,9 +14,9 @@ public enum ClientError: Error, CustomStringConvertible {
   /// No node could serve the request; here is what each address did. Nothing was written, so it is safe to try again.
   case unavailable([NodeFailure])
   /// A node refused the request itself, for example its token. Nothing was written, and trying again will not help.
-  case refused(Refusal)
+  case refused(NodeRefusal)
   /// The value was written, but too few members confirmed it in time, or a concurrent write replaced it.
-  case unconfirmed(Receipt, Refusal)
+  case unconfirmed(Receipt, NodeRefusal)
   /// The value may have been written. Read it before you write again: a second write could undo somebody else's.
   case unknown(NodeFailure)
   /// The task was cancelled. Nothing was written.
@@ -24,7 +24,7 @@ public enum ClientError: Error, CustomStringConvertible {
 
   /// What this failure means for a write; nil if the write certainly was not taken, and the next node may get it.
   init?(endingWrite failure: NodeFailure) {
-    guard failure.wasSent, failure.refusal?.status != 503 else { return nil }
+    guard failure.wasSent, failure.refusal?.isOnlyThisNodes != true else { return nil }
     guard let refusal = failure.refusal else {
       self = .unknown(failure)
       return
@@ -34,6 +34,12 @@ public enum ClientError: Error, CustomStringConvertible {
     } else {
       self = refusal.status < 500 && refusal.reason != nil ? .refused(refusal) : .unknown(failure)
     }
+  }
+
+  /// No address has helped. If every one belongs to another cluster, trying again will not help either.
+  init(afterAll failures: [NodeFailure]) {
+    let refusal = failures.allSatisfy { $0.refusal?.reason == "other_cluster" } ? failures.first?.refusal : nil
+    self = refusal.map { .refused($0) } ?? .unavailable(failures)
   }
 
   /// One line for people.
@@ -51,7 +57,7 @@ public enum ClientError: Error, CustomStringConvertible {
 }
 
 /// A node's own error: its problem details (RFC 9457).
-public struct Refusal: Equatable, Sendable {
+public struct NodeRefusal: Equatable, Sendable {
   /// The HTTP status.
   public let status: Int
   /// A fixed word for programs, such as `token_needed`; nil if the request asked for text.
@@ -61,7 +67,12 @@ public struct Refusal: Equatable, Sendable {
   /// The answer as the node sent it.
   public let body: String
   /// The stamp of a write that the node took in spite of the error.
-  let written: Session?
+  let written: ClusterSession?
+
+  /// Whether nothing was done, for a reason that the next node may not have.
+  var isOnlyThisNodes: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
+  /// Whether the request itself is wrong.
+  var isFinal: Bool { status < 500 && !isOnlyThisNodes }
 
   init(status: Int, body: String, head: Head) {
     struct Details: Decodable {
@@ -88,7 +99,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     /// The node does not know yet what the cluster holds.
     case unready
     /// The node answered with an error.
-    case refused(Refusal)
+    case refused(NodeRefusal)
     /// Anything else, such as a cut answer or a certificate that is not trusted, in words.
     case broken(String)
   }
@@ -121,7 +132,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   }
 
   /// The node's own error, if that is the cause.
-  public var refusal: Refusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// Whether a node answered at this address, though not as wanted.
   public var isFromNode: Bool { refusal != nil || cause == .unready }
 

@@ -8,7 +8,7 @@
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
-public import UnumCore
+@_exported public import UnumCore
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -20,7 +20,7 @@ public import UnumCore
 ///
 /// A node merges this stamp before it answers. So a cluster that has started over under the same name gets the old value
 /// back. A cluster with another name refuses the request.
-public struct Session: Codable, Equatable, Sendable {
+public struct ClusterSession: Codable, Equatable, Sendable {
   /// The stamp.
   public var stamp: Stamp
   /// The name of the cluster that it came from.
@@ -38,10 +38,10 @@ public struct Session: Codable, Equatable, Sendable {
 /// for try await case .value(let stamp) in client.watch() { print(stamp.value) }
 /// ```
 public final class ClusterClient: Sendable {
-  /// The addresses, in the order in which they are asked. Errors name them in this form.
+  /// The addresses. A call asks them in this order, beginning with the one that answered last. Errors name them in this form.
   public var addresses: [String] { nodes.map(\.name) }
   /// What this client has seen; nil before its first value. Each read and write sends it to the node.
-  public var session: Session? { seen.withLockedValue { $0 } }
+  public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
   let nodes: [Endpoint]
   let timeout: Duration
@@ -50,7 +50,8 @@ public final class ClusterClient: Sendable {
   private let httpClient: HTTPClient
   private let token: String?
   private let statedCluster: String?
-  private let seen: NIOLockedValueBox<Session?>
+  private let lastGood = NIOLockedValueBox(0)
+  private let seen: NIOLockedValueBox<ClusterSession?>
 
   /// Makes a client. It connects to nobody yet.
   /// - Parameters:
@@ -65,7 +66,7 @@ public final class ClusterClient: Sendable {
   ///     pass one without `retryConnectionEstablishment`.
   /// - Throws: ``ClientError/invalid(_:)``.
   public init(
-    addresses: [String], token: String? = nil, cluster: String? = nil, session: Session? = nil,
+    addresses: [String], token: String? = nil, cluster: String? = nil, session: ClusterSession? = nil,
     timeout: Duration = .seconds(5), httpClient: HTTPClient = .shared
   ) throws(ClientError) {
     guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
@@ -129,7 +130,7 @@ public final class ClusterClient: Sendable {
   ) async throws(ClientError) -> Result {
     var failures: [NodeFailure] = []
     // A hung node, or a proxy before a dead one, would leave the write unknown. So a read finds them first.
-    var turns = nodes.map { (node: $0, isInDoubt: nodes.count > 1) }[...]
+    var turns = inTurn.map { (node: $0, isInDoubt: nodes.count > 1) }[...]
     while let (node, isInDoubt) = turns.popFirst() {
       guard !Task.isCancelled else { throw .cancelled }
       if isInDoubt, let failure = await obstacle(at: node) {
@@ -142,6 +143,7 @@ public final class ClusterClient: Sendable {
         let answer = try await ask(node, call, within: time)
         let result: Result = try answer.decoded()
         keep(answer.head.session(at: stamp(result)))
+        prefer(node)
         return result
       } catch {
         keep(error.refusal?.written)
@@ -149,7 +151,7 @@ public final class ClusterClient: Sendable {
         failures.append(error)
       }
     }
-    throw Task.isCancelled ? .cancelled : .unavailable(failures)
+    throw Task.isCancelled ? .cancelled : ClientError(afterAll: failures)
   }
 
   /// Why this node is not ready; nil if it is.
@@ -171,7 +173,7 @@ public final class ClusterClient: Sendable {
   }
 
   /// Keeps the greater stamp; or this one in any case, if the cluster has started over.
-  func keep(_ session: Session?, isReset: Bool = false) {
+  func keep(_ session: ClusterSession?, isReset: Bool = false) {
     guard let session else { return }
     seen.withLockedValue { held in
       if held.map({ $0.cluster == session.cluster && (isReset || $0.stamp < session.stamp) }) ?? true { held = session }
@@ -183,15 +185,27 @@ public final class ClusterClient: Sendable {
   /// Tries one node after another, until one answers or says that the request itself is wrong.
   func first<Result>(_ attempt: (Endpoint) async throws(NodeFailure) -> Result) async throws(ClientError) -> Result {
     var failures: [NodeFailure] = []
-    for node in nodes where !Task.isCancelled {
+    for node in inTurn where !Task.isCancelled {
       do {
-        return try await attempt(node)
+        let result = try await attempt(node)
+        prefer(node)
+        return result
       } catch {
-        if let refusal = error.refusal, refusal.status < 500 { throw .refused(refusal) }
+        if let refusal = error.refusal, refusal.isFinal { throw .refused(refusal) }
         failures.append(error)
       }
     }
-    throw Task.isCancelled ? .cancelled : .unavailable(failures)
+    throw Task.isCancelled ? .cancelled : ClientError(afterAll: failures)
+  }
+
+  /// The nodes in the order in which to ask them, so that a dead address costs time only once.
+  private var inTurn: [Endpoint] {
+    let first = lastGood.withLockedValue { $0 }
+    return Array(nodes[first...] + nodes[..<first])
+  }
+
+  private func prefer(_ node: Endpoint) {
+    lastGood.withLockedValue { $0 = nodes.firstIndex { $0.name == node.name } ?? 0 }
   }
 
   /// A node's whole answer.

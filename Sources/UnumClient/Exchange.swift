@@ -73,7 +73,7 @@ struct Head: Sendable {
   var cluster: String?
   var tag: Stamp?
 
-  func session(at stamp: Stamp) -> Session? { cluster.map { Session(stamp: stamp, cluster: $0) } }
+  func session(at stamp: Stamp) -> ClusterSession? { cluster.map { ClusterSession(stamp: stamp, cluster: $0) } }
 }
 
 extension Head {
@@ -213,7 +213,7 @@ final class Exchange: HTTPClientResponseDelegate {
     let (rest, refusal) = state.withLockedValue { (String(decoding: $0.rest, as: UTF8.self), $0.refusal) }
     if let (status, head) = refusal {
       let body = rest.hasSuffix("\n") ? String(rest.dropLast()) : rest
-      throw NodeFailure(node, .refused(Refusal(status: status, body: body, head: head)))
+      throw NodeFailure(node, .refused(NodeRefusal(status: status, body: body, head: head)))
     }
     if !rest.isEmpty { try take(.line(rest)) }
     finish(nil)

@@ -29,7 +29,7 @@ struct WatchView {
   private var last: Stamp?
   private var hasReported = false
   private var wasAnswered = false
-  private var trouble: (warning: Watch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
+  private var trouble: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
   private let followsReset: Bool
   private let began: ContinuousClock.Instant
 
@@ -38,7 +38,7 @@ struct WatchView {
     (self.cluster, last, self.followsReset, began) = (cluster, floor, followsReset, now)
   }
 
-  var session: Session? { cluster.flatMap { name in last.map { Session(stamp: $0, cluster: name) } } }
+  var session: ClusterSession? { cluster.flatMap { name in last.map { ClusterSession(stamp: $0, cluster: name) } } }
 
   /// Takes a part of a node's stream, and throws if the stream should end.
   mutating func take(_ part: Exchange.Part, from place: Int) throws(NodeFailure) {
@@ -66,7 +66,7 @@ struct WatchView {
     return old.hasBecomeReady
   }
 
-  mutating func nextEvent(at now: ContinuousClock.Instant) throws(ClientError) -> Watch.Event? {
+  mutating func nextEvent(at now: ContinuousClock.Instant) throws(ClientError) -> ValueWatch.Event? {
     try giveUpIfHopeless()
     if cluster == nil {
       let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < Self.choosingTime) }
@@ -90,7 +90,7 @@ struct WatchView {
   }
 
   /// The worst that is wrong now.
-  private func warning(ours: [Source], best: Stamp?) -> Watch.Warning? {
+  private func warning(ours: [Source], best: Stamp?) -> ValueWatch.Warning? {
     let stranger = sources.first { source in
       source.head.map { $0.cluster != cluster } ?? (source.failure?.refusal?.reason == "other_cluster")
     }
@@ -104,7 +104,7 @@ struct WatchView {
     return stranger.map { .otherCluster(address: $0.node.name) }
   }
 
-  private mutating func report(_ warning: Watch.Warning?, at now: ContinuousClock.Instant) -> Watch.Event? {
+  private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
     guard let warning, let (earlier, since, isReported) = trouble, warning.isOfOneKind(with: earlier) else {
       trouble = warning.map { ($0, now, false) }
       return nil
@@ -119,7 +119,7 @@ struct WatchView {
   }
 }
 
-extension Watch.Warning {
+extension ValueWatch.Warning {
   fileprivate func isOfOneKind(with other: Self) -> Bool {
     switch (self, other) {
     case (.noAnswer, .noAnswer), (.behind, .behind): true

@@ -124,9 +124,10 @@ extension UnumRoutes {
     let last = call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
     try await mergeSeen(call)
     let stream = EventStream(node: node, members: members, topics: topics, seen: last ?? after)
-    let seat = try seat(for: call)
     var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
     reply.fields.append((.buffering, "no"))
+    guard call.request.method != .head else { return reply }
+    let seat = try seat(for: call)
     reply.stream = { writer in try await seat.wait { try await stream.write(to: &writer, until: seat.dismissal) } }
     return reply
   }
@@ -171,6 +172,7 @@ extension UnumRoutes {
           + "nodes may write at any time; leave them out.")
     }
     let (value, copies) = (try await call.value(), try call.copies())
+    // The node checks this too, but by then `seen=` would be merged.
     guard copies?.goal != .majority || node.configuration.size != nil else { throw Refusal(.noSize) }
     let seat = copies == nil ? nil : try seat(for: call)
     try await mergeSeen(call)

@@ -24,10 +24,11 @@ public final class UnumRoutes: Sendable {
     public var allowedHosts: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait at once, for a change or for copies. Each takes some 25 KB.
-    public var watchers = 2048
-    /// How many places one machine may keep when there is no room for others. A proxy counts as one machine.
-    public var sharePerClient = 64
+    /// How many clients may wait at once, for a change or for copies. Each takes 35 KB, or up to 90 with a huge request.
+    public var watchers = 1024
+    /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
+    /// counts as one machine.
+    public var connectionsPerClient: Int?
     /// More series for `/metrics`.
     public var extraMetrics: @Sendable () -> [Metric] = { [] }
 
@@ -50,7 +51,8 @@ public final class UnumRoutes: Sendable {
   public init(node: UnumNode, configuration: Configuration = Configuration()) {
     self.node = node
     self.configuration = configuration
-    room = WaitingRoom(limit: configuration.watchers, share: configuration.sharePerClient)
+    room = WaitingRoom(
+      limit: configuration.watchers, share: configuration.connectionsPerClient ?? configuration.watchers / 16)
     browsers = BrowserRules(names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
     clusterName = node.configuration.cluster.queryEncoded

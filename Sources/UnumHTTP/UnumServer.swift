@@ -20,13 +20,10 @@ public final class UnumServer: Service {
     /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback it
     /// serves only this machine, and members elsewhere learn no port.
     public var address: String
-    /// Who may ask what. The limit on watchers is lowered if there are too few files for it, and the share is replaced by
-    /// ``connectionsPerClient``.
+    /// Who may ask what. The limit on watchers is lowered if there are too few files for it.
     public var routes: UnumRoutes.Configuration
     /// How long to keep serving after a graceful shutdown has begun, while `/readyz` already says 503.
     public var drainTime = Duration.zero
-    /// Connections that one machine may keep when there is no room for others; nil for a sixteenth of all.
-    public var connectionsPerClient: Int?
     /// How many files the node and its connections may use; nil for all that the process may open.
     public var openFiles: Int?
 
@@ -69,10 +66,10 @@ public final class UnumServer: Service {
     self.configuration = configuration
     loop = eventLoopGroup.next()
     limits = HTTPLimits(
-      openFiles: configuration.openFiles ?? Machine.openFiles, watchers: configuration.routes.watchers,
-      share: configuration.connectionsPerClient)
+      openFiles: configuration.openFiles ?? Machine.openFiles, watchers: max(configuration.routes.watchers, 0),
+      share: configuration.routes.connectionsPerClient)
     var access = configuration.routes
-    (access.watchers, access.sharePerClient) = (limits.watchers, limits.share)
+    (access.watchers, access.connectionsPerClient) = (limits.watchers, limits.share)
     routes = UnumRoutes(node: node, configuration: access)
   }
 

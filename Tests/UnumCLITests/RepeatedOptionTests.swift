@@ -17,7 +17,8 @@ import Testing
 
   @Test(arguments: [
     (["--join", "none", "--join", "a"], "none together with hosts"), (["--notify=a,None"], "none together with hosts"),
-    (["--join", "a", "--join", ""], "names no host"), (["--allowed-host", "a:1", "--allowed-host", "b"], "is not a host name alone"),
+    (["--join", "a", "--join", ""], "names no host"),
+    (["--allowed-host", "a:1", "--allowed-host", "b"], "is not a host name alone"),
   ])
   func `one part of a list does not hide a mistake in another`(arguments: [String], problem: String) async throws {
     let outcome = try await Running.run(arguments)

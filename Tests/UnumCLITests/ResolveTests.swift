@@ -42,6 +42,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     (.http, "10.0.0.1:1", "10.0.0.1:2"), (.name, "a", "b"), (.cluster, "a", "b"), (.notify, "a", "b"),
     (.logLevel, "trace", "error"), (.logFormat, "json", "text"), (.reportInterval, "1", "2"),
     (.alone, "yes", "no"), (.drain, "1", "2"), (.allowedHost, "a", "b"), (.connectionsPerClient, "1", "2"),
+    (.watchers, "1", "2"),
     (.size, "1", "10000"),
   ])
   func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
@@ -186,7 +187,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     (Setting.logLevel, "loud"), (.logLevel, ""), (.logFormat, "xml"), (.reportInterval, "-1"), (.reportInterval, "0.5"),
     (.reportInterval, "86401"), (.reportInterval, "5s"), (.reportInterval, "9223372036854775808"),
     (.alone, "maybe"), (.alone, ""), (.drain, "-1"), (.drain, "1m"), (.connectionsPerClient, "0"),
-    (.connectionsPerClient, "6%"), (.allowedHost, "unum.example:8080"),
+    (.connectionsPerClient, "6%"), (.watchers, "0"), (.allowedHost, "unum.example:8080"),
   ])
   func aWrongChoiceOrNumberIsRefused(setting: Setting, text: String) {
     #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }

@@ -13,8 +13,8 @@ import UnumCore
 
   deinit { try? FileManager.default.removeItem(atPath: file.path) }
 
-  private let older = Session(stamp: Stamp(generation: 1, value: .min), cluster: "one")
-  private let newer = Session(stamp: Stamp(generation: 2, value: 5), cluster: "one")
+  private let older = ClusterSession(stamp: Stamp(generation: 1, value: .min), cluster: "one")
+  private let newer = ClusterSession(stamp: Stamp(generation: 2, value: 5), cluster: "one")
 
   @Test func `it begins empty, and keeps the greatest stamp unless it is reset`() throws {
     #expect(
@@ -26,7 +26,7 @@ import UnumCore
 
   @Test func `it takes no stamp of another cluster, and gives none whose cluster is unknown`() throws {
     try file.merge(older)
-    #expect(throws: SessionFile.Mismatch.self) { try file.merge(Session(stamp: newer.stamp, cluster: "two")) }
+    #expect(throws: SessionFile.Mismatch.self) { try file.merge(ClusterSession(stamp: newer.stamp, cluster: "two")) }
     #expect(try file.merge(nil) == older)
     try "2.5\n".write(toFile: file.path, atomically: false, encoding: .utf8)
     #expect(throws: SessionFile.Mismatch.self) { try file.merge(nil) }

@@ -41,6 +41,20 @@ import UnumCore
     guard case .unavailable = error else { throw try #require(error) }
   }
 
+  @Test(arguments: [(408, "too_slow"), (429, "busy"), (409, "other_cluster")])
+  func `a refusal that is about one node goes to the next`(status: Int, reason: String) async throws {
+    let (first, second) = (try await FakeNode(.problem(status, reason)), try await FakeNode(.value(5)))
+    #expect(try await client(first.address, second.address).get().value == 5)
+    #expect(try await client(first.address, second.address).set(5).value == 5)
+  }
+
+  @Test func `the address that answered last is asked first`() async throws {
+    let (bad, good) = (try await FakeNode(.stranger(502)), try await FakeNode(.value(5)))
+    let client = try client(bad.address, good.address)
+    for _ in 1...3 { _ = try await client.get() }
+    #expect(bad.requests.count == 1 && good.requests.count == 3)
+  }
+
   @Test func `a node that is not ready gets a write only if no other takes it`() async throws {
     let starting = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
     let good = try await FakeNode(.value(5))
@@ -84,7 +98,7 @@ import UnumCore
     let node = try await FakeNode(.value(5))
     let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret")
     _ = try await client.get()
-    #expect(client.session == Session(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
+    #expect(client.session == ClusterSession(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
     try await client.set(-6)
     #expect(node.requests.last?.hasPrefix("POST /unum/set/-6?cluster=a%20%26%2B&seen=1.5 ") == true, "\(node.requests)")
     #expect(node.requests.allSatisfy { $0.contains("Authorization: Bearer secret\r\n") })

@@ -27,8 +27,8 @@ import UnumCore
     }
 
     /// All events of the next seconds.
-    mutating func events(for seconds: Int = 0) throws -> [Watch.Event] {
-      var events: [Watch.Event] = []
+    mutating func events(for seconds: Int = 0) throws -> [ValueWatch.Event] {
+      var events: [ValueWatch.Event] = []
       for second in 0...seconds {
         if second > 0 { now += .seconds(1) }
         while let event = try view.nextEvent(at: now) { events.append(event) }
@@ -71,7 +71,7 @@ import UnumCore
     var watcher = try Watcher()
     try watcher.open(0, 1)
     #expect(try watcher.events() == [.value(stamp(1))])
-    for (seconds, events) in [(9, [Watch.Event.warning(.cutOff)]), (1, []), (9, [.warning(.cutOff)])] {
+    for (seconds, events) in [(9, [ValueWatch.Event.warning(.cutOff)]), (1, []), (9, [.warning(.cutOff)])] {
       try watcher.send(0, "state", #"{"state":"alone"}"#)
       #expect(try watcher.events(for: seconds) == events)
       try watcher.send(0, "state", #"{"state":"ready"}"#)

@@ -38,8 +38,11 @@ extension Agent {
   static func open(
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, log: NodeLog
   ) async throws -> Agent {
-    let disk = try configuration.given.dataDirectory.map { path throws(StartError) in
-      try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.given.forgetsMembers)
+    var disk: Disk?
+    if let path = configuration.given.dataDirectory {
+      disk = try await threads.runIfActive(eventLoop: loop) {
+        try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.given.forgetsMembers)
+      }.get()
     }
     if let disk { log.shown.change(.value) { $0.publish(disk.restored.stamp, retractions: 0) } }
     var bound: Datagrams?

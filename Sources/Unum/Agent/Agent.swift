@@ -208,10 +208,10 @@ extension Agent {
   /// Publishes what the node says now, not what it said when the effect was made, because two threads may arrive here
   /// in the wrong order. It holds both locks, so that neither thread publishes an older state after a newer one.
   private func showPresent(_ topic: Topics, _ show: (inout PublishedState, Node) -> Void) {
-    core.withLockedValue { core in
-      guard let node = core.node else { return }
-      shown.change(topic) { show(&$0, node) }
+    let bells = core.withLockedValue { core in
+      core.node.map { node in shown.bellsAfterChanging(topic) { show(&$0, node) } }
     }
+    for bell in bells ?? [] { bell.yield() }
   }
 
   private func writeToLog(_ report: Report) {

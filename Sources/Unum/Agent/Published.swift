@@ -36,14 +36,19 @@ final class Published: Sendable {
 
   /// Changes the state, and wakes those who wait for this topic.
   func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {
-    let bells = state.withLockedValue { state -> [Changes.Bell] in
+    for bell in bellsAfterChanging(topic, body) { bell.yield() }
+  }
+
+  /// The same for a caller that holds a lock, and rings the bells once it has released that. Waking a task takes the
+  /// task's own lock, which is also held while the task's cancellation calls the node.
+  func bellsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [Changes.Bell] {
+    state.withLockedValue { state in
       body(&state.shown)
       guard !state.listeners.isEmpty else { return [] }
       let due = state.listeners.filter { $0.value.topics.contains(topic) }
       for listener in due.keys { state.listeners[listener] = nil }
       return due.map(\.value.bell)
     }
-    for bell in bells { bell.yield() }
   }
 
   /// The node has ended, so nothing changes any more.

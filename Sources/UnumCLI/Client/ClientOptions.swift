@@ -72,7 +72,8 @@ extension ClusterClient {
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
   /// - Parameter given: the addresses as typed; if there are none, `UNUM_ADDR`, or else this machine.
   static func run(
-    _ given: [String], session: Session? = nil, json: Bool = false, _ command: (ClusterClient) async throws -> Void
+    _ given: [String], session: ClusterSession? = nil, json: Bool = false,
+    _ command: (ClusterClient) async throws -> Void
   ) async throws {
     let variable = CurrentProcess.variable("UNUM_ADDR") ?? ""
     let listed = (given.isEmpty ? [variable] : given).flatMap { $0.split(separator: ",") }.map(String.init)
@@ -99,7 +100,7 @@ extension ClusterClient {
   }
 
   /// A client with the token and the certificates that the environment names.
-  static func configured(_ addresses: [String], session: Session? = nil) throws -> ClusterClient {
+  static func configured(_ addresses: [String], session: ClusterSession? = nil) throws -> ClusterClient {
     try ClusterClient(addresses: addresses, token: token(), session: session, httpClient: HTTPClient.ofProcess.get())
   }
 
@@ -143,7 +144,7 @@ extension ClientError {
   fileprivate var advice: String { status == 2 ? "\(self); name others, or set UNUM_ADDR" : description }
 
   /// The last error that a node sent.
-  fileprivate var refusal: Refusal? {
+  fileprivate var refusal: NodeRefusal? {
     switch self {
     case .refused(let refusal), .unconfirmed(_, let refusal): refusal
     case .unknown(let failure): failure.refusal

@@ -19,7 +19,7 @@ import UnumCore
   import Musl
 #endif
 
-/// A file that holds a `Session` as JSON. An empty one has seen nothing yet.
+/// A file that holds a `ClusterSession` as JSON. An empty one has seen nothing yet.
 struct SessionFile {
   /// The file cannot be used with this cluster.
   struct Mismatch: Error, CustomStringConvertible {
@@ -36,7 +36,7 @@ struct SessionFile {
   /// - Throws: `OutputFailure` if the file cannot be written, `ConfigurationError` if it holds something else, and
   ///   `Mismatch`.
   @discardableResult
-  func merge(_ session: Session?, isReset: Bool = false) throws -> Session? {
+  func merge(_ session: ClusterSession?, isReset: Bool = false) throws -> ClusterSession? {
     try locked { file in
       var bytes = [UInt8](repeating: 0, count: SessionFile.longest)
       let size = unsafe try bytes.withUnsafeMutableBytes { unsafe try file.read(fromAbsoluteOffset: 0, into: $0) }
@@ -74,7 +74,7 @@ struct SessionFile {
         + "another one; use one file for each cluster")
   }
 
-  private func parse(_ bytes: ArraySlice<UInt8>) throws -> Session? {
+  private func parse(_ bytes: ArraySlice<UInt8>) throws -> ClusterSession? {
     let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
     guard bytes.count < SessionFile.longest else { throw notASession }
     guard let line = lines.first else { return nil }
@@ -83,7 +83,7 @@ struct SessionFile {
         description: "session file \(path): it holds a stamp without the name of its cluster, and could overwrite "
           + "another cluster's value; remove the file to begin a new session")
     }
-    guard let session = try? JSONDecoder().decode(Session.self, from: Data(bytes)) else { throw notASession }
+    guard let session = try? JSONDecoder().decode(ClusterSession.self, from: Data(bytes)) else { throw notASession }
     return session
   }
 

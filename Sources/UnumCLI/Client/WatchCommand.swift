@@ -30,7 +30,7 @@ struct WatchCommand: AsyncParsableCommand {
           // A reader that went away, as `head` does, has seen enough.
           guard try Terminal.answer(try options.line(stamp, stamp)) else { return }
         case .warning(.behind(let stamp)) where !followReset:
-          Terminal.complain("\(Watch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
+          Terminal.complain("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
         case .warning(let warning): Terminal.complain(warning.description)
         }
       }

@@ -81,7 +81,8 @@ extension GivenOptions {
     var server = UnumServer.Configuration()
     server.address = given(.http)?.text ?? server.address
     server.drainTime = .seconds(try wholeSeconds(.drain, default: 0))
-    server.connectionsPerClient = try count(.connectionsPerClient)
+    server.routes.connectionsPerClient = try count(.connectionsPerClient)
+    server.routes.watchers = try count(.watchers) ?? server.routes.watchers
     server.routes.allowedHosts = try names(.allowedHost)
     server.routes.opensNotify = try choice(.openNotify, default: Decision.no) == .yes
     server.routes.showsTraces = try choice(.traceFrom, default: Clients.loopback) == .any

@@ -24,6 +24,7 @@ struct ServeOptions: ParsableArguments {
   @Option(help: Setting.keyFile.help, completion: .file()) var keyFile: String?
   @Option(help: Setting.seal.help, completion: .words(of: SealMode.self)) var seal: String?
   @Option(help: Setting.connectionsPerClient.help) var connectionsPerClient: String?
+  @Option(help: Setting.watchers.help) var watchers: String?
   @Option(help: Setting.reportInterval.help) var reportInterval: String?
   @Option(help: Setting.drain.help) var drain: String?
   @Option(help: Setting.traceFrom.help, completion: .words(of: Clients.self)) var traceFrom: String?
@@ -37,7 +38,7 @@ struct ServeOptions: ParsableArguments {
       .notify: list(notify), .data: data, .alone: alone ? "yes" : nil, .allowedHost: list(allowedHost),
       .reportInterval: reportInterval,
       .tokenFile: tokenFile, .openNotify: openNotify ? "yes" : nil, .keyFile: keyFile,
-      .seal: seal, .drain: drain,
+      .seal: seal, .watchers: watchers, .drain: drain,
       .connectionsPerClient: connectionsPerClient, .traceFrom: traceFrom, .traceMemory: traceMemory,
     ]
     return log.flags.merging(given.compactMapValues { $0 }) { flag, _ in flag }

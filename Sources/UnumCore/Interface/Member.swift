@@ -6,10 +6,15 @@
 
 /// One member, as this node sees it.
 public struct Member: Equatable, Sendable {
+  /// A label for people; two members may have the same.
   public var name: String
+  /// Its UDP address, which identifies it.
   public var address: Address
+  /// Its HTTP port; 0 if it has none that others can reach.
   public var httpPort: UInt16
+  /// Whether it runs, as far as this node knows.
   public var status: MemberStatus
+  /// Rises when it restarts or refutes a suspicion (SWIM, section 4.2).
   public var incarnation: UInt64
   /// The greatest stamp that it sent us in this incarnation; nil when it sent none.
   public var stamp: Stamp?

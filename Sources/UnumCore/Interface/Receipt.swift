@@ -2,15 +2,17 @@
 
 /// How many members must hold a write. The node that accepted it counts.
 public enum CopyGoal: Equatable, Sendable {
-  /// More than half of `Settings.size`, or of the active members if they are more. Without a size it is never reached.
+  /// More than half of the cluster's stated size, or of the active members if they are more. It needs a size.
   case majority
   /// All active members, as of the answer.
   case all
+  /// This many. The node itself is enough for 1 or less.
   case count(Int)
 }
 
 /// What a client learns about the copies of its write.
 public struct Receipt: Equatable, Sendable {
+  /// The write.
   public var stamp: Stamp
   /// How many members are known to hold it, or one written on top of it; on their disk, if they have one.
   public var copies: Int
@@ -20,6 +22,7 @@ public struct Receipt: Equatable, Sendable {
   public var needed: Int
   /// The names of some active members that are not known to hold the write.
   public var behind: [String]
+  /// How long the node waited for the copies.
   public var waited: Duration
   /// The cluster's size, or the number of active members if that is greater or no size is stated.
   public var members: Int
@@ -38,6 +41,7 @@ public struct Receipt: Equatable, Sendable {
     case unknown
   }
 
+  /// What became of it.
   public var outcome: Outcome {
     guard let isSuperseded else { return .unknown }
     return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies

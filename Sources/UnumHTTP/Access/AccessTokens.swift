@@ -13,7 +13,7 @@ public struct AccessTokens: Sendable {
   public init(text: String) throws(SecretProblem) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
 
   /// The token with the widest scope, for a client that shares the nodes' file.
-  public var strongest: String {
+  package var strongest: String {
     let best = AccessScope.allCases.reversed().lazy.compactMap { scope in all.first { $0.scope == scope } }.first
     return String(decoding: best?.bytes ?? [], as: UTF8.self)
   }

@@ -23,6 +23,8 @@ struct Call: Sendable {
       request.uri.string.utf8.contains(UInt8(ascii: "+"))
       ? URI(request.uri.string.replacing("+", with: "%20")) : request.uri
     parameters = uri.queryParameters.map { (Call.decoded(String($0.key)), String($0.value)) }
+      // Scripts add names that begin with `_` to get around caches.
+      .filter { name, value in !name.hasPrefix("_") && !(name.isEmpty && value.isEmpty) }
     let named = parameters.first { $0.name == "format" }.flatMap { Format(rawValue: $0.value) }
     format = named ?? Format(accept: request.headers[.accept])
   }
@@ -53,11 +55,11 @@ struct Call: Sendable {
   }
 
   /// Refuses what would otherwise be dropped in silence: a request may ask for a guarantee, and a typing error must not
-  /// take that away. Names that begin with `_` are how scripts get around caches.
+  /// take that away.
   func checkParameters() throws(Refusal) {
     guard let own = route.parameters else { return }
     var seen: Set<String> = []
-    for (name, value) in parameters where !name.hasPrefix("_") && !(name.isEmpty && value.isEmpty) {
+    for (name, _) in parameters {
       guard own.contains(name) || name == "format" || name == "cluster" else {
         // A long name may be a token that somebody put in the wrong place.
         let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"

@@ -2,31 +2,37 @@
 
 import HTTPTypes
 
-/// A part of the HTTP interface.
-public enum Route: String, CaseIterable, Sendable {
-  /// `/get`: the value, at once or when it changes.
-  case get
-  /// `/set/<n>`, and `/set` with the value as its body.
-  case set
-  /// `/notify/<value>/<generation>`, which members post to each other.
-  case notify
-  /// `/members`: who is there, and who holds which value.
-  case members
-  /// `/watch`: server-sent events.
-  case watch
-  /// `/livez`: whether the process runs.
-  case livez
-  /// `/readyz`: whether the node has the cluster's value.
-  case readyz
-  /// `/metrics`: figures for Prometheus.
-  case metrics
-  /// `/`: a page in a browser, and an overview in a terminal.
-  case summary
-  /// `/openapi.json`: this interface, for tools.
-  case openapi
-  /// `/trace`: what the node did lately.
-  case trace
+extension UnumRoutes {
+  /// A part of the HTTP interface.
+  public enum Route: String, CaseIterable, Sendable {
+    /// `/get`: the value, at once or when it changes.
+    case get
+    /// `/set/<n>`, and `/set` with the value as its body.
+    case set
+    /// `/notify/<value>/<generation>`, which members post to each other.
+    case notify
+    /// `/members`: who is there, and who holds which value.
+    case members
+    /// `/watch`: server-sent events.
+    case watch
+    /// `/livez`: whether the process runs.
+    case livez
+    /// `/readyz`: whether the node has the cluster's value.
+    case readyz
+    /// `/metrics`: figures for Prometheus.
+    case metrics
+    /// `/`: a page in a browser, and an overview in a terminal.
+    case summary
+    /// `/openapi.json`: this interface, for tools.
+    case openapi
+    /// `/trace`: what the node did lately.
+    case trace
+  }
+}
 
+typealias Route = UnumRoutes.Route
+
+extension Route {
   /// How the path begins.
   var path: String { self == .summary ? "/" : self == .openapi ? "/openapi.json" : "/" + rawValue }
 

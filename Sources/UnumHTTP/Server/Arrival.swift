@@ -11,8 +11,6 @@ struct Arrival {
   private(set) var body: ByteBuffer?
   /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue = false
-  /// Whether the client offers another protocol, after which the decoder stops.
-  private(set) var offersUpgrade = false
   /// Whether the connection ends with the answer.
   private(set) var isLast: Bool
 
@@ -46,7 +44,8 @@ struct Arrival {
     } else if name.isField("connection") {
       isLast = isLast || !head.isKeepAlive
     } else if name.isField("upgrade") {
-      (offersUpgrade, isLast) = (true, true)
+      // The decoder reads no request after an offer of another protocol.
+      isLast = true
     } else if name.isField("expect") {
       guard value.trimmed.lowercased() == "100-continue" else {
         throw Refusal(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")

@@ -3,12 +3,14 @@
 
 import NIOCore
 
-/// The part of `ConnectionGuard` that stands in front of the decoder. It changes nothing.
+/// The part of `ConnectionGuard` that stands in front of the decoder.
 final class ByteMeter: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
   /// The bytes since the read in which the last request was complete. The guard sets this back.
   var pending = 0
+  /// Whether input still matters. After the last request it is thrown away here, so that the decoder cannot keep any.
+  var takesMore = true
   /// Whether the last read ended as a head does.
   private(set) var endsWithEmptyLine = true
   /// The last bytes of the connection's first line, in which a client of another protocol gives itself away.
@@ -21,6 +23,7 @@ final class ByteMeter: ChannelInboundHandler {
   var isOtherProtocol: Bool { lineEnd.starts(with: "RTSP/".utf8) }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    guard takesMore else { return }
     let bytes = unwrapInboundIn(data).readableBytesView
     pending += bytes.count
     endsWithEmptyLine = bytes.suffix(4).elementsEqual(ByteMeter.emptyLine.suffix(bytes.count))

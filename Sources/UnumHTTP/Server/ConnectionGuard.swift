@@ -50,10 +50,6 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private var arriving: Arrival?
   private var queue = CircularBuffer<Result<Arrival, Refusal>>(initialCapacity: 2)
   private var knownHost = ""
-  /// Whether more requests may follow those in the queue.
-  private var takesMore = true
-  /// How many more reads the client gets. After an offer of another protocol, the decoder keeps all that comes.
-  private var readsLeft = Int.max
   /// The channel does not read by itself: we ask for each read, which also saves a trip through all handlers.
   private var isReadDue = false
   private var isWritable = true
@@ -91,7 +87,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    guard takesMore else { return }
+    guard meter.takesMore else { return }
     do throws(Refusal) {
       switch unwrapInboundIn(data) {
       case .head where meter.isOtherProtocol: throw .otherProtocol
@@ -110,7 +106,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     if meter.pending > 0 || arriving != nil || !hadBody && !meter.endsWithEmptyLine {
       requestBegan = requestBegan ?? table.tick
     }
-    if takesMore, meter.pending > HTTPLimits.request {
+    if meter.takesMore, meter.pending > HTTPLimits.request {
       enqueue(.failure(arriving == nil ? Refusal(.headerOverflow) : .bodyTooLong))
     }
     advance()
@@ -118,7 +114,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     if error is IOError { return context.close(promise: nil) }
-    guard takesMore, let error = error as? HTTPParserError, error != .invalidEOFState else { return }
+    guard meter.takesMore, let error = error as? HTTPParserError, error != .invalidEOFState else { return }
     enqueue(.failure(Refusal(error)))
     advance()
   }
@@ -137,18 +133,19 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   private func readIfThereIsRoom() {
-    guard isReadDue, queue.isEmpty, readsLeft > 0, isWritable else { return }
-    (isReadDue, readsLeft) = (false, readsLeft - 1)
+    guard isReadDue, queue.isEmpty, isWritable else { return }
+    // During an answer we read only to notice that the client has gone, and not to collect its next request.
+    if case .answering = phase, requestBegan != nil, meter.takesMore { return }
+    isReadDue = false
     wire?.read()
   }
 
   private func enqueue(_ entry: Result<Arrival, Refusal>) {
     switch entry {
     case .success(let request):
-      (takesMore, hadBody) = (!request.isLast, request.body != nil)
-      if request.offersUpgrade { readsLeft = 4 }
+      (meter.takesMore, hadBody) = (!request.isLast, request.body != nil)
     // Nobody knows where the next request would begin.
-    case .failure: (takesMore, arriving) = (false, nil)
+    case .failure: (meter.takesMore, arriving) = (false, nil)
     }
     queue.append(entry)
     (requestBegan, lastMoved, meter.pending, isUsed) = (nil, table.tick, 0, true)
@@ -231,7 +228,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     case .head(var head):
       let isStream = !head.headers.contains(name: "Content-Length")
       if isStream { prepareForStream(context) }
-      isLast = isLast || isStream || table.isDraining
+      isLast = isLast || isStream && version == .http1_0 || table.isDraining
       phase = .answering(version, isLast: isLast)
       head.version = version
       if isLast || version == .http1_0 { head.headers.add(name: "Connection", value: isLast ? "close" : "keep-alive") }
@@ -284,7 +281,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   /// We close our side once the last answer is written; the other side closes when the client does, or after a moment.
   private func closeAfterWrites() {
     guard let context else { return }
-    (phase, lastMoved, takesMore, arriving) = (.closing(isFlushed: false), table.tick, false, nil)
+    (phase, lastMoved, meter.takesMore, arriving) = (.closing(isFlushed: false), table.tick, false, nil)
     queue.removeAll()
     let written = context.eventLoop.makePromise(of: Void.self)
     written.futureResult.assumeIsolated().whenSuccess { [self] in

@@ -47,9 +47,10 @@ final class FastPath {
         return nil
       }
     }
-    let route: Route = if case .get = command { .get } else { .set }
-    // A write to a node that has not started has to wait for that.
-    return routes.rights(authorization).contains(route.needed) && routes.node.readiness.isReady ? command : nil
+    let rights = routes.rights(authorization)
+    guard case .set = command else { return rights.contains(Route.get.needed) ? command : nil }
+    // A write to a node that has not begun has to wait for that.
+    return rights.contains(Route.set.needed) && routes.node.hasBegun ? command : nil
   }
 
   private func command(of head: HTTPRequestHead) -> Command? {

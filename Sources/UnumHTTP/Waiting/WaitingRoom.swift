@@ -10,6 +10,7 @@ import Unum
 /// The seats of one node.
 final class WaitingRoom: Sendable {
   private struct Entry {
+    let client: Client
     let machine: Address
     let hasWritten: Bool
     let dismissal: Withdrawal
@@ -24,6 +25,7 @@ final class WaitingRoom: Sendable {
     @discardableResult
     mutating func remove(_ number: Int) -> Entry? {
       guard let entry = entries.removeValue(forKey: number) else { return nil }
+      entry.client.seats.withLockedValue { $0 -= 1 }
       let left = machines[entry.machine, default: 1] - 1
       machines[entry.machine] = left > 0 ? left : nil
       return entry
@@ -70,10 +72,12 @@ final class WaitingRoom: Sendable {
 
   /// Finds a seat, if there is one.
   func enter(_ client: Client, hasWritten: Bool = false) throws(Refusal) -> Seat {
-    let entry = Entry(machine: Client.machine(at: client.address), hasWritten: hasWritten, dismissal: Withdrawal())
+    let entry = Entry(
+      client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten, dismissal: Withdrawal())
     let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
       let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine, share: share) : nil
       guard state.entries.count < limit else { return (nil, nil) }
+      client.seats.withLockedValue { $0 += 1 }
       state.last += 1
       state.entries[state.last] = entry
       state.machines[entry.machine, default: 0] += 1
@@ -85,11 +89,9 @@ final class WaitingRoom: Sendable {
         "\(limit) clients wait for changes at this node, which is its limit; ask another node, or do not wait.")
     }
     displaced?.dismissal.withdraw()
-    client.seats.withLockedValue { $0 += 1 }
     client.presence.whenWithdrawn { entry.dismissal.withdraw() }
     return Seat(dismissal: entry.dismissal) { [state] in
       state.withLockedValue { _ = $0.remove(number) }
-      client.seats.withLockedValue { $0 -= 1 }
     }
   }
 

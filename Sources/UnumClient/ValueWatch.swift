@@ -18,11 +18,11 @@ extension ClusterClient {
   /// also if all nodes refuse its token later.
   /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
   ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
-  public func watch(followsReset: Bool = false) -> Watch { Watch(client: self, followsReset: followsReset) }
+  public func watch(followsReset: Bool = false) -> ValueWatch { ValueWatch(client: self, followsReset: followsReset) }
 }
 
 /// The sequence of ``ClusterClient/watch(followsReset:)``. It ends when its task is cancelled.
-public struct Watch: AsyncSequence, Sendable {
+public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   public enum Event: Equatable, Sendable {
     /// The first stamp, or a greater one than the last.
@@ -115,7 +115,7 @@ private final class Streams: Sendable {
   func open() {
     let clock = client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() }
     state.withLockedValue { $0.clock = clock }
-    for place in client.nodes.indices { follow(place) }
+    client.loop.execute { for place in self.client.nodes.indices { self.follow(place) } }
   }
 
   func close() {
@@ -127,7 +127,7 @@ private final class Streams: Sendable {
     for cancel in cancels.values { cancel() }
   }
 
-  func nextEvent() throws(ClientError) -> Watch.Event? {
+  func nextEvent() throws(ClientError) -> ValueWatch.Event? {
     let (result, session) = state.withLockedValue { state in
       (Result { () throws(ClientError) in try state.view.nextEvent(at: .now) }, state.view.session)
     }
