@@ -60,7 +60,8 @@ public final class ClusterClient: Sendable {
   ///   - token: sent with each request, for nodes that want one.
   ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first value decides.
   ///   - session: what an earlier client has seen.
-  ///   - timeout: how long one node may take to answer. A node holds back a write for up to 4 s after its start.
+  ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
+  ///     holds back a write for up to 4 s after its start.
   ///   - httpClient: decides which certificates are trusted. Redirects are never followed, whatever it says. The shared
   ///     one retries a failed connection, so a dead address costs 2 s, and the error does not say why. To avoid both,
   ///     pass one without `retryConnectionEstablishment`.
@@ -244,7 +245,10 @@ public final class ClusterClient: Sendable {
   ) -> @Sendable () -> Void {
     var call = call
     call.query["cluster"] = call.query["cluster"] ?? cluster
-    return Exchange(node, call, within: time, take: take, end: end).start(token: token, with: httpClient, on: loop)
+    // Two seconds are enough for one lost SYN, which is sent again after a second. Who allows more time has a slower way.
+    let connectTime = max(.seconds(2), timeout * 0.4)
+    return Exchange(node, call, connectTime: connectTime, time: time, take: take, end: end).start(
+      token: token, with: httpClient, on: loop)
   }
 }
 

@@ -103,11 +103,9 @@ final class Exchange: HTTPClientResponseDelegate {
     var size = 0
   }
 
-  /// Enough for one lost SYN, which the system sends again after a second.
-  private static let connectTime: Duration = .seconds(2)
-
   private let node: Endpoint
   private let call: Call
+  private let connectTime: Duration
   private let time: Duration
   private let take: @Sendable (Part) throws -> Void
   private let end: @Sendable (NodeFailure?) -> Void
@@ -117,10 +115,12 @@ final class Exchange: HTTPClientResponseDelegate {
   ///   - take: may throw to end the exchange.
   ///   - end: is called once, with nil if the answer was complete.
   init(
-    _ node: Endpoint, _ call: Call, within time: Duration, take: @escaping @Sendable (Part) throws -> Void,
+    _ node: Endpoint, _ call: Call, connectTime: Duration, time: Duration,
+    take: @escaping @Sendable (Part) throws -> Void,
     end: @escaping @Sendable (NodeFailure?) -> Void
   ) {
-    (self.node, self.call, self.time, self.take, self.end) = (node, call, time, take, end)
+    (self.node, self.call, self.take, self.end) = (node, call, take, end)
+    (self.connectTime, self.time) = (connectTime, time)
   }
 
   /// Sends the request, and returns a function that cancels it.
@@ -145,7 +145,7 @@ final class Exchange: HTTPClientResponseDelegate {
   private func checkTime(of task: HTTPClient.Task<Void>) {
     let (isOver, isSent, since) = state.withLockedValue { ($0.isOver, $0.isSent, $0.since) }
     guard !isOver else { return }
-    let allowed = isSent ? time : min(time, Exchange.connectTime)
+    let allowed = isSent ? time : min(time, connectTime)
     let deadline = since + TimeAmount(allowed)
     guard deadline > .now() else { return abort(task, NodeFailure(node, .silence(allowed))) }
     task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }

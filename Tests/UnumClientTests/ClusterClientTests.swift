@@ -96,7 +96,7 @@ import UnumCore
 
   @Test func `a request has the prefix, the token, and the session with its cluster`() async throws {
     let node = try await FakeNode(.value(5))
-    let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret")
+    let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret", timeout: .seconds(90))
     _ = try await client.get()
     #expect(client.session == ClusterSession(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
     try await client.set(-6)

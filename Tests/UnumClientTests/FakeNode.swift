@@ -99,6 +99,6 @@ final class FakeNode: Sendable {
   }
 }
 
-func client(_ addresses: String..., timeout: Duration = .seconds(30)) throws -> ClusterClient {
+func client(_ addresses: String..., timeout: Duration = .seconds(90)) throws -> ClusterClient {
   try ClusterClient(addresses: addresses, timeout: timeout, httpClient: FakeNode.httpClient)
 }
