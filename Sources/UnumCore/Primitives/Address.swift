@@ -24,6 +24,7 @@ public struct Address: Comparable, Hashable, Sendable {
     self.init(high: 0, low: Address.mapped | UInt64(ipv4), port: port)
   }
 
+  /// Whether it is an IPv4 address, which we keep in its mapped form (RFC 4291, section 2.5.5.2).
   public var isIPv4: Bool { high == 0 && low & ~0xFFFF_FFFF == Address.mapped }
 
   /// The same address with another port.
@@ -47,6 +48,7 @@ public struct Address: Comparable, Hashable, Sendable {
     isIPv4 ? UInt32(truncatingIfNeeded: low) >> 24 == 127 : high == 0 && low == 1
   }
 
+  /// Orders by the number of the host, then by port.
   public static func < (left: Address, right: Address) -> Bool {
     (left.high, left.low, left.port) < (right.high, right.low, right.port)
   }

@@ -12,6 +12,7 @@ public struct Stamp: Comparable, Hashable, Sendable {
   /// What was written.
   public var value: Int64
 
+  /// Makes a stamp from its two parts.
   public init(generation: UInt64, value: Int64) {
     self.generation = generation
     self.value = value
