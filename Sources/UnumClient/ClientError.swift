@@ -124,12 +124,16 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
       self.init(node, .broken("the connection ended before the answer was complete"))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
-    // BoringSSL says this in 250 characters, and has no type for it.
-    case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
-      self.init(node, .broken("its certificate is not trusted"))
-    default: self.init(node, .broken("\(error)"))
+    default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
     }
   }
+
+  /// BoringSSL says each of these in 250 characters, and has no types for them.
+  private static let tlsFaults: KeyValuePairs = [
+    "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted",
+    "failedToValidateHostname": "its certificate is for another name",
+    "WRONG_VERSION_NUMBER": "it does not speak TLS, so try http://",
+  ]
 
   /// The node's own error, if that is the cause.
   public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }

@@ -156,7 +156,7 @@ public final class ClusterClient: Sendable {
   }
 
   /// Why this node is not ready; nil if it is.
-  private func obstacle(at node: Endpoint) async -> NodeFailure? {
+  func obstacle(at node: Endpoint) async -> NodeFailure? {
     do {
       _ = try await ask(node, Call("readyz"))
       return nil

@@ -43,7 +43,7 @@ def build_overlay(text, **files):
 
 
 def version():
-    return re.search(r'version = "(.+)"', (ROOT / "Sources/Unum/Version.swift").read_text()).group(1)
+    return re.search(r'version = "(.+)"', (ROOT / "Sources/Unum/UnumNode+Version.swift").read_text()).group(1)
 
 
 def variables(objects):

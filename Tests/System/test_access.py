@@ -201,3 +201,9 @@ def test_neither_head_nor_a_page_of_another_site_brings_a_stamp(node):
     for path in "/get", "/watch":
         node.connect().send(f"GET {path}?seen=99999999.9", "Sec-Fetch-Site: cross-site").head()
     assert node.stamp() == before
+
+
+def test_a_node_that_cannot_read_its_options_does_not_start_without_them(network):
+    host = network.host("10.0.0.1/24")
+    said = host.run(f"mount -t tmpfs none /proc; timeout 20 {PROGRAM} --version 2>&1 || echo $?")
+    assert said.splitlines() == ["unum: cannot read the command line; mount /proc", "1"]

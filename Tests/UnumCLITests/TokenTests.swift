@@ -81,7 +81,7 @@ import Testing
       let said = try await shell.run("unum keys", at: http)
       return said.status == 1 ? said : nil
     }
-    #expect(refused.standardError.hasPrefix("unum: This needs a token with the scope read"))
+    #expect(refused.standardError.contains("name a file with one in UNUM_TOKEN_FILE"))
     #expect(!node.standardError.contains(old))
     node.send(SIGTERM)
     #expect(try await node.outcome().status == 0)

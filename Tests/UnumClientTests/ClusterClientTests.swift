@@ -124,6 +124,14 @@ import UnumCore
     #expect(throws: ClientError.self) { try ClusterClient(addresses: ["a"], token: "a\r\nb") }
   }
 
+  @Test func `a hung node is not asked for a trace if there is another address`() async throws {
+    let hung = try await FakeNode { _ in .hold("") }
+    await #expect(throws: ClientError.self) {
+      _ = try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).trace()
+    }
+    #expect(!hung.requests.contains { $0.contains("/trace") })
+  }
+
   @Test func `a cut trace is an error after its lines`() async throws {
     let head = FakeNode.Reply.head(state: "unready", "Transfer-Encoding: chunked\r\n")
     let node = try await FakeNode(.close(head + "4\r\na\nb\n\r\n"))

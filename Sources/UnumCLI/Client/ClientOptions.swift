@@ -28,14 +28,12 @@ struct ClientOptions: ParsableArguments {
   private var session: String?
 
   static let statuses = """
-    An address is host, host:port, or an http or https URL. If a node does not answer,
-    the others are used. Default: UNUM_ADDR, else 127.0.0.1:8080. If nodes want a
-    token, UNUM_TOKEN_FILE names a file with one, as in --token-file. For https with
-    a private CA, UNUM_CA_FILE names its certificate (PEM). UNUM_SESSION stands in
-    for --session.
+    An address is host, host:port, or an http or https URL. If a node does not answer, the others are used. Default: \
+    UNUM_ADDR, else 127.0.0.1:8080. If nodes want a token, UNUM_TOKEN_FILE names a file with one, as in --token-file. \
+    For https with a private CA, UNUM_CA_FILE names its certificate (PEM). UNUM_SESSION stands in for --session.
 
-    The exit status is 0 on success, 1 if a node refuses or is not ready, and 2 if no
-    node answers.
+    The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
+    itself is wrong.
     """
 
   var sessionFile: SessionFile? {
@@ -141,7 +139,14 @@ extension ClientError {
     }
   }
 
-  fileprivate var advice: String { status == 2 ? "\(self); name others, or set UNUM_ADDR" : description }
+  fileprivate var advice: String {
+    if refusal?.reason == "token_needed" {
+      return "the node wants a valid token; name a file with one in UNUM_TOKEN_FILE"
+    }
+    guard status == 2 else { return description }
+    return description.contains("not trusted")
+      ? "\(self); name its authority's certificate in UNUM_CA_FILE" : "\(self); name others, or set UNUM_ADDR"
+  }
 
   /// The last error that a node sent.
   fileprivate var refusal: NodeRefusal? {

@@ -11,8 +11,8 @@ struct SetCommand: AsyncParsableCommand {
     discussion: """
       \(ClientOptions.statuses)
 
-      It is 3 if nobody can tell whether the value was written: read it before you write
-      again. With --wait it is also 1 if a concurrent write has replaced the value, or if
+      It is 3 if nobody can tell whether the value was written: read it before you write \
+      again. With --wait it is also 1 if a concurrent write has replaced the value, or if \
       too few members confirm in time; then the value is written anyway.
       """)
 

@@ -9,8 +9,7 @@ struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch", abstract: "Print the value of a cluster, and each new one, until Ctrl-C.",
     discussion: """
-      It follows all addresses at once, and warns on standard error while the value may
-      be stale.
+      It follows all addresses at once, and warns on standard error while the value may be stale.
 
       \(ClientOptions.statuses)
       """)

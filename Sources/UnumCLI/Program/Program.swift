@@ -19,6 +19,11 @@ enum Program {
   static func main() async {
     CurrentProcess.occupyStandardDescriptors()
     CurrentProcess.ignoreBrokenPipes()
+    // Swift finds the arguments through /proc. Without it we would ignore all options, such as the tokens.
+    guard !CommandLine.arguments.isEmpty else {
+      Terminal.complain("cannot read the command line; mount /proc")
+      CurrentProcess.end(failure)
+    }
     do {
       var command = try RootCommand.parseAsRoot()
       try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())

@@ -86,7 +86,7 @@ final class WaitingRoom: Sendable {
     guard let number else {
       throw .notNow(
         "overloaded",
-        "\(limit) clients wait for changes at this node, which is its limit; ask another node, or do not wait.")
+        "As many clients wait for changes at this node as may (\(limit)); ask another node, or do not wait.")
     }
     displaced?.dismissal.withdraw()
     client.presence.whenWithdrawn { entry.dismissal.withdraw() }

@@ -51,8 +51,11 @@ extension ClusterClient {
     var call = Call("trace", query: ["last": last.asParameter])
     call.query["about"] = member
     (call.accept, call.isStream, call.limit) = (format.mediaType, true, .max)
-    // A busy node may replay for a long time before it finds a line about that member.
-    let parts = try await first { node throws(NodeFailure) in try await open(node, call, within: .seconds(60)).1 }
+    let parts = try await first { node throws(NodeFailure) in
+      // A busy node may replay for a long time before it finds a line about that member, so a read finds a hung one.
+      if nodes.count > 1, let failure = await obstacle(at: node), !failure.isFromNode { throw failure }
+      return try await open(node, call, within: .seconds(60)).1
+    }
     return AsyncThrowingStream {
       for try await case .line(let line) in parts { return line }
       return nil

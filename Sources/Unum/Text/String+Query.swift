@@ -1,0 +1,17 @@
+// Percent-encoding that every server reads alike.
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+extension String {
+  /// The text as the value of a parameter in a URL (RFC 3986, section 2.1).
+  package var queryEncoded: String {
+    var url = URLComponents()
+    url.queryItems = [URLQueryItem(name: "", value: self)]
+    // Servers take a plus for a space, and Go's refuses a semicolon.
+    return String(url.percentEncodedQuery?.dropFirst() ?? "").replacing("+", with: "%2B").replacing(";", with: "%3B")
+  }
+}

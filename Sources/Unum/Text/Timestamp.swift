@@ -1,0 +1,30 @@
+// Times of day, for the log and for HTTP.
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// Times in UTC, from microseconds since 1970.
+package enum Timestamp {
+  /// RFC 3339 with milliseconds, which sorts as text and means the same on every machine: `2026-11-21T04:37:52.123Z`.
+  package static func text(microseconds: UInt64) -> String {
+    // A little into the millisecond, because a double may fall just short of its beginning.
+    let date = Date(timeIntervalSince1970: (Double(microseconds / 1000) + 0.25) / 1000)
+    return Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt).format(date)
+  }
+
+  /// As HTTP writes it (RFC 9110, section 5.6.7): `Sat, 21 Nov 2026 04:37:52 GMT`.
+  package static func http(microseconds: UInt64) -> String {
+    // FoundationEssentials has no such format, but the numbers are in the other one.
+    let iso = Array(text(microseconds: microseconds))
+    let (year, month, day, time) = (
+      String(iso[0..<4]), Int(String(iso[5..<7])) ?? 1, String(iso[8..<10]), String(iso[11..<19])
+    )
+    let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
+    // 1970-01-01 was a Thursday.
+    let weekday = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"][Int(microseconds / 86_400_000_000 % 7)]
+    return "\(weekday), \(day) \(months[month - 1]) \(year) \(time) GMT"
+  }
+}
