@@ -115,6 +115,18 @@ def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request
     assert 8 not in [event["data"]["value"] for event in stream]
 
 
+def test_a_write_that_was_allowed_goes_on_waiting_for_copies_when_the_tokens_change(start):
+    one = start(tokens=file("write")).writable(WRITER)
+    write, stream = one.connect().send("POST /set/7?wait=2&timeout=300s", WRITER, JSON), one.watch()
+    until(lambda: one.ask("GET /get").text == "7")
+    one.reload("tokens", file("admin"))
+    # The stream's end shows that the node has sent away those who must ask again.
+    list(stream)
+    start("--join", one.address)
+    answer = write.answer()
+    assert (answer.status, answer.json["copies"]) == (200, 2)
+
+
 def warns_of_opening(node):
     return re.search(r" warning .*open", node.log())
 

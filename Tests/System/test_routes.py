@@ -160,6 +160,15 @@ def test_a_node_that_is_not_ready_answers_reads_and_says_so(start):
     assert node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
 
 
+def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same(start):
+    node = start("--drain", "600").writable()
+    connection = node.connect()
+    assert connection.ask("GET /get").fields["unum-state"] == "ready"
+    node.process.terminate()
+    until(lambda: connection.ask("GET /readyz").status == 503)
+    assert connection.ask("GET /get").fields["unum-state"] == "unready"
+
+
 def test_a_node_whose_disk_has_failed_takes_no_more_writes(start):
     node = start(disk=True).writable()
     (node.directory / "data/value").unlink()

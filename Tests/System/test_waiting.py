@@ -1,12 +1,17 @@
 """Clients that carry a stamp, poll, watch or wait for copies, and what they see when a node stalls or stops."""
 
+import contextlib
+import json
 import pathlib
+import select
 import signal
+import socket
+import subprocess
 import time
 
 import pytest
 
-from loopback import JSON, ROUTED, request, until
+from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROUTED, request, until
 
 # How a stamp may come back: as it is, as an ETag, and as proxies change an ETag.
 SPELLINGS = ["{}", '"{}"', 'W/"{}"', '"{}-gzip"']
@@ -90,6 +95,14 @@ def test_a_client_that_comes_back_gets_only_what_is_new_to_it_even_from_a_node_t
     assert [next(stream)["id"] for stream in streams] == [stamp] * 2
 
 
+def test_a_browser_that_reconnects_goes_on_from_its_last_event_and_not_from_the_target_that_it_repeats(node):
+    last = ahead(node, 5)
+    stream = node.watch("?after=0.1", f"Last-Event-ID: {last}")
+    notify(node, last)
+    notify(node, last[:-1] + "6")
+    assert next(stream)["id"] == last[:-1] + "6"
+
+
 @pytest.mark.parametrize("last", ["nonsense", f"{2**64 - 1}.5"])
 def test_an_id_that_no_node_can_have_given_does_not_silence_a_stream(node, last):
     assert next(node.watch("", f"Last-Event-ID: {last}"))["id"] == node.stamp()
@@ -157,6 +170,36 @@ def test_a_watcher_hears_when_its_node_is_cut_off_and_when_it_is_back(start):
     assert (answer.status, answer.fields["unum-state"]) == (200, "alone")
     one.process.send_signal(signal.SIGCONT)
     assert next(states) == "ready"
+
+
+@contextlib.contextmanager
+def watching(*options):
+    """Runs `unum watch`, and gives a function that waits for its first line."""
+    with subprocess.Popen([PROGRAM, "watch", *options], env=ENVIRONMENT, stdout=subprocess.PIPE) as watcher:
+        try:
+            yield lambda: select.select([watcher.stdout], [], [], 3 * PATIENCE)[0] and watcher.stdout.readline()
+        finally:
+            watcher.kill()
+
+
+def test_a_watcher_that_follows_a_reset_takes_its_session_back_too(start, tmp_path):
+    node, session = start().writable(), tmp_path / "session"
+    session.write_text(json.dumps({"cluster": "unum", "stamp": {"generation": 99, "value": 5}}))
+    with watching(node.url, "--session", session, "--follow-reset") as first_line:
+        assert first_line() == b"42\n"
+    # With the old session, this read would bring the old value into the new cluster.
+    assert subprocess.check_output([PROGRAM, "get", node.url, "--session", session], env=ENVIRONMENT) == b"42\n"
+
+
+def test_a_watcher_follows_a_stream_beyond_the_four_mebibytes_that_an_answer_may_have():
+    with socket.create_server(("127.0.0.1", 0)) as server, watching(f"127.0.0.1:{server.getsockname()[1]}") as first_line:
+        server.settimeout(PATIENCE)
+        with server.accept()[0] as stream:
+            stream.settimeout(3 * PATIENCE)
+            assert stream.recv(4096)
+            stream.sendall(b"HTTP/1.1 200 OK\r\nUnum-State: ready\r\nUnum-Cluster: unum\r\n\r\n" + (b":" * 1023 + b"\n") * 4300)
+            stream.sendall(b'event: value\ndata: {"generation":1,"value":5}\n\n')
+            assert first_line() == b"5\n"
 
 
 def test_a_write_that_waited_for_copies_gets_its_receipt(start):

@@ -89,6 +89,18 @@ import UnumCore
     #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.otherCluster(address: "b:8080"))])
   }
 
+  @Test func `later it gives up only if every node refuses the token`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 1)
+    #expect(try watcher.events() == [.value(stamp(1))])
+    let refusal = NodeRefusal(status: 401, body: "", head: Head(state: .ready, cluster: "one"))
+    _ = watcher.view.end(0, with: NodeFailure(try Endpoint("a"), .refused(refusal)))
+    _ = watcher.view.end(1, with: nil)
+    #expect(try watcher.events() == [], "the other node may come back, and take the token")
+    _ = watcher.view.end(1, with: NodeFailure(try Endpoint("b"), .refused(refusal)))
+    #expect(throws: ClientError.self) { try watcher.events() }
+  }
+
   @Test func `it gives up if no address answers at the start`() throws {
     var watcher = try Watcher()
     _ = watcher.view.end(0, with: nil)
