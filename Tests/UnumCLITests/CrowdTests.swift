@@ -12,6 +12,8 @@ import Testing
     for number in range(1500):
         client = socket.create_connection(("127.0.0.1", int(sys.argv[1])), source_address=(f"127.0.0.{2 + number % 8}", 0))
         held.append(client)
+    # Only now, because a request has a deadline, and on a busy machine it takes long to connect so many.
+    for client in held:
         # The node turns some away.
         try: client.sendall(b"GET /get HTTP/1.1\\r\\nHost: a\\r\\nX: " + b"x" * 15000)
         except OSError: pass

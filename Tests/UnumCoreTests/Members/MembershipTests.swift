@@ -50,7 +50,7 @@ import Testing
 
   @Test func `a member takes 104 bytes`() {
     // Ten thousand nodes of ten thousand members are a hundred million of these: eight bytes more are a gigabyte.
-    #expect(MemoryLayout<Member>.stride == 104)
+    #expect(MemoryLayout<MemberEntry>.stride == 104)
     #expect(MemoryLayout<RoundTrip>.size == 16)
   }
 
