@@ -170,11 +170,15 @@ import Testing
     #expect(try await one.get("/set/77") == "77")
     let two = try await Node("two", [right], join: [one.gossip])
     _ = try await eventually("the value is on two") { try await two.get("/get") == "77" ? true : nil }
-    // Each is a seed of the other, as in compose and on Kubernetes.
-    let three = try await Node("three", [wrong], join: [one.gossip, two.gossip])
-    one.process.send(SIGTERM)
-    _ = try await one.process.outcome()
-    let again = try await Node("one", [right], join: [two.gossip, three.gossip], gossip: one.gossip)
+    // Each is a seed of the other, as in compose and on Kubernetes. Three starts last, because it waits for its seeds only
+    // for a few seconds; its first run is just for an address.
+    let first = try await Node("three", [wrong])
+    for node in [one, first] {
+      node.process.send(SIGTERM)
+      _ = try await node.process.outcome()
+    }
+    let again = try await Node("one", [right], join: [two.gossip, first.gossip], gossip: one.gossip)
+    let three = try await Node("three", [wrong], join: [one.gossip, two.gossip], gossip: first.gossip)
     _ = try await eventually("an explanation") {
       let said = try await Running.curl([], "http://\(three.http)/readyz").standardOutput
       return said.contains("seals its datagrams with a key that this node does not have (KEY_FILE)") ? true : nil
