@@ -20,7 +20,22 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// A setting, named as in ``UnumNode/Configuration``.
   public enum Setting: String, Sendable {
-    case bind, advertise, seeds, notifyPeers, name, cluster, size, dataDirectory
+    /// The address of the UDP socket.
+    case bind
+    /// The address that members are told.
+    case advertise
+    /// The nodes to join.
+    case seeds
+    /// The nodes that get the value over HTTP.
+    case notifyPeers
+    /// The node's name.
+    case name
+    /// The cluster's name.
+    case cluster
+    /// The cluster's stated size.
+    case size
+    /// Where the value is stored.
+    case dataDirectory
     /// The address of the HTTP server.
     case http
   }

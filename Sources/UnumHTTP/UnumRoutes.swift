@@ -65,7 +65,8 @@ public final class UnumRoutes: Sendable {
   ///     root of the port that the node's configuration names.
   public func add(to router: some RouterMethods, only routes: Set<Route> = Set(Route.allCases)) {
     // We take more methods than we allow, because the router's answer to any other is 404, and ours is 405.
-    let methods: [HTTPRequest.Method] = [.get, .head, .post, .put, .delete, .patch, .options, .trace]
+    let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
+      HTTPRequest.Method.init(rawValue:))
     for route in routes {
       for path in route == .set || route == .notify ? [route.path, route.path + "/**"] : [route.path] {
         for method in methods {

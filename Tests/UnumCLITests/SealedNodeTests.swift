@@ -143,7 +143,9 @@ import Testing
 
   @Test func `the start says what keys and tokens do not cover`() async throws {
     let plain = try await Node("a", [try await key()], options: ["--seal", "accept"])
-    #expect(plain.process.standardError.contains("does not seal ours yet"))
+    _ = try await eventually("the warning") {
+      plain.process.standardError.contains("does not seal ours yet") ? true : nil
+    }
     let file = FileManager.default.temporaryDirectory.appendingPathComponent("unum-tokens-\(UUID().uuidString)")
     defer { try? FileManager.default.removeItem(at: file) }
     let tokens = Data("write abcdefghijklmnopqrstuv\n".utf8)

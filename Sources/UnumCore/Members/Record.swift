@@ -57,12 +57,17 @@ package struct Record: Equatable, Sendable {
   }
 }
 
-/// The status that people see. `replaced` is a dead member whose name is now active at another address.
+/// The status that people see.
 public enum MemberStatus: String, Equatable, Sendable, CaseIterable {
+  /// It answers.
   case alive = "alive"
+  /// It has missed a probe, and has a moment to refute that (SWIM, section 4.2).
   case suspect = "suspect"
+  /// It has not refuted a suspicion in time.
   case dead = "dead"
+  /// It has said goodbye.
   case left = "left"
+  /// It is dead, and its name is active at another address.
   case replaced = "replaced"
 }
 
