@@ -139,7 +139,8 @@ extension UnumNode {
   /// An application's services start together, so its first write may come a moment before `run`.
   package func waitBrieflyForStart() async {
     guard agent == nil else { return }
-    _ = await changes(of: .readiness).wait(atMost: .seconds(4)) { agent != nil }
+    // As long as a write waits for the cluster's value, and a second for the sockets and the disk.
+    _ = await changes(of: .readiness).wait(atMost: configuration.tuning.joinTimeout + .seconds(1)) { agent != nil }
   }
 }
 

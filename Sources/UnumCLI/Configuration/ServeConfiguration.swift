@@ -8,6 +8,14 @@ import Unum
 import UnumCore
 import UnumHTTP
 
+/// How lines are written.
+package enum LogFormat: String, CaseIterable, Sendable {
+  /// `2026-11-21T04:37:52.123Z info message key=value`, for people.
+  case text
+  /// One JSON object on each line, for machines.
+  case json
+}
+
 /// How the log is written.
 package struct LogSettings: Equatable, Sendable {
   package var level: Logger.Level

@@ -18,14 +18,6 @@ import UnumCore
   import Foundation
 #endif
 
-/// How lines are written.
-package enum LogFormat: String, CaseIterable, Sendable {
-  /// `2026-11-21T04:37:52.123Z info message key=value`, for people.
-  case text
-  /// One JSON object on each line, for machines.
-  case json
-}
-
 /// Writes the events of all loggers that share its `writer`.
 package struct LogSink: LogHandler {
   package var logLevel: Logger.Level = .info
