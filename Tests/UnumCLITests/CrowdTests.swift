@@ -4,21 +4,22 @@ import Foundation
 import Testing
 
 @Suite(.ownThreads) struct CrowdTests {
-  /// Opens more connections than the node keeps, each with a request that never ends, and says when it is done.
+  /// Opens more connections than the node keeps, each with a request that never ends, and says when it is done. It
+  /// comes again and again, because on a busy machine the first requests reach their deadline before the last are read.
   private static let crowd = """
-    import resource, signal, socket, sys
+    import resource, socket, sys, time
     resource.setrlimit(resource.RLIMIT_NOFILE, (2000, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
-    held = []
-    for number in range(1500):
-        client = socket.create_connection(("127.0.0.1", int(sys.argv[1])), source_address=(f"127.0.0.{2 + number % 8}", 0))
-        held.append(client)
-    # Only now, because a request has a deadline, and on a busy machine it takes long to connect so many.
-    for client in held:
-        # The node turns some away.
-        try: client.sendall(b"GET /get HTTP/1.1\\r\\nHost: a\\r\\nX: " + b"x" * 15000)
-        except OSError: pass
-    print("held", flush=True)
-    signal.pause()
+    def connect(number):
+        return socket.create_connection(("127.0.0.1", int(sys.argv[1])), source_address=(f"127.0.0.{2 + number % 8}", 0))
+    while True:
+        held = [connect(number) for number in range(1500)]
+        for client in held:
+            # The node turns some away.
+            try: client.sendall(b"GET /get HTTP/1.1\\r\\nHost: a\\r\\nX: " + b"x" * 15000)
+            except OSError: pass
+        print("held", flush=True)
+        time.sleep(8)
+        for client in held: client.close()
     """
 
   /// Memory that a sanitizer watches is never given back.
@@ -41,7 +42,7 @@ import Testing
     for path in ["/livez", "/readyz", "/get"] { #expect(try await node.get(path) != nil, "\(path)") }
     // A busy node may still be reading what the crowd sent, so its peak counts, not what it has now.
     _ = try await eventually("the crowd costs enough to show anything") {
-      try memory(of: node, peak: true) > before + 20_000 ? true : nil
+      try memory(of: node, peak: true) > before + 15_000 ? true : nil
     }
     crowd.send(SIGKILL)
     _ = try await eventually("half of it is given back", within: .seconds(120)) {

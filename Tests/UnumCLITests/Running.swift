@@ -21,7 +21,7 @@ struct Outcome {
 /// The limit is far above what a healthy run needs, because test machines are busy. Between two checks at most a tenth
 /// of a second counts, because tests that compute may keep this one from checking at all.
 func eventually<Value>(
-  _ what: String, within limit: Duration = .seconds(30), _ condition: () async throws -> Value?
+  _ what: String, within limit: Duration = .seconds(90), _ condition: () async throws -> Value?
 ) async throws -> Value {
   var left = limit
   repeat {
@@ -134,7 +134,7 @@ final class Running {
   func send(_ signal: Int32) { if isRunning { kill(pid, signal) } }
 
   /// Waits for the end. If a signal ended the process, its status is 128 plus the signal, as in shells.
-  func outcome(within limit: Duration = .seconds(30)) async throws -> Outcome {
+  func outcome(within limit: Duration = .seconds(90)) async throws -> Outcome {
     let status: Int32 = try await eventually("the end of \(arguments)", within: limit) { isRunning ? nil : self.status }
     let signal = status & 0x7F
     return Outcome(

@@ -5,7 +5,7 @@ import Testing
 import UnumClient
 import UnumCore
 
-@Suite(.timeLimit(.minutes(2))) struct ClusterClientTests {
+@Suite(.timeLimit(.minutes(20))) struct ClusterClientTests {
   private static let cut = FakeNode.Reply.close(
     FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
 

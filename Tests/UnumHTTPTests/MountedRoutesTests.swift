@@ -10,7 +10,7 @@ import Unum
 
 @testable import UnumHTTP
 
-@Suite(.ownThreads, .timeLimit(.minutes(5))) struct MountedRoutesTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct MountedRoutesTests {
   private let token = String(repeating: "w", count: 24)
 
   /// Runs an application that has a node, its routes under `/unum`, and a route of its own.

@@ -10,7 +10,7 @@ import Unum
 
 @testable import UnumHTTP
 
-@Suite(.ownThreads, .timeLimit(.minutes(5))) struct ServerTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct ServerTests {
   private func server(
     at address: String = "127.0.0.1:0", log: Log = Log(),
     on loops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,

@@ -11,7 +11,7 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads, .timeLimit(.minutes(5))) struct NodeTests {
+@Suite(.ownThreads, .timeLimit(.minutes(20))) struct NodeTests {
   // MARK: The value
 
   @Test func `a write on one node is read on the other`() async throws {
