@@ -220,7 +220,7 @@ extension UnumNode {
   package var metrics: [Metric] { agent?.metrics() ?? [] }
 
   /// The node's whole state; nil before its start. It takes time in proportion to the members.
-  package func status() -> StatusSnapshot? { agent?.status() }
+  package func status() -> StatusSnapshot? { openAgent?.status() }
 
   package func changes(of topics: Topics) -> Changes { shown.changes(of: topics) }
 

@@ -4,6 +4,7 @@ import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 import Unum
@@ -23,10 +24,20 @@ struct ServerContext: RequestContext {
 
 /// Sets up and serves the connections of one server.
 struct GuardedChannel: ServerChildChannel {
-  struct Value: ServerChildChannelValue {
+  /// A connection on its way to `handle`. It may never get there, if its set-up fails or the listener closes meanwhile.
+  /// NIO traps if such a channel is just dropped, so we close it.
+  final class Value: ServerChildChannelValue {
     let http: HTTP1Channel.Value
     let client: Client
+    let isHandled = NIOLockedValueBox(false)
     var channel: any Channel { http.channel }
+
+    init(http: HTTP1Channel.Value, client: Client) { (self.http, self.client) = (http, client) }
+
+    deinit {
+      guard !isHandled.withLockedValue({ $0 }) else { return }
+      _ = channel.eventLoop.makeFutureWithTask { [http] in try await http.executeThenClose { _, _ in } }
+    }
   }
 
   private let routes: UnumRoutes
@@ -42,6 +53,7 @@ struct GuardedChannel: ServerChildChannel {
   func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
     let client = Client(address: channel.remoteAddress.flatMap { Address($0) })
     return http(for: client, logger).setup(channel: channel, logger: logger).flatMapThrowing { http in
+      let value = Value(http: http, client: client)
       try channel.syncOptions?.setOption(
         .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
       try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
@@ -52,11 +64,12 @@ struct GuardedChannel: ServerChildChannel {
       let connection = ConnectionGuard(client: client, table: table.value, wire: wire)
       try pipeline.addHandler(connection.meter, position: .before(decoder))
       try pipeline.addHandler(connection, position: .after(decoder))
-      return Value(http: http, client: client)
+      return value
     }
   }
 
   func handle(value: Value, logger: Logger) async {
+    value.isHandled.withLockedValue { $0 = true }
     await http(for: value.client, logger).handle(value: value.http, logger: logger)
   }
 
