@@ -268,6 +268,19 @@ def test_a_node_that_stops_closes_idle_connections_and_finishes_and_spreads_what
     assert two.process.wait(8) == 0
 
 
+def test_a_node_stops_in_order_while_clients_keep_connecting(start):
+    # A connection has to arrive just as the listener closes, which happens in one round of twenty.
+    for _ in range(60):
+        node = start()
+        with contextlib.suppress(OSError):
+            for count in range(100_000):
+                with socket.create_connection(("127.0.0.1", node.port), 10) as client:
+                    client.sendall(request("GET /livez"))
+                if count == 100:
+                    node.process.terminate()
+        assert node.process.wait(20) == 0, node.log()
+
+
 @pytest.mark.parametrize("way", [None, ROUTED])
 def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_still_there(start, way):
     node = start().writable()
