@@ -3,8 +3,10 @@
 import pathlib
 import random
 import re
+import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from unittest import mock
 
@@ -12,6 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "deploy" / "chaos.d"))
 
 import client
+import clock
 import plan
 from bounds import Bounds
 from docker_engine import DockerEngine
@@ -400,6 +403,24 @@ class ClockTest(unittest.TestCase):
             f"ERROR: ld.so: object '/clock/libfaketime.so' cannot be preloaded (…): ignored.\n{self.WORKS}",
         ):
             self.assertIn("does not load", self.reasons(said)["skew"])
+
+
+@unittest.skipUnless(clock.library(), "libfaketime is not installed")
+class WrongClockTest(unittest.TestCase):
+    PROGRAM = """if True:
+        import ctypes, select, time
+        c = ctypes.CDLL(None)
+        timer = c.timerfd_create(time.CLOCK_BOOTTIME, 0)
+        # The flag says that the time is a deadline. This one is long past: a second after boot.
+        c.timerfd_settime(timer, 1, (ctypes.c_long * 4)(0, 0, 1, 0), None)
+        print(round(time.time()), bool(select.select([timer], [], [], 10)[0]))
+    """
+
+    def test_only_the_wall_clock_is_wrong_and_timers_still_fire(self):
+        with tempfile.TemporaryDirectory() as directory:
+            environment = clock.variables(LD_PRELOAD=clock.copy_library(f"{directory}/library.so"), FAKETIME="-3600s")
+            now, fired = subprocess.check_output([sys.executable, "-c", self.PROGRAM], env=environment, text=True).split()
+        self.assertEqual((round((time.time() - int(now)) / 3600), fired), (1, "True"))
 
 
 class DocumentTest(unittest.TestCase):

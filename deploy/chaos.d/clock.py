@@ -7,6 +7,7 @@ wrong. Rejected: an option in the program itself, which has no place in a databa
 """
 
 import glob
+import os
 import re
 import time
 from datetime import datetime, timezone
@@ -20,6 +21,18 @@ def library():
     """Where Debian, Ubuntu and Fedora put the library; None if it is not installed."""
     return next(iter(glob.glob("/usr/lib*/faketime/libfaketimeMT.so.1") + glob.glob(
         "/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
+
+
+def copy_library(path):
+    """Writes the library to `path`, without its `timerfd_settime`, so that the C library's is used.
+
+    libfaketime takes every deadline of a timer for a time of the wall clock, and moves it. Swift's `Task.sleep` gives times since
+    boot, so with a clock that is an hour behind, each sleep would last an hour. No variable turns that off.
+    """
+    if not os.path.exists(path):
+        with open(library(), "rb") as original, open(path, "wb") as copy:
+            copy.write(original.read().replace(b"timerfd_settime\0", b"timerfd_unused_\0"))
+    return path
 
 
 def variables(**how):

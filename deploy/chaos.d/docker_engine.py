@@ -3,7 +3,6 @@
 import ipaddress
 import json
 import os
-import shutil
 import socket
 import uuid
 
@@ -57,11 +56,11 @@ class DockerEngine(Engine):
         The C library loads whatever `/etc/ld.so.preload` names. That is a file of ours, which is empty until `start` is to
         set the clock wrong.
         """
-        if not (library := clock.library()):
+        if not clock.library():
             return []
         directory = self._clock_files(node)
         os.makedirs(directory, exist_ok=True)
-        shutil.copy(library, os.path.join(directory, "libfaketime.so"))
+        clock.copy_library(os.path.join(directory, "libfaketime.so"))
         self._set_clock(node)
         variables = clock.variables(FAKETIME_TIMESTAMP_FILE="/clock/offset", FAKETIME_CACHE_DURATION=str(FOR_EVER))
         return [

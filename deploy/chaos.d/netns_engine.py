@@ -88,7 +88,8 @@ class NetnsEngine(Engine):
     def start(self, node):
         environment = {**self.environment(node), "PATH": os.environ.get("PATH", "")}
         if seconds := self.skews.get(node):
-            environment |= clock.variables(LD_PRELOAD=clock.library(), FAKETIME=f"{seconds:+d}s")
+            library = clock.copy_library(os.path.join(self.directory, "libfaketime.so"))
+            environment |= clock.variables(LD_PRELOAD=library, FAKETIME=f"{seconds:+d}s")
         with open(self.log_path(node), "ab") as log:
             self.processes[node] = subprocess.Popen(
                 [*self.inside(node), self.binary], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
