@@ -136,22 +136,16 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public let stamp: Stamp
   /// How many writes the node has accepted since its start.
   public let sets: UInt64
-  /// How many of them gave way to a concurrent write, and may still come back.
-  public let contestedWrites: UInt64
-  /// How many of them it counted as lost.
-  public let lostWrites: UInt64
-  /// How many of the lost ones came back after all.
-  public let restoredWrites: UInt64
-  /// How many of them may be lost.
+  /// How many of them gave way to a write that was not made on top of them.
+  public let overwrittenWrites: UInt64
+  /// How many of them may have; the node cannot tell.
   public let unknownWrites: UInt64
   /// How much the node doubts its own health; 0 is healthy.
   public let localHealth: Int
 
   private enum CodingKeys: String, CodingKey {
     case members, stamp, sets
-    case contestedWrites = "contested_writes"
-    case lostWrites = "lost_writes"
-    case restoredWrites = "restored_writes"
+    case overwrittenWrites = "overwritten_writes"
     case unknownWrites = "unknown_writes"
     case localHealth = "local_health"
   }

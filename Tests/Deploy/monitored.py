@@ -167,11 +167,10 @@ def one_after_the_other(cluster, watch):
     cluster.kill(4)
     cluster.split([0, 1])
     watch.expect("n5 is killed, and the others are split into two halves", "UnumDown", "UnumMembersDiffer")
-    # The losing write stays contested, because n5 is dead.
     cluster.write(0, 1)
     cluster.write(2, 2)
     cluster.mend([0, 1])
-    watch.expect("the halves meet again, and each had a write", "UnumWritesLost")
+    watch.expect("the halves meet again, and each had a write", "UnumWritesOverwritten")
     cluster.restart(4, ADVERTISE_ADDR="10.77.0.99")
     watch.expect("n5 has a wrong address", "UnumAddressRefused", "UnumNotReady")
     cluster.restart(4, ahead=AHEAD)

@@ -122,8 +122,7 @@ def test_probes_and_members_have_their_published_keys(node):
     assert node.ask("GET /readyz", JSON).json.keys() == {"ready", "reason"}
     stamp = node.ask(f"POST /set/{LARGEST}", JSON).json
     found = node.ask("GET /members", JSON).json
-    assert found.keys() == set("""members stamp convergence sets contested_writes lost_writes restored_writes unknown_writes
-        recent_losses local_health""".split())
+    assert found.keys() == set("members stamp convergence sets overwritten_writes unknown_writes local_health".split())
     [member] = found["members"]
     assert member.keys() == set("""name address http_port status incarnation generation value text last_heard_ms rtt_ms
         convergence self""".split())
@@ -208,7 +207,7 @@ def histogram(name):
 
 # Dashboards know these names. The list may grow, and nothing in it changes but on purpose.
 SERIES = [
-    *"""value generation sets_total contested_writes lost_writes_total restored_writes_total unknown_writes_total given_up_total
+    *"""value generation sets_total overwritten_writes_total unknown_writes_total given_up_total
     clocks_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_refusals_total stalls_total
     pulls_total local_health advertised_address_refused held_back ready datagram_receive_errors_total datagram_rebinds_total
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit

@@ -79,7 +79,7 @@ import UnumCore
   private func picture(_ members: [String]) throws -> ClusterPicture {
     var picture = ClusterPicture(of: "node", at: .now)
     let rest =
-      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"contested_writes":1,"lost_writes":1,"restored_writes":0,"unknown_writes":1,"local_health":2"#
+      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"overwritten_writes":1,"unknown_writes":2,"local_health":2"#
     let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)}"
     picture.take(try JSONDecoder().decode(MemberList.self, from: Data(list.utf8)), at: .now)
     for second in 10...30 {
@@ -98,7 +98,7 @@ import UnumCore
     #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })
     #expect(lines[1] == "Value 5, generation 7")
     #expect(lines[2] == "49 of 50 active members hold it")
-    #expect(lines.contains { $0.hasSuffix("3, 1 to 3 lost") })
+    #expect(lines.contains { $0.hasSuffix("1 to 3 of 3") })
     #expect(
       lines.contains { $0.hasPrefix("n41 ") && $0.contains(" suspect ") && $0.contains(" 41 ms ") })
     #expect(lines.contains { $0.hasPrefix("n44 ") && $0.hasSuffix("behind") }, "\(lines)")

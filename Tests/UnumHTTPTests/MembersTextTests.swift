@@ -16,9 +16,7 @@ import Unum
     sample.members[1].httpPort = 0
     sample.members[1].roundTrip = nil
     sample.members[1].lastHeard = nil
-    sample.losses = [
-      LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
-    ]
+    sample.overwrittenWrites = 1
     let text = JSON.text(JSON.Members(sample.status()))
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
     let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
@@ -33,17 +31,14 @@ import Unum
     #expect(members[0]["http_port"] as? Int == 8080 && members[1]["http_port"] is NSNull)
     #expect(members[1]["generation"] is NSNull && members[1]["rtt_ms"] is NSNull)
     #expect((json["convergence"] as? [String: Int]) == ["current": 1, "behind": 0, "unheard": 0])
-    #expect((json["recent_losses"] as? [[String: Any]])?.count == 1)
+    #expect(json["overwritten_writes"] as? Int == 1)
   }
 
   @Test func `the table of members is aligned and ends with what is known of their copies`() {
     var sample = Sample()
     sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
-    sample.losses = [
-      LostWrite(write: Write(Stamp(generation: 1, value: 2)), winner: Stamp(generation: 1, value: 3), noticed: 9)
-    ]
+    sample.overwrittenWrites = 1
     sample.unknownWrites = 2
-    sample.contestedWrites = 3
     let lines = MembersText.text(sample.status()).split(separator: "\n", omittingEmptySubsequences: false)
     #expect(
       lines[..<3] == [
@@ -52,12 +47,7 @@ import Unum
         "longer-name  10.0.0.200:7946  8080  alive   1795219200000000  3           -5     1.204 ms  current",
       ])
     #expect(lines[4].hasPrefix("Value 42, generation 0: 1 of 1 other is current."))
-    #expect(
-      lines[5...] == [
-        "Of 7 writes to this node, 1 is lost, and 5 more may be; the last:",
-        "  2 (generation 1) to 3 (generation 1)",
-        "",
-      ])
+    #expect(lines[5...] == ["Of 7 writes to this node, 1 was overwritten, and 2 more may have been.", ""])
   }
 
   /// The last two have letters of Hangul that look like spaces, and a quote with an invisible mark behind it.

@@ -120,8 +120,7 @@ private struct MetricsPage {
   @Test func `everything that is promised is on the page`() throws {
     let page = try page(Sample())
     let promised = [
-      "unum_value", "unum_generation", "unum_sets_total", "unum_contested_writes", "unum_lost_writes_total",
-      "unum_restored_writes_total",
+      "unum_value", "unum_generation", "unum_sets_total", "unum_overwritten_writes_total",
       "unum_unknown_writes_total", "unum_given_up_total",
       "unum_clocks_ahead", "unum_members",
       "unum_members_convergence", "unum_datagrams_total", "unum_datagram_bytes_total", "unum_refused_total",

@@ -6,18 +6,16 @@ struct Sample {
   var stamp = Stamp.initial
   var readiness = ReadinessState.ready(.first)
   var members: [Member] = []
-  var losses: [LostWrite] = []
-  var contestedWrites = 0
+  var overwrittenWrites: UInt64 = 0
   var unknownWrites: UInt64 = 0
   var addressProblem: RefusedAddress?
 
   func status() -> StatusSnapshot {
     StatusSnapshot(
       stamp: stamp, readiness: .first, addressProblem: addressProblem, isLeaving: false, members: members,
-      convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7, contestedWrites: contestedWrites,
-      lostWrites: UInt64(losses.count), restoredWrites: 0, unknownWrites: unknownWrites, recentLosses: losses,
-      clocksAhead: 0,
-      retractions: 0, localHealth: 2, counters: Counters())
+      convergence: ConvergenceCount(of: members.compactMap(\.convergence)), sets: 7,
+      overwrittenWrites: overwrittenWrites, unknownWrites: unknownWrites, clocksAhead: 0, retractions: 0,
+      localHealth: 2, counters: Counters())
   }
 
   static func member(_ name: String, _ last: UInt32, status: MemberStatus = .alive, isSelf: Bool = false) -> Member {

@@ -6,11 +6,9 @@ import UnumSimulation
 
 @Suite(.simulationThreads) struct LostWritesTests {
   /// Writes on both sides of a partition, and waits until it has healed.
-  /// - Parameters:
-  ///   - before: how many writes there are before the partition.
-  ///   - quiet: the time between these and the partition.
+  /// - Parameter before: how many writes there are before the partition.
   private static func part(
-    _ hosts: Int, seed: UInt64, writes: ClosedRange<Int>, before: Int = 1, quiet: Duration = .seconds(20)
+    _ hosts: Int, seed: UInt64, writes: ClosedRange<Int>, before: Int = 1
   ) -> Cluster {
     var cluster = Cluster(seed: seed)
     var generator = Generator(seed: seed)
@@ -22,7 +20,7 @@ import UnumSimulation
       cluster.perform(.set(generator.below(hosts), Int64(number)))
       cluster.run(for: .milliseconds(50))
     }
-    cluster.run(for: quiet)
+    cluster.run(for: .seconds(20))
     let cut = 1 + generator.below(hosts - 1)
     let sides = [Array(0..<cut), Array(cut..<hosts)]
     cluster.perform(.impair(FaultID(1), Impairment.partition(sides)))
@@ -47,8 +45,8 @@ import UnumSimulation
       let (told, unknown) = cluster.reportedLosses
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
       let hasCollision = real.count < hosts
-      let lost = (real.reduce(0) { $0 + $1.lowerBound }, real.reduce(0) { $0 + $1.upperBound })
-      let isRight = hasCollision || (lost == (told, told) && unknown == 0)
+      let lost = real.reduce(0) { $0 + $1.all }
+      let isRight = hasCollision || (lost == told && unknown == 0)
       return (
         told,
         isRight && cluster.violation == nil
@@ -61,25 +59,24 @@ import UnumSimulation
     #expect(found.count { $0.0 > 0 } > cases.count * 9 / 10)
   }
 
-  /// Nodes used to count every replaced write as lost, and then took many of these losses back.
   @Test(arguments: [(5, 3000.0, 0.0), (5, 500, 0.2), (20, 1000, 0.05)])
-  func `no loss is taken back in a stream whose branches overtake each other`(hosts: Int, rate: Double, loss: Double)
+  func `every loss is counted in a stream whose branches overtake each other`(hosts: Int, rate: Double, loss: Double)
     throws
   {
     var conditions = Conditions.lan
     conditions.loss = loss
     let found = try Experiment(hosts: hosts, conditions: conditions).stream(3000, perSecond: rate)
-    #expect(found.told > 0 && found.told <= found.lost && found.lost <= found.told + found.unknown, "\(found)")
+    #expect(found.overwritten > 0 && found.lost <= found.overwritten + found.unknown, "\(found)")
   }
 
-  @Test func `after ten minutes together, a partition makes only its own writes unknown`() async {
+  @Test func `a long partition makes only its own writes unknown`() async {
     let found = await Parallel.map(Array(1...20 as ClosedRange<UInt64>)) { seed in
-      let cluster = Self.part(5, seed: seed, writes: 20...40, before: 100, quiet: .seconds(610))
+      let cluster = Self.part(5, seed: seed, writes: 20...40, before: 100)
       let real = cluster.running.compactMap { cluster.losses(of: $0) }
-      return (cluster.reportedLosses, real.reduce(0) { $0 + $1.lowerBound }, cluster.violation)
+      return (cluster.reportedLosses, real.reduce(0) { $0 + $1.all }, cluster.violation)
     }
     for (told, lost, violation) in found {
-      let counted = told.lost + told.unknown
+      let counted = told.overwritten + told.unknown
       #expect(lost > 0 && lost <= counted && counted <= 40, "\(lost) lost, \(told)")
       #expect(violation == nil)
     }

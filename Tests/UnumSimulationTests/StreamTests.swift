@@ -23,7 +23,7 @@ import UnumSimulation
     hosts: Int, milliseconds: Double
   ) throws {
     let found = try stream(hosts, perSecond: 50)
-    #expect(found.accepted == 300 && found.lost == 0 && found.told == 0 && found.unfinished == 0)
+    #expect(found.accepted == 300 && found.lost == 0 && found.overwritten == 0 && found.unfinished == 0)
     #expect(found.convergence.percentile(99) < milliseconds, "\(found.convergence)")
   }
 
@@ -37,7 +37,7 @@ import UnumSimulation
   func `at two hundred writes a second at most one of fifty is lost`(hosts: Int) throws {
     let found = try stream(hosts, perSecond: 200)
     #expect(found.lostShare <= 0.02, "\(found)")
-    #expect(found.told <= found.lost && found.lost <= found.told + found.unknown, "\(found)")
+    #expect(found.lost <= found.overwritten + found.unknown, "\(found)")
   }
 
   /// The others notice nothing, so it has to tell them.
@@ -65,7 +65,7 @@ import UnumSimulation
     let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
     // And fifty for the probes and their answers.
     #expect(found.sent.packets < Double(limit + 50), "\(found.sent.packets)")
-    #expect(found.lost > 0 && found.told <= found.lost && found.unfinished == 0)
+    #expect(found.lost > 0 && found.lost <= found.overwritten + found.unknown && found.unfinished == 0)
   }
 
   /// The purpose of neighbours: random members alone miss one node of fifty in each first round.

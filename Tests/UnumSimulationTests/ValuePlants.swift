@@ -79,16 +79,16 @@ enum ValuePlants {
     Plant("a write is answered with another value", .answersAreTrue) { bug in
       bug.plant { event, effects in answers(event, effects) { $0.value += 1 } }
     },
-    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
+    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes]) { bug in
       bug.effects = { _, _, effects in
-        effects.filter { if case .report(.writeContested) = $0 { false } else { true } }
+        effects.filter { if case .report(.writeOverwritten) = $0 { false } else { true } }
       }
     },
     Plant("a lost write is reported the wrong way round", .lossIsTrue, under: [.writes], onlyIt: true) { bug in
       bug.effects = { _, _, effects in
         effects.map { effect in
-          guard case .report(.writeContested(let write, let winner)) = effect else { return effect }
-          return .report(.writeContested(winner, by: write))
+          guard case .report(.writeOverwritten(let write, let winner)) = effect else { return effect }
+          return .report(.writeOverwritten(winner, by: write))
         }
       }
     },
@@ -99,10 +99,10 @@ enum ValuePlants {
       bug.tellLosses { own, other in other.generation == own.generation && other.value < own.value }
     },
     Plant("a lost write is counted twice", .lossesAreReal, under: [.writes], onlyIt: true) { bug in
-      bug.show { $0.lostWrites *= 2 }
+      bug.show { $0.overwrittenWrites *= 2 }
     },
     Plant("a lost write is reported, and not counted", .lossesAreCounted, under: [.writes], onlyIt: true) { bug in
-      bug.show { $0.lostWrites = $0.restoredWrites }
+      bug.show { $0.overwrittenWrites = 0 }
     },
     Plant("lineages are forgotten on their way", .lossesAreCounted, under: [.writes]) { bug in
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
@@ -205,14 +205,14 @@ extension Mutation {
       if let write = own[host], told[host] != write, let heard = event.message, Host.slot(of: heard.from) != nil,
         isLost(write, heard.message.stamp)
       {
-        lies = [.report(.writeContested(write, by: heard.message.stamp))]
+        lies = [.report(.writeOverwritten(write, by: heard.message.stamp))]
         told[host] = write
       }
       let isAccepted = effects.contains { if case .answer(_, .accepted) = $0 { true } else { false } }
       for case .publish(let stamp) in effects { own[host] = isAccepted ? stamp : nil }
       return lies
         + effects.filter { effect in
-          if case .report(.writeContested(let write, _)) = effect { told[host] != write } else { true }
+          if case .report(.writeOverwritten(let write, _)) = effect { told[host] != write } else { true }
         }
     }
   }

@@ -89,7 +89,7 @@ import UnumCore
     #expect(limits.add(.written(stamp), .valueWritten, at: LineLimitsTests.start) == .log)
     let death = Reason.suspicionExpired(unansweredPings: 4)
     let rare: [Report] = [
-      .writeContested(stamp, by: stamp),
+      .writeOverwritten(stamp, by: stamp),
       .memberChanged(name: "n2", LineLimitsTests.member, from: .suspect, to: .dead, because: death),
     ]
     for report in rare {

@@ -34,21 +34,11 @@ import UnumCore
         .init(.notice, "Concurrent writes in generation 2: 9 stays, 3 is dropped")
       ),
       (
-        .writeContested(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
+        .writeOverwritten(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         .init(
-          .notice,
-          "Contested write: 3 of generation 2, accepted here, gave way to 9 of generation 2, which was not written on top of it"
+          .warning,
+          "Overwritten write: 3 of generation 2, accepted here, gave way to 9 of generation 2, which was not written on top of it"
         )
-      ),
-      (
-        .writeKept(Stamp(generation: 2, value: 3), by: Stamp(generation: 4, value: 8)),
-        .init(
-          .notice,
-          "Kept write: 3 of generation 2 is not lost after all: 8 of generation 4 was written on top of it")
-      ),
-      (
-        .writesLost(1, last: Stamp(generation: 2, value: 3), to: Stamp(generation: 2, value: 9)),
-        .init(.warning, "Lost write: 3 of generation 2, accepted here, lost to 9 of generation 2")
       ),
       (
         .writesUnknown(12, since: Stamp(generation: 50, value: 9)),

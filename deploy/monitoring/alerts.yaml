@@ -46,12 +46,8 @@ groups:
         annotations:
           summary: "{{ $value }} members have held an older value than {{ $labels.instance }} for a minute"
           description: "Writes usually arrive within milliseconds. Look for lost datagrams between them."
-      - alert: UnumWritesLost
-        # Rounded, because `increase` makes two equal rises differ by a fraction. A write that was restored is not lost.
-        # A write that stays contested is probably lost, but some member cannot confirm it.
-        expr: >-
-          round(increase(unum_lost_writes_total[10m])) > round(increase(unum_restored_writes_total[10m]))
-          or min_over_time(unum_contested_writes[40s]) > 0
+      - alert: UnumWritesOverwritten
+        expr: increase(unum_overwritten_writes_total[10m]) > 0
         annotations:
           summary: "Writes on {{ $labels.instance }} gave way to concurrent ones"
           description: >-

@@ -84,11 +84,10 @@ tests:
       - {eval_time: 8m, alertname: UnumCopiesBehind, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_lost_writes_total{instance="a"}', values: '0 0 1x30'}
-      - {series: 'unum_restored_writes_total{instance="a"}', values: '0x32'}
+      - {series: 'unum_overwritten_writes_total{instance="a"}', values: '0 0 1x30'}
     alert_rule_test:
       - eval_time: 5m
-        alertname: UnumWritesLost
+        alertname: UnumWritesOverwritten
         exp_alerts:
           - exp_labels: {instance: a}
             exp_annotations:
@@ -96,29 +95,7 @@ tests:
               description: >-
                 Its log names them. Clients that write at the same time need ?seen=, or a database with
                 transactions.
-      - {eval_time: 20m, alertname: UnumWritesLost, exp_alerts: []}
-  # One is contested for some seconds, and one until the node gives up.
-  - interval: 5s
-    input_series:
-      - {series: 'unum_contested_writes{instance="a"}', values: '0x22 1 1 0x10 1x13 0x30'}
-    alert_rule_test:
-      - {eval_time: 2m, alertname: UnumWritesLost, exp_alerts: []}
-      - eval_time: 4m
-        alertname: UnumWritesLost
-        exp_alerts:
-          - exp_labels: {instance: a}
-            exp_annotations:
-              summary: "Writes on a gave way to concurrent ones"
-              description: >-
-                Its log names them. Clients that write at the same time need ?seen=, or a database with
-                transactions.
-  # One more was reported as lost, and then restored.
-  - interval: 5s
-    input_series:
-      - {series: 'unum_lost_writes_total{instance="a"}', values: '5x10 6x50'}
-      - {series: 'unum_restored_writes_total{instance="a"}', values: '0x10 1x50'}
-    alert_rule_test:
-      - {eval_time: 3m, alertname: UnumWritesLost, exp_alerts: []}
+      - {eval_time: 20m, alertname: UnumWritesOverwritten, exp_alerts: []}
   - interval: 1m
     input_series:
       - {series: 'unum_suspicions_total{instance="a"}', values: '0+6x15 90x20'}

@@ -26,7 +26,7 @@ package enum LogEntry: Equatable, Sendable {
 
 /// The lines that share a budget. Writes on this node show up in the log even if others write much more.
 package enum LineKind: Int, CaseIterable, Sendable {
-  case valueWritten, valueChanged, concurrentWrites, writeContested, writesLost, writeKept, writesUnknown
+  case valueWritten, valueChanged, concurrentWrites, writeOverwritten, writesUnknown
   case alive, suspect, dead, left, replaced, forgotten, elsewhere
   case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
 
@@ -35,9 +35,7 @@ package enum LineKind: Int, CaseIterable, Sendable {
     switch report {
     case .valueChanged: self = .valueChanged
     case .concurrentWrites: self = .concurrentWrites
-    case .writeContested: self = .writeContested
-    case .writesLost: self = .writesLost
-    case .writeKept: self = .writeKept
+    case .writeOverwritten: self = .writeOverwritten
     case .writesUnknown: self = .writesUnknown
     case .memberChanged(_, _, _, let status, _): self = LineKind(status)
     case .memberForgotten: self = .forgotten

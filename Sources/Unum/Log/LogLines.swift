@@ -60,9 +60,7 @@ package struct LogLines: Sendable {
       LogLine(
         .notice,
         "Concurrent writes in generation \(kept.generation): \(kept.value) stays, \(dropped.value) is dropped")
-    case .writeContested(let write, let winner): LogLines.contestedLine(write, winner)
-    case .writesLost(let count, let write, let winner): LogLines.lostLine(count, write, winner)
-    case .writeKept(let write, let winner): LogLines.keptLine(write, winner)
+    case .writeOverwritten(let write, let winner): LogLines.overwrittenLine(write, winner)
     case .writesUnknown(let count, let stamp): LogLines.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
       LogLines.givenUpLine(stamp, other)
@@ -200,25 +198,11 @@ package struct LogLines: Sendable {
         + "Writes take seconds to get there; let UDP pass between the nodes, in both directions")
   }
 
-  private static func lostLine(_ count: Int, _ write: Stamp, _ winner: Stamp) -> LogLine {
+  private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .warning,
-      "Lost write: \(write.value) of generation \(write.generation), accepted here, lost to \(winner.value) of "
-        + "generation \(winner.generation)\(count > 1 ? "; \(count - 1) more lost before it" : "")")
-  }
-
-  private static func contestedLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
-    LogLine(
-      .notice,
-      "Contested write: \(write.value) of generation \(write.generation), accepted here, gave way to \(winner.value) of "
+      "Overwritten write: \(write.value) of generation \(write.generation), accepted here, gave way to \(winner.value) of "
         + "generation \(winner.generation), which was not written on top of it")
-  }
-
-  private static func keptLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
-    LogLine(
-      .notice,
-      "Kept write: \(write.value) of generation \(write.generation) is not lost after all: \(winner.value) of "
-        + "generation \(winner.generation) was written on top of it")
   }
 
   private static func unknownLine(_ count: UInt64, _ stamp: Stamp) -> LogLine {

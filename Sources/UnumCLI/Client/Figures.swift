@@ -19,15 +19,14 @@ struct Figures: Sendable {
   private var roundTrips: [Duration] = []
   private var health = 0
   private var writes: UInt64 = 0
-  /// How many writes are lost; a range if some are in doubt.
-  private var lost = "0"
+  /// How many writes were overwritten; a range if the node cannot tell of some.
+  private var overwritten = "0"
 
   mutating func take(_ list: MemberList) {
     roundTrips = list.members.filter(\.isActive).compactMap(\.roundTrip).sorted()
     (health, writes) = (list.localHealth, list.sets)
-    let least = list.lostWrites - min(list.restoredWrites, list.lostWrites)
-    let most = least &+ list.contestedWrites &+ list.unknownWrites
-    lost = most > least ? "\(least) to \(most)" : "\(least)"
+    let (least, most) = (list.overwrittenWrites, list.overwrittenWrites &+ list.unknownWrites)
+    overwritten = most > least ? "\(least) to \(most)" : "\(least)"
   }
 
   mutating func take(metrics text: String, at now: ContinuousClock.Instant) {
@@ -53,7 +52,7 @@ struct Figures: Sendable {
     return [
       Figures.line("Round trips", trips, "Local health", "\(health) (0 is healthy)"),
       Figures.line(
-        "Pings unanswered", unanswered, "Writes here", "\(writes), \(lost) lost"
+        "Pings unanswered", unanswered, "Overwritten", "\(overwritten) of \(writes)"
       ),
       Figures.line("Datagrams a second", rates, "", ""),
     ]

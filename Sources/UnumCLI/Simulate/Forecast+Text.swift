@@ -187,7 +187,8 @@ extension Forecast {
     guard let stream else { return nil }
     let found = stream.convergence.count == 0 ? nil : stream.convergence
     return [
-      "accepted": stream.accepted, "lost": stream.lost, "told": stream.told, "unfinished": stream.unfinished,
+      "accepted": stream.accepted, "lost": stream.lost, "overwritten": stream.overwritten,
+      "unfinished": stream.unfinished,
       "median_ms": found?.median.printable, "p99_ms": found?.percentile(99).printable,
       "traffic_per_node_second": json(of: stream.sent),
     ]

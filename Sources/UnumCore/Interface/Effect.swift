@@ -72,14 +72,8 @@ package enum Report: Equatable, Sendable {
   case clocksDiffer(name: String, Address, by: Duration)
   /// For the first time, a member's datagram came from an address other than the one that it advertises.
   case memberElsewhere(name: String, Address, source: Address)
-  /// This stamp replaced a write that this node accepted, and was not written on top of it. The write may still come
-  /// back.
-  case writeContested(Stamp, by: Stamp)
-  /// This many contested writes are lost, because no member can bring them back. The last of them gave way to this
-  /// stamp.
-  case writesLost(Int, last: Stamp, to: Stamp)
-  /// A contested write was kept: somebody had written on top of it, and that led to this stamp.
-  case writeKept(Stamp, by: Stamp)
+  /// This stamp replaced a write that this node accepted, and was not written on top of it.
+  case writeOverwritten(Stamp, by: Stamp)
   /// This many writes that this node accepted may be lost: nobody can tell whether they led to this stamp.
   case writesUnknown(UInt64, since: Stamp)
   /// A member's status changed, or a member was seen for the first time (`from` is nil).

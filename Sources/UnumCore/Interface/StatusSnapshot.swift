@@ -16,16 +16,10 @@ package struct StatusSnapshot: Equatable, Sendable {
   package var convergence: ConvergenceCount
   /// Writes accepted by this node.
   package var sets: UInt64
-  /// How many of them were replaced by concurrent writes, and may still come back.
-  package var contestedWrites: Int
-  /// How many were declared lost …
-  package var lostWrites: UInt64
-  /// … and how many of those came back anyway, through a node that we did not know of.
-  package var restoredWrites: UInt64
-  /// How many writes may have been lost; nobody can know.
+  /// How many of them gave way to a stamp that was not written on top of them.
+  package var overwrittenWrites: UInt64
+  /// How many of them gave way to a stamp of which we cannot tell.
   package var unknownWrites: UInt64
-  /// The most recent losses, oldest first; at most `Losses.named`.
-  package var recentLosses: [LostWrite]
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
   package var clocksAhead: Int
   /// How many stamps we gave up because no clock allows them.

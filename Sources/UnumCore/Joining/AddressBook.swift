@@ -27,8 +27,6 @@ struct AddressBook: Equatable, Sendable {
   /// How many times we have contacted all seeds while joining.
   private var attempts = 0
   private let started: Instant
-  /// When a member last joined; at first, when we started.
-  private var newcomerAt: Instant
   /// When we next report that no seed answers.
   private var reportAt: Instant
   private var isStopped = false
@@ -39,7 +37,6 @@ struct AddressBook: Equatable, Sendable {
     seeds = Array(repeating: SeedAddresses(), count: count)
     isJoining = count > 0
     started = now
-    newcomerAt = now
     entryAt = now
     unreadableAt = now
     reportAt = now + AddressBook.firstReport
@@ -77,30 +74,6 @@ struct AddressBook: Equatable, Sendable {
   /// Whether a seed is not resolved, or has an address that leads to no active member.
   private func missesSeeds(_ context: Context) -> Bool { seeds.contains { $0.missing(context) != [] } }
 
-  /// Whether a partition may hide nodes that write. A lost member may come back from one with writes of its own, though
-  /// it is no longer listed. A node that started over within a partition knows nobody on the other side, but it misses
-  /// the seeds there. It may have no seeds, or only seeds that started over too. So we also wait until nobody has
-  /// joined for a while.
-  func mayMissWriters(_ context: Context) -> Bool {
-    if context.time - newcomerAt <= AddressBook.longestHeal { return true }
-    if missesMembers(at: context.time) { return true }
-    return missesSeeds(context)
-      && context.time - context.members[context.ownIndex].since <= AddressBook.longestPartition
-  }
-
-  /// Whether a lost member may still come back with writes of its own.
-  func missesMembers(at now: Instant) -> Bool { gone.contains { now - $0.since <= AddressBook.longestPartition } }
-
-  /// How long we wait for a lost member before its writes no longer matter. If a partition lasts longer, writes that
-  /// were accepted after its first day may be lost without being counted. With a longer wait, a cluster in which a
-  /// machine fails now and then would never settle anything.
-  private static let longestPartition: Duration = .seconds(86_400)
-
-  /// Most partitions end within this time. A node that starts in a longer one may consider writes settled although the
-  /// other side never saw them. But if the next partition begins within this time after somebody joined, all writes
-  /// since the last settled one may count as unknown.
-  private static let longestHeal: Duration = .seconds(600)
-
   // MARK: Events
 
   /// A member is gone: it gets an entry, in the room that the seeds leave.
@@ -128,9 +101,6 @@ struct AddressBook: Equatable, Sendable {
     for seed in seeds.indices { seeds[seed].met(node, at: address) }
     if node != context.ourselves || !missesSeeds(context) { isJoining = false }
   }
-
-  /// A node that we did not list has joined. Others may follow, from the same side of a partition.
-  mutating func metNewcomer(at now: Instant) { newcomerAt = now }
 
   /// Stops joining: we are not alone.
   mutating func stopJoining() { isJoining = false }

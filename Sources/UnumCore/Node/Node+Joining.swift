@@ -18,7 +18,6 @@ extension Node {
     guard !leaving.isUnderWay else { return }
     leaving.begin(at: context.time, context.settings)
     announceReadiness()
-    abandonContestedWrites()
     probe.stop()
     book.stop()
     ticker.stop()

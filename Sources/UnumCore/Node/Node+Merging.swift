@@ -110,7 +110,6 @@ extension Node {
     var alive = record
     alive.state = .alive
     _ = context.members.insert(MemberEntry(record: alive, since: context.time))
-    book.metNewcomer(at: context.time)
     becameActive(record.address)
     emit(.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason)))
     summaries.changed(record.address)

@@ -153,10 +153,8 @@ extension Node {
     }
     return StatusSnapshot(
       stamp: register.stamp, readiness: presentReadiness, addressProblem: reachability.complaint?.why,
-      isLeaving: leaving.isUnderWay, members: views, convergence: count, sets: register.sets,
-      contestedWrites: register.ownWrites.losses.contested,
-      lostWrites: register.ownWrites.losses.lost, restoredWrites: register.ownWrites.losses.restored,
-      unknownWrites: register.ownWrites.unknown, recentLosses: register.ownWrites.losses.recent,
+      isLeaving: leaving.isUnderWay, members: views, convergence: count, sets: register.ownWrites.accepted,
+      overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: probe.localHealth, counters: counters)
   }
 

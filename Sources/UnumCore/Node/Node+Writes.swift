@@ -19,13 +19,14 @@ extension Node {
   /// Accepts a write, and pushes it.
   private mutating func write(_ value: Int64, _ request: RequestID) {
     let ceiling = context.ceiling.forMembers
-    guard let write = register.set(value, isHidden: writes.hasDisk, ceiling: ceiling, at: context.time) else {
+    guard let write = register.write(value, ceiling: ceiling) else {
       return emit(.answer(request, .aboveCeiling(ceiling)))
     }
     guard !writes.hasDisk else {
       writes.add(write, request)
       return store()
     }
+    register.accept(write, at: context.time)
     emit(.publish(write.stamp))
     emit(.answer(request, .accepted(write.stamp)))
     spreadTime.wrote(write.stamp, at: context.time)
@@ -40,9 +41,12 @@ extension Node {
 
   /// The disk has stored the stamp, so our writes up to that one become visible.
   mutating func finishStoring() {
-    let stored = writes.finishedStoring()
-    register.accepted(stored.count)
-    let isNews = stored.last.map { register.show($0.write, at: context.time) } ?? false
+    let (stored, before) = (writes.finishedStoring(), register.stamp)
+    for (write, _) in stored {
+      register.accept(write, at: context.time)
+      report(register.judge())
+    }
+    let isNews = register.stamp != before
     if isNews {
       emit(.publish(register.stamp))
       spreadTime.wrote(register.stamp, at: context.time)
@@ -54,8 +58,9 @@ extension Node {
   /// The disk failed. Reading, gossip and everything else go on.
   mutating func stopStoring(_ reason: String) {
     guard writes.failure == nil else { return }
-    let (requests, stamps) = writes.failedStoring(reason)
-    if let verdict = register.withdraw(stamps, at: context.now) { apply(verdict, because: register.stamp) }
+    let requests = writes.failedStoring(reason)
+    register.withdraw()
+    report(register.judge())
     for request in requests { emit(.answer(request, .notStored(reason))) }
     emit(.report(.storeFailed(reason)))
     announceReadiness()
@@ -113,7 +118,7 @@ extension Node {
     // Only from a member: otherwise a stranger could keep us from passing the stamp on.
     let isDirectMail = message.body == .directMail && member != nil
     merge(stamp, message.lineage, notifier: name, because: isDirectMail ? .directMail : .stamp)
-    if member != nil { rollCall.heard(message, holding: Write(register.stamp, register.lineage)) }
+    if stamp == register.stamp { settleWrites() }
     return true
   }
 
@@ -123,43 +128,23 @@ extension Node {
       let held = register.stamp
       emit(.report(.concurrentWrites(kept: max(stamp, held), dropped: min(stamp, held))))
     }
-    guard
-      case .adopted(let previous, let verdict) = register.merge(
-        stamp, lineage, at: context.time, wall: context.now.wall)
-    else { return }
-    if let verdict { apply(verdict, because: stamp) }
+    let previous = register.stamp
+    guard register.merge(Write(stamp, lineage), at: context.time) else { return }
+    report(register.judge())
     emit(.publish(stamp))
     emit(.report(.valueChanged(from: previous, to: stamp, notifier: notifier)))
     stampChanged(because: cause)
   }
 
-  /// Reports what happened to our own writes, and calls the roll for contested ones.
-  private mutating func apply(_ verdict: OwnWrites.Verdict, because stamp: Stamp) {
-    for write in verdict.kept { emit(.report(.writeKept(write, by: stamp))) }
-    for write in verdict.contested { emit(.report(.writeContested(write, by: stamp))) }
-    if !verdict.contested.isEmpty { rollCall.start(at: context.time) }
-    if let last = verdict.lost.last {
-      emit(.report(.writesLost(verdict.lost.count, last: last.write.stamp, to: last.winner)))
-    }
-    if verdict.unknown > 0 { emit(.report(.writesUnknown(verdict.unknown, since: stamp))) }
+  /// Reports what happened to our own writes.
+  private mutating func report(_ verdict: OwnWrites.Verdict) {
+    for write in verdict.overwritten { emit(.report(.writeOverwritten(write, by: register.stamp))) }
+    if verdict.unknown > 0 { emit(.report(.writesUnknown(verdict.unknown, since: register.stamp))) }
   }
 
-  /// Declares contested writes lost once no member can bring them back.
-  mutating func judgeContestedWrites() {
-    let evidence = rollCall.advance(
-      holding: register.stamp, missesMembers: book.missesMembers(at: context.time), context)
-    apply(register.judge(by: evidence, stored: writes.hasDisk ? writes.stored : nil), because: register.stamp)
-    if register.ownWrites.losses.contested == 0 { rollCall.stop() }
-  }
-
-  /// Marks contested writes as unknown, because this node leaves before it can finish a roll call.
-  mutating func abandonContestedWrites() {
-    apply(register.judge(by: Losses.Evidence(expiry: .distantFuture), stored: nil), because: register.stamp)
-  }
-
-  /// If all members hold our stamp, the fates of our writes up to here are settled.
-  mutating func settleWrites() {
-    guard !register.isSettled, !book.mayMissWriters(context),
+  /// Notes when all members hold our writes. One that waits for the disk is not among them yet.
+  private mutating func settleWrites() {
+    guard register.ownWrites.isUnsettled, writes.count == 0,
       context.members.allHold(register.stamp, except: context.ownIndex)
     else { return }
     register.settle()
@@ -183,7 +168,7 @@ extension Node {
     let stamp = best ?? Stamp(generation: 1, value: givenUp.value)
     let verdict = register.giveUp(for: stamp, at: context.time)
     for request in writes.abandon() { emit(.answer(request, .aboveCeiling(ceiling))) }
-    apply(verdict, because: stamp)
+    report(verdict)
     emit(.retract(stamp))
     emit(.report(.stampGivenUp(givenUp, for: stamp)))
     stampChanged(because: .stamp)

@@ -41,7 +41,6 @@ package struct Node: Equatable, Sendable {
   var antiEntropy: AntiEntropy
   var copies = CopyWaits()
   var spreadTime = SpreadTime()
-  var rollCall = RollCall()
   var ticker: NotifyTicker
 
   // Detection
@@ -191,7 +190,7 @@ extension Node {
   /// allocates, and a part that changes its mind would have to search it).
   private enum Timer: UInt8 {
     case readiness, earlyWrites, disk, leaving, refutation, relays, verifications, sentinels, suspicions, probe, book
-    case reachability, antiEntropy, ticker, tombstones, rollCall, push, copies, summaries
+    case reachability, antiEntropy, ticker, tombstones, push, copies, summaries
   }
 
   @inline(__always)
@@ -212,7 +211,6 @@ extension Node {
     case .antiEntropy: antiEntropy.deadline(context.settings)
     case .ticker: ticker.deadline
     case .tombstones: forgetAt
-    case .rollCall: rollCall.deadline
     case .copies: copies.deadline
     case .push: push.deadline
     case .summaries: summaries.deadline
@@ -244,10 +242,7 @@ extension Node {
       ticker.advance(
         register.stamp, register.lineage, watched: sentinels.next(at: context.time), context, using: &generator,
         into: &outbox)
-    case .tombstones:
-      forget()
-      settleWrites()
-    case .rollCall: judgeContestedWrites()
+    case .tombstones: forget()
     case .copies:
       copies.advance(
         register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,

@@ -1,13 +1,13 @@
 // What a stamp was written on top of: short hashes of the eight stamps before it.
 //
 // A stamp alone does not say which write it replaced. If two sides of a partition write, one side's value wins, and
-// nobody could tell the other side which of its writes are lost. With the lineage of both stamps, a node finds the
-// generation where they parted: the writes after it are lost, the ones before it are not.
+// nobody could tell the other side which of its writes were overwritten. With the lineage, a node finds the generation
+// where the two parted: its writes after that were overwritten, and the ones before were not.
 //
-// Each hash has 16 bits. An ancestor always matches its hash, so no write that was kept is ever declared lost. A lost
-// write matches by chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 more bytes in each
-// datagram, where a ping has 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and one
-// miss in 65,535 is not), and the names of writers (they say who wrote, but not on top of what).
+// Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten. A rival matches by
+// chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 more bytes in each datagram, where a
+// ping has 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and one miss in 65,535 is
+// not), and the names of writers (they say who wrote, but not on top of what).
 
 /// The ancestors of a stamp, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {
@@ -26,9 +26,6 @@ package struct Lineage: Equatable, Hashable, Sendable {
 
   /// Nothing is known of what came before.
   package static let unknown = Lineage(recent: 0, older: 0)
-
-  /// Whether it reaches as far back as a lineage can.
-  var isWhole: Bool { older >> 48 != 0 }
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.
   package static func hash(of stamp: Stamp) -> UInt16 {

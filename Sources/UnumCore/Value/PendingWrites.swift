@@ -8,8 +8,6 @@
 // (group commit). We do not try again after a disk has failed once: nobody knows what is left of a page whose sync
 // failed, even if the next sync succeeds.
 //
-// `Write` says what becomes of a write next.
-//
 // Rejected: refusing early writes (a client that starts with its node would have to try again, which clients seldom do
 // well), a record on the disk for each write (the newest stamp stands for all before it), and a retry after a failure.
 
@@ -98,12 +96,12 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// The disk failed, which is final. Nothing waits any longer.
-  /// - Returns: the requests to refuse, and the stamps that nobody will see.
-  mutating func failedStoring(_ reason: String) -> (requests: [RequestID], stamps: [Stamp]) {
+  /// - Returns: the requests to refuse.
+  mutating func failedStoring(_ reason: String) -> [RequestID] {
     failure = reason
     (onItsWay, diskDeadline, earlyDeadline) = (nil, .distantFuture, .distantFuture)
     defer { list = [] }
-    return (list.map(\.request), stamped(list[...]).map(\.write.stamp))
+    return list.map(\.request)
   }
 
   /// Abandons the writes that wait for the disk, because nobody may hold their stamps.

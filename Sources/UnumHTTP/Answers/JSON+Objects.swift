@@ -45,21 +45,12 @@ extension JSON {
 
   /// The answer to `/members`.
   struct Members: Encodable {
-    struct Loss: Encodable {
-      let write: Stamp
-      let winner: Stamp
-      let noticed: UInt64
-    }
-
     let members: [MemberObject]
     let stamp: Stamp
     let convergence: [String: Int]
     let sets: UInt64
-    let contestedWrites: Int
-    let lostWrites: UInt64
-    let restoredWrites: UInt64
+    let overwrittenWrites: UInt64
     let unknownWrites: UInt64
-    let recentLosses: [Loss]
     let localHealth: Int
 
     init(_ status: StatusSnapshot) {
@@ -70,11 +61,8 @@ extension JSON {
         "unheard": status.convergence.unheard,
       ]
       sets = status.sets
-      contestedWrites = status.contestedWrites
-      lostWrites = status.lostWrites
-      restoredWrites = status.restoredWrites
+      overwrittenWrites = status.overwrittenWrites
       unknownWrites = status.unknownWrites
-      recentLosses = status.recentLosses.map { Loss(write: $0.write.stamp, winner: $0.winner, noticed: $0.noticed) }
       localHealth = status.localHealth
     }
   }

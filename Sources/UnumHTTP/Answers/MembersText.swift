@@ -12,7 +12,7 @@ enum MembersText {
       let keys = status.members.map { $0.sealKey.map { $0.description } ?? "-" }
       rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
     }
-    return Table.aligned(rows) + "\n" + convergence(status) + losses(status)
+    return Table.aligned(rows) + "\n" + convergence(status) + collisions(status)
   }
 
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
@@ -39,17 +39,11 @@ enum MembersText {
     return "\(head): \(current)\(behind)\(unheard).\n"
   }
 
-  private static func losses(_ status: StatusSnapshot) -> String {
-    let lost = status.lostWrites - min(status.restoredWrites, status.lostWrites)
-    let doubtful = status.unknownWrites + UInt64(status.contestedWrites)
-    guard lost > 0 || doubtful > 0 else { return "" }
-    let last = status.recentLosses.map { loss in
-      "  \(loss.write.stamp.value) (generation \(loss.write.stamp.generation)) to \(loss.winner.value) "
-        + "(generation \(loss.winner.generation))\n"
-    }
-    let unknown = doubtful > 0 ? ", and \(doubtful) more may be" : ""
-    return "Of \(status.sets) writes to this node, \(lost) \(lost == 1 ? "is" : "are") lost\(unknown)"
-      + (last.isEmpty ? ".\n" : "; the last:\n" + last.joined())
+  private static func collisions(_ status: StatusSnapshot) -> String {
+    let (overwritten, unknown) = (status.overwrittenWrites, status.unknownWrites)
+    guard overwritten > 0 || unknown > 0 else { return "" }
+    return "Of \(status.sets) writes to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
+      + (unknown > 0 ? ", and \(unknown) more may have been.\n" : ".\n")
   }
 }
 

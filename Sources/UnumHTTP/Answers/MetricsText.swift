@@ -35,15 +35,12 @@ enum MetricsText {
     page.gauge("unum_value", "The value.", status.stamp.value)
     page.gauge("unum_generation", "The generation of the value.", status.stamp.generation)
     page.counter("unum_sets_total", "Writes that this node accepted from clients.", status.sets)
-    page.gauge(
-      "unum_contested_writes", "Writes accepted here that gave way to concurrent ones, and may still come back.",
-      status.contestedWrites)
-    page.counter("unum_lost_writes_total", "Writes accepted here that lost to concurrent ones.", status.lostWrites)
     page.counter(
-      "unum_restored_writes_total", "Lost writes that came back through a node that this one did not know of.",
-      status.restoredWrites)
+      "unum_overwritten_writes_total", "Writes accepted here that gave way to a write not made on top of them.",
+      status.overwrittenWrites)
     page.counter(
-      "unum_unknown_writes_total", "Writes accepted here that may be lost; nobody can know.", status.unknownWrites)
+      "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
+      status.unknownWrites)
     page.counter(
       "unum_given_up_total", "Values given up because this node's clock had been wrong by years.", status.retractions)
   }

@@ -183,9 +183,8 @@ function show(answer) {
   the("trips").textContent = trips.length
     ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
   the("health").textContent = answer.local_health;
-  const lost = Math.max(answer.lost_writes - answer.restored_writes, 0);
-  const most = lost + answer.contested_writes + answer.unknown_writes;
-  const range = numbers.format(lost) + (most > lost ? ` to ${numbers.format(most)}` : "");
+  const least = answer.overwritten_writes;
+  const range = numbers.format(least) + (answer.unknown_writes ? ` to ${numbers.format(least + answer.unknown_writes)}` : "");
   the("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
 }
 

@@ -135,7 +135,8 @@ package struct Cluster {
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
       host: host, event: event, effects: effects, stamp: nodes[host].register.stamp,
-      latest: nodes[host].register.latest.stamp, isOverdue: isOverdue, time: time, wall: now.wall,
+      latest: nodes[host].register.latest.stamp, settled: nodes[host].register.ownWrites.settled, isOverdue: isOverdue,
+      time: time, wall: now.wall,
       heldBefore: heldBefore)
     violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
     if let before, case .dropped(let reason, _) = event { check(before, of: host, after: reason) }
@@ -269,15 +270,14 @@ package struct Cluster {
 
   // MARK: What is kept
 
-  /// The least and most writes that a host's process lost, if all nodes hold its stamp. Nil if two stamps share a hash,
-  /// as one pair in 65,535 does: then the process may be wrong.
-  package func losses(of host: Int) -> ClosedRange<Int>? { invariants.losses(of: host) }
+  /// How many writes a host's process lost, if all nodes hold its stamp, and how many of those it must have counted. Nil
+  /// if two stamps share a hash, as one pair in 65,535 does: then the process may be wrong.
+  package func losses(of host: Int) -> (all: Int, toCount: Int)? { invariants.losses(of: host) }
 
-  /// What running nodes say about their writes: how many were lost, and how many may have been (unknown or contested).
-  package var reportedLosses: (lost: Int, unknown: Int) {
+  /// What running nodes say about their writes: how many were overwritten, and of how many they cannot tell.
+  package var reportedLosses: (overwritten: Int, unknown: Int) {
     let accounts = running.map { nodes[$0].register.ownWrites }
-    let open = accounts.reduce(0) { $0 + Int($1.unknown) + $1.losses.contested }
-    return (accounts.reduce(0) { $0 + Int($1.losses.lost) }, open)
+    return (accounts.reduce(0) { $0 + Int($1.overwritten) }, accounts.reduce(0) { $0 + Int($1.unknown) })
   }
 
   // MARK: Rules

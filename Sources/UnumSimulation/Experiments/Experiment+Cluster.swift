@@ -34,7 +34,7 @@ extension Experiment {
         cluster.run(until: time + gap * (number + 1))
       }
       cluster.run(for: .seconds(2))
-      return cluster.reportedLosses.lost + cluster.reportedLosses.unknown
+      return cluster.reportedLosses.overwritten + cluster.reportedLosses.unknown
     }
   }
 

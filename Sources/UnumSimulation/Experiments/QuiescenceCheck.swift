@@ -20,22 +20,20 @@ package enum QuiescenceCheck {
     if cluster.violation == nil { checkGoodbye(&cluster) }
   }
 
-  /// All agree on one stamp, so every write that did not lead to it was lost. Each process knows which of its own
-  /// writes those are, or knows that it does not know.
+  /// All agree on one stamp, so every write that did not lead to it was lost. Each process has counted those of its own,
+  /// unless it knew all of its members to hold them.
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
       // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next one.
       guard status.retractions == 0, let real = cluster.losses(of: host) else { continue }
-      let (told, unknown) = (Int(status.lostWrites), Int(status.unknownWrites) + status.contestedWrites)
-      if told > real.upperBound || status.restoredWrites > 0 {
-        cluster.breaks(
-          .lossesAreReal, host,
-          "says that it lost \(told) writes, takes back \(status.restoredWrites), and lost \(real.upperBound)")
+      let (counted, reported) = (Int(status.overwrittenWrites), cluster.invariants.overwritten(host))
+      if counted > reported {
+        cluster.breaks(.lossesAreReal, host, "counts \(counted) overwritten writes, and reported \(reported)")
       }
-      if told + unknown < real.lowerBound {
-        let known = "\(told) lost writes and \(unknown) unknown ones"
-        cluster.breaks(.lossesAreCounted, host, "counts \(known), and lost \(real.lowerBound)")
+      if counted < reported || counted + Int(status.unknownWrites) < real.toCount {
+        let known = "\(counted) overwritten writes and \(status.unknownWrites) unknown ones"
+        cluster.breaks(.lossesAreCounted, host, "counts \(known), reported \(reported), and lost \(real.toCount)")
       }
     }
   }

@@ -12,8 +12,8 @@ package struct WriteStream: Sendable {
   /// How many of them were replaced by a write that did not know of them: all accepted writes, minus the rise of the
   /// generation.
   package var lost = 0
-  /// Writes that nodes count as lost, and those whose fate they cannot know.
-  package var told = 0
+  /// Writes that nodes count as overwritten, and those of which they cannot tell.
+  package var overwritten = 0
   package var unknown = 0
   /// From a write to all nodes holding it or a newer one, in milliseconds.
   package var convergence = Distribution()
@@ -57,14 +57,11 @@ package struct WriteStream: Sendable {
     cluster.run(until: cluster.time + timeLimit) { cluster in
       running.allSatisfy { cluster.stamp(of: $0) == cluster.stamp(of: running[0]) }
     }
-    cluster.run(until: cluster.time + .seconds(60)) { cluster in
-      running.allSatisfy { cluster.nodes[$0].register.ownWrites.losses.contested == 0 }
-    }
     // If a run broke a rule, its generation says nothing, and nobody will use the run.
     guard cluster.violation == nil else { return stream }
     stream.accepted = writes
     stream.lost = writes - Int(cluster.stamp(of: first).generation - generation)
-    stream.told = cluster.reportedLosses.lost - told.lost
+    stream.overwritten = cluster.reportedLosses.overwritten - told.overwritten
     stream.unknown = cluster.reportedLosses.unknown - told.unknown
     stream.measure(made, cluster.publications ?? [], running)
     cluster.publications = nil

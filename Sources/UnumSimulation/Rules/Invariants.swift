@@ -104,9 +104,12 @@ struct Invariants {
   func published(_ host: Int) -> Stamp { processes[host].stamps.published }
 
   /// How many writes of the host's process were lost if it holds the last stamp (see `Cluster.losses`).
-  func losses(of host: Int) -> ClosedRange<Int>? {
-    history.hasCollision ? nil : processes[host].stamps.losses(history.way(to: published(host)))
+  func losses(of host: Int) -> (all: Int, toCount: Int)? {
+    history.hasCollision ? nil : processes[host].stamps.losses(history)
   }
+
+  /// How many writes the host's process has reported as overwritten.
+  func overwritten(_ host: Int) -> Int { processes[host].stamps.overwritten.count }
 
   /// Whether the host's process owes an answer.
   func owesAnswer(_ host: Int) -> Bool { processes[host].answers.owesAnswer }

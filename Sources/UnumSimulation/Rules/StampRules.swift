@@ -1,14 +1,16 @@
-// What a process publishes: stamps that somebody wrote, each greater than the one before, and an account of lost
-// writes.
+// What a process publishes: stamps that somebody wrote, each greater than the one before, and an account of its
+// overwritten writes.
 
 internal import UnumCore
 
 /// The rules of the stamps of one process.
 struct StampRules {
   private(set) var published: Stamp
-  /// The accepted writes, and which of them were reported as contested and not restored.
+  /// The accepted writes, and which of them were reported as overwritten.
   private var accepted: Set<Stamp> = []
-  private var lost: Set<Stamp> = []
+  private(set) var overwritten: Set<Stamp> = []
+  /// The stamps that the node knew all of its members to hold, in order.
+  private var settled: [Stamp] = [.initial]
   /// What the writes that wait for the disk were made on top of, by generation.
   private var grounds: [UInt64: Stamp] = [:]
   /// Generations whose write was made in one step with the one before, and on top of it.
@@ -24,6 +26,7 @@ struct StampRules {
   /// - Parameter released: the setting from which the node derives its ceiling.
   mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
     noteGround(step)
+    if step.settled != settled.last { settled.append(step.settled) }
     var before = published
     for effect in step.effects {
       switch effect {
@@ -36,22 +39,17 @@ struct StampRules {
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
         ownWrite = nil
-      case .report(.writeContested(let write, let winner)):
+      case .report(.writeOverwritten(let write, let winner)):
         ownWrite = nil
-        // A write that waits for the disk may be lost before it is answered.
-        let isOurs =
-          accepted.contains(write) || grounds[write.generation] != nil || chained.contains(write.generation)
-        let isNews = isOurs && lost.insert(write).inserted
-        if !isNews || winner < write || history.isWritten(winner, onTopOf: write) {
-          findings.broken(.lossIsTrue, "\(write) is reported as contested by \(winner)")
-        }
-      case .report(.writeKept(let write, let winner)):
-        if lost.remove(write) == nil {
-          findings.broken(.lossIsTrue, "\(write) is restored by \(winner), and was not lost")
+        // A write that was overwritten while it waited for the disk is reported just before it is answered.
+        let isOurs = accepted.contains(write) || step.effects.contains { $0.isAcceptance(of: write) }
+        if !overwritten.insert(write).inserted || !isOurs || winner < write || history.isWritten(winner, onTopOf: write)
+        {
+          findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
         }
       case .answer(let request, .accepted(let stamp)):
         if case .notified(_, _, _, request) = step.event { break }
-        ownWrite = lost.contains(stamp) ? nil : stamp
+        ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
         history.wrote(stamp, onTopOf: grounds[stamp.generation] ?? before)
         if chained.contains(stamp.generation + 1) { grounds[stamp.generation + 1] = stamp }
@@ -97,9 +95,21 @@ struct StampRules {
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// The least and the most accepted writes that were lost, if this path led to the last stamp.
-  func losses(_ way: WriteHistory.Way) -> ClosedRange<Int> {
-    let fates = accepted.map { way.passes($0) }
-    return fates.count { $0 == false }...fates.count { $0 != true }
+  /// The accepted writes that did not lead to the published stamp, and how many of those the node must have counted: all
+  /// but those that it knew all of its members to hold.
+  func losses(_ history: WriteHistory) -> (all: Int, toCount: Int) {
+    let way = history.way(to: published)
+    let lost = accepted.filter { way.passes($0) == false }
+    let toCount = lost.count { write in
+      guard !overwritten.contains(write), let stamp = settled.first(where: { $0 >= write }) else { return true }
+      return history.way(to: stamp, from: write.generation).passes(write) == false
+    }
+    return (lost.count, toCount)
+  }
+}
+
+extension Effect {
+  fileprivate func isAcceptance(of write: Stamp) -> Bool {
+    if case .answer(_, .accepted(write)) = self { true } else { false }
   }
 }

@@ -22,10 +22,9 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case answeredOnce
     /// A node accepts the value that the client asked for, on top of the stamp that it held.
     case answersAreTrue
-    /// When another value takes the generation of a write, the node that accepted the write reports it as contested.
+    /// When another value takes the generation of a write, the node that accepted the write reports it as overwritten.
     case lossIsTold
-    /// No write is reported as contested by a write that was made on top of it, or reported twice without being
-    /// restored in between.
+    /// No write is reported as overwritten by a write that was made on top of it, or reported twice.
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
@@ -86,10 +85,10 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case neverIsolated
     /// All nodes hold the same stamp.
     case oneValue
-    /// No process counts more of its writes as lost than were lost, and none takes a loss back.
+    /// No process counts more of its writes as overwritten than it reported.
     case lossesAreReal
-    /// Each write that was lost is counted by the process that accepted it, if not as lost, then as contested or
-    /// unknown.
+    /// Each write that was lost is counted by the process that accepted it, as overwritten or unknown, unless the process
+    /// knew all of its members to hold it.
     case lossesAreCounted
     /// No node lists a running member as suspect, dead or left.
     case aliveIsAlive

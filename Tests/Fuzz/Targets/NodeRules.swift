@@ -43,12 +43,9 @@ struct NodeRules {
     note(event)
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
-    // Whatever lineages liars make up, each write is lost, unknown or neither, and counted once.
-    let (losses, unknown) = (node.register.ownWrites.losses, node.register.ownWrites.unknown)
-    try expect(
-      losses.restored <= losses.lost
-        && losses.lost - losses.restored + UInt64(losses.contested) + unknown <= node.register.sets,
-      "\(losses), and \(unknown) unknown of \(node.register.sets)")
+    // Whatever lineages liars make up, each write is overwritten, unknown or neither, and counted once.
+    let writes = node.register.ownWrites
+    try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
     if case .notified(_, _, _, let request) = event {
       try expect(!unanswered.contains(request), "a notify waits for its answer")
     }

@@ -197,34 +197,6 @@ import Testing
     #expect(stage.member(Peer(3))?.status == .alive)
   }
 
-  @Test func `for a day, a lost member or a seed that is away may hide writes`() {
-    let (settled, day): (Duration, Duration) = (.seconds(601), .seconds(86_400))
-    var (generator, outbox) = (Generator(seed: 1), Outbox())
-    var lost = AddressBook(seeds: 0, at: at(0))
-    #expect(!lost.mayMissWriters(Context.withPeers(2, at: settled)))
-    lost.add(Peer(9).address, at: at(0), Self.settings, using: &generator)
-    #expect(lost.mayMissWriters(Context.withPeers(2, at: day)))
-    #expect(!lost.mayMissWriters(Context.withPeers(2, at: day + .microseconds(1))))
-    for (seed, isAway) in [(9, true), (1, false), (0, false)] {
-      var book = AddressBook(seeds: 1, at: at(0))
-      let context = Context.withPeers(2, at: settled)
-      book.resolved(0, [Peer(seed).address], failure: nil, context, using: &generator, into: &outbox)
-      #expect(book.mayMissWriters(context) == isAway)
-      #expect(book.mayMissWriters(Context.withPeers(2, at: day)) == isAway)
-      #expect(!book.mayMissWriters(Context.withPeers(2, at: day + .microseconds(1))))
-    }
-  }
-
-  @Test func `for ten minutes after the start, and after each newcomer, nodes that write may be missing`() {
-    let wait: Duration = .seconds(600)
-    var book = AddressBook(seeds: 0, at: at(0))
-    #expect(book.mayMissWriters(Context.withPeers(2, at: wait)))
-    #expect(!book.mayMissWriters(Context.withPeers(2, at: wait + .microseconds(1))))
-    book.metNewcomer(at: at(0) + .seconds(5))
-    #expect(book.mayMissWriters(Context.withPeers(2, at: wait + .seconds(5))))
-    #expect(!book.mayMissWriters(Context.withPeers(2, at: wait + .seconds(6))))
-  }
-
   @Test func `members of the last run are restored in the order they were lost, active ones last`() {
     let members = [(9, 500), (2, nil), (7, 100), (1, 300)].map { (peer: Int, lost: UInt64?) in
       LastSeen(address: Peer(peer).address, lost: lost)

@@ -79,7 +79,7 @@ struct Transcript {
     let status = harness.status(on: name)
     let members = status.members.map { "\(self.name($0.address)) \($0.status.rawValue)" }
     let ready = status.readiness.map { "\($0)" } ?? "not ready"
-    let lost = status.lostWrites > status.restoredWrites ? ", \(status.lostWrites - status.restoredWrites) lost" : ""
+    let lost = status.overwrittenWrites > 0 ? ", \(status.overwrittenWrites) overwritten" : ""
     return "\(name): \(text(status.stamp)), \(ready)\(lost): \(members.joined(separator: ", "))"
   }
 
@@ -120,9 +120,7 @@ struct Transcript {
     switch report {
     case .valueChanged(let from, let to, let notifier): "\(text(from)) becomes \(text(to)), says \(notifier)"
     case .concurrentWrites(let kept, let dropped): "keeps \(text(kept)) and drops \(text(dropped))"
-    case .writeContested(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
-    case .writesLost(let count, let last, _): "lost \(count) of its writes, the last \(text(last))"
-    case .writeKept(let write, let winner): "has its write \(text(write)) back by \(text(winner))"
+    case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
     case .clocksDiffer(_, let address, _): "finds the clock of \(name(address)) far ahead"

@@ -12,14 +12,11 @@ struct TwinValue {
   var generation = 0
   var value = 42
   var sets = 0
-  /// Writes reported as contested, and those of them that are no longer.
-  var losses = 0
-  var restored = 0
-  /// Writes of which nobody can say whether they were lost.
+  var overwritten = 0
+  /// Writes of which nobody can say whether they were overwritten.
   var unknown = 0
-  /// The generations of the writes made here that are held or led to what is held, and of those that are lost.
+  /// The generations of the writes made here that are held or led to what is held.
   private var kept: [Int] = []
-  private var lost: [Int] = []
 
   static let day = 24 * 60 * 60 * 1_000_000
   static let year = 365 * day
@@ -62,30 +59,14 @@ struct TwinValue {
     return true
   }
 
-  /// "Lost writes are told, exactly or not at all": a write is certainly lost if another one of the same generation
-  /// takes its place. Nobody can say what came before that, as nothing here has a lineage (`OwnWritesTests` has them): all
-  /// other writes are unknown, and so are those that had been reported as lost.
+  /// A write is certainly overwritten if another one of the same generation takes its place. Nobody can say what came
+  /// before that, as nothing here has a lineage (`OwnWritesTests` has them): all other writes are unknown.
   private mutating func merge(_ generation: Int, _ value: Int) {
     guard TwinValue.isGreater(generation, value, than: self.generation, self.value) else { return }
-    var stillLost: [Int] = []
     for own in kept {
-      if own == generation {
-        losses += 1
-        stillLost.append(own)
-      } else {
-        unknown += 1
-      }
-    }
-    for own in lost {
-      if own == generation {
-        stillLost.append(own)
-      } else {
-        restored += 1
-        unknown += 1
-      }
+      if own == generation { overwritten += 1 } else { unknown += 1 }
     }
     kept = []
-    lost = stillLost
     self.generation = generation
     self.value = value
   }

@@ -89,7 +89,7 @@ import Testing
     #expect(stage.node.stamp == right.stamp)
     right.stamp = Stamp(generation: 7, value: 71)
     stage.receive(from: right)
-    #expect(stage.node.stamp == right.stamp && stage.status.contestedWrites == 0)
+    #expect(stage.node.stamp == right.stamp && stage.status.overwrittenWrites == 0)
   }
 
   /// It uses the release date in place of its clock, and once reported the difference as a month.

@@ -48,13 +48,14 @@ import Testing
     #expect(stored(stage.handle(.stored)) == [stamp(4, 9)])
   }
 
-  @Test func `a write that loses while it waits is answered, and counted as contested`() {
+  @Test func `a write that loses while it waits is answered, and counted as overwritten`() {
     var stage = stage()
     _ = stage.handle(.setRequested(5, RequestID(1)))
     let winner = stage.handle(.notified(stamp(1, 8), Lineage.unknown.child(of: .initial), by: "it", RequestID(2)))
     #expect(winner.published == [stamp(1, 8)])
-    #expect(stage.status.contestedWrites == 1)
+    #expect(stage.status.overwrittenWrites == 0, "the disk may still refuse it")
     let done = stage.handle(.stored)
+    #expect(done.reports == [.writeOverwritten(stamp(1, 5), by: stamp(1, 8))] && stage.status.overwrittenWrites == 1)
     #expect(done.answers == [.accepted(stamp(1, 5))] && done.published.isEmpty && stored(done) == [stamp(1, 8)])
     #expect(stage.node.stamp == stamp(1, 8))
   }
@@ -74,7 +75,32 @@ import Testing
     _ = stage.handle(.setRequested(5, RequestID(1)))
     #expect(stage.handle(.notified(stamp(1, 3), by: "it", RequestID(2))).published == [stamp(1, 3)])
     #expect(stage.handle(.stored).published == [stamp(1, 5)])
-    #expect(stage.status.contestedWrites == 0 && stage.status.unknownWrites == 0)
+    #expect(stage.status.overwrittenWrites == 0 && stage.status.unknownWrites == 0)
+  }
+
+  /// A write that nobody sees yet is on top of the earlier ones, and keeps them unless it fails itself.
+  @Test(arguments: [Event.stored, .storeFailed("x")])
+  func `a stamp that arrived while a write waited for the disk overwrites only if the disk fails`(end: Event) {
+    var stage = stage()
+    for event in [.setRequested(1, RequestID(1)), .stored, .setRequested(2, RequestID(2))] as [Event] {
+      _ = stage.handle(event)
+    }
+    _ = stage.handle(.notified(stamp(1, 9), by: "it", RequestID(3)))
+    #expect(stage.status.overwrittenWrites == 0)
+    _ = stage.handle(end)
+    #expect((stage.status.overwrittenWrites, stage.node.stamp.value) == (end == .stored ? (0, 2) : (1, 9)))
+  }
+
+  @Test func `nothing is settled while a write waits for the disk`() {
+    var stage = Stage.settled(1) { $0.hasDisk = true }
+    for event in [.setRequested(1, RequestID(1)), .stored, .setRequested(2, RequestID(2))] as [Event] {
+      _ = stage.handle(event)
+    }
+    stage.answering[0].stamp = stamp(1, 9)
+    stage.receive(from: stage.answering[0])
+    _ = stage.handle(.stored)
+    _ = stage.handle(.notified(stamp(50, 9), by: "it", RequestID(3)))
+    #expect(stage.status.unknownWrites == 2)
   }
 
   /// Prometheus reads a counter that falls as one that was reset.
@@ -96,7 +122,7 @@ import Testing
     #expect(failed.answers == Array(repeating: .notStored("Input/output error"), count: 3))
     #expect(failed.published.isEmpty && stage.node.stamp == .initial)
     #expect(stage.node.readinessState == .notStoring("Input/output error"))
-    #expect(stage.status.sets == 0 && stage.status.contestedWrites == 0)
+    #expect(stage.status.sets == 0 && stage.status.overwrittenWrites == 0)
     #expect(stage.handle(.setRequested(6, RequestID(4))).answers == [.notStored("Input/output error")])
     let brought = stage.handle(.notified(stamp(3, 9), by: "it", RequestID(5)))
     #expect(brought.published == [stamp(3, 9)] && stored(brought).isEmpty)

@@ -19,7 +19,7 @@ import Testing
     #expect(writes.durability(of: stamps[1]) == .stored && writes.durability(of: stamps[2]) == .storing)
     #expect(store(stamps[2]))
     let failed = writes.failedStoring("no room")
-    #expect(failed.requests == [RequestID(2)] && failed.stamps == [stamps[2]])
+    #expect(failed == [RequestID(2)])
     #expect(writes.count == 0 && !store(stamps[2]), "nobody tries again")
   }
 

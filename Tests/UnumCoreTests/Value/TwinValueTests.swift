@@ -58,16 +58,15 @@ private struct Difference: Error {}
     }
     let held = Stamp(generation: UInt64(twin.generation), value: Int64(twin.value))
     let isChanged = (before.generation, before.value) != (twin.generation, twin.value)
-    let lost = effects.reports.count { if case .writeContested = $0 { true } else { false } }
+    let lost = effects.reports.count { if case .writeOverwritten = $0 { true } else { false } }
     return isAccepted && stage.node.stamp == held && effects.answers == expected
-      && effects.published == (isChanged ? [held] : []) && lost == twin.losses - before.losses
+      && effects.published == (isChanged ? [held] : []) && lost == twin.overwritten - before.overwritten
       && isSame(stage.node.register, twin)
   }
 
   private func isSame(_ register: Register, _ twin: TwinValue) -> Bool {
     let writes = register.ownWrites
-    return register.sets == twin.sets && writes.losses.contested == twin.losses - twin.restored
-      && writes.unknown == twin.unknown
+    return writes.accepted == twin.sets && writes.overwritten == twin.overwritten && writes.unknown == twin.unknown
   }
 
   /// Runs all histories of this length, which share their beginnings.
@@ -91,7 +90,8 @@ private struct Difference: Error {}
   private var stage: Stage {
     var stage = Stage()
     stage.pass(.seconds(2))
-    stage.join([Peer(1)], answering: false)
+    // The second one never shows a stamp, so no write is known to be on all members.
+    stage.join([Peer(1), Peer(2)], answering: false)
     return stage
   }
 
@@ -114,11 +114,11 @@ private struct Difference: Error {}
         let choice = rest % choices
         rest /= choices
         if choice >= stamps.count {
-          _ = register.set(Int64(choice - stamps.count), ceiling: 1 << 52, at: instant)
+          register.set(Int64(choice - stamps.count))
           _ = twin.set(choice - stamps.count, clock: 1 << 51)
         } else {
           let stamp = Stamp(generation: UInt64(stamps[choice].0), value: Int64(stamps[choice].1))
-          _ = register.merge(stamp, at: instant, wall: 1)
+          register.hear(stamp)
           _ = twin.heard(stamps[choice].0, stamps[choice].1, clock: 1 << 51)
         }
       }
