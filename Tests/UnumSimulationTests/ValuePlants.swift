@@ -79,7 +79,8 @@ enum ValuePlants {
     Plant("a write is answered with another value", .answersAreTrue) { bug in
       bug.plant { event, effects in answers(event, effects) { $0.value += 1 } }
     },
-    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes]) { bug in
+    Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
+      bug.show { ($0.overwrittenWrites, $0.unknownWrites) = (0, $0.overwrittenWrites + $0.unknownWrites) }
       bug.effects = { _, _, effects in
         effects.filter { if case .report(.writeOverwritten) = $0 { false } else { true } }
       }
@@ -104,7 +105,8 @@ enum ValuePlants {
     Plant("a lost write is reported, and not counted", .lossesAreCounted, under: [.writes], onlyIt: true) { bug in
       bug.show { $0.overwrittenWrites = 0 }
     },
-    Plant("lineages are forgotten on their way", .lossesAreCounted, under: [.writes]) { bug in
+    Plant("lineages are forgotten on their way", .lossesAreCounted, under: [.partition, .writes], for: .seconds(30)) {
+      bug in
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },

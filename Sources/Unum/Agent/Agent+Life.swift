@@ -44,7 +44,7 @@ extension Agent {
         try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.given.forgetsMembers)
       }.get()
     }
-    if let disk { log.shown.change(.value) { $0.publish(disk.restored.stamp, retractions: 0) } }
+    if let disk { log.shown.change(.value) { $0.stamp = disk.restored.stamp } }
     var bound: Datagrams?
     do {
       let datagrams = try await bind(configuration.bind, on: loop)

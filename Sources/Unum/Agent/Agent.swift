@@ -45,7 +45,7 @@ final class Agent: Sendable {
     (nodeLog, logger, shown) = (log, log.logger, log.shown)
     let keys = configuration.given.keys?.ring
     seal = DatagramSeal(keys, cluster: configuration.cluster)
-    core = NIOLockedValueBox(AgentCore(recorder: Recorder(limit: configuration.given.traceMemory)))
+    core = NIOLockedValueBox(AgentCore(shown: log.shown, recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
@@ -112,7 +112,7 @@ extension Agent {
       handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
       let outcome = take(.received(plain, from: source), moreFollow: moreFollow)
-      if outcome?.heardAnswer == true { seal.prove(bytes) }
+      if outcome?.effects.contains(.confirmFresh) == true { seal.prove(bytes) }
     }
   }
 
@@ -134,17 +134,12 @@ extension Agent {
       return (identity, outcome, nil)
     }
     perform(outcome)
-    if let answer { give(answer, to: client, outcome.retractions) }
+    if let answer { give(answer, to: client) }
     return identity
   }
 
-  /// Answers a client, which must see the stamp from then on. An effect has usually published it. But another thread
-  /// that merged the same stamp a moment ago may be late.
-  private func give(_ answer: Answer, to client: AgentCore.Client?, _ retractions: UInt64) {
-    if case .accepted(let stamp) = answer {
-      publish(stamp, retractions)
-      if client?.isWrite == true { eventLog.record(.written(stamp), .valueWritten) }
-    }
+  private func give(_ answer: Answer, to client: AgentCore.Client?) {
+    if case .accepted(let stamp) = answer, client?.isWrite == true { eventLog.record(.written(stamp), .valueWritten) }
     client?.answer(answer)
   }
 }
@@ -154,15 +149,15 @@ extension Agent {
 extension Agent {
   /// Carries out the effects in order. Datagrams are collected and go to the loop in one hop.
   func perform(_ outcome: AgentCore.Outcome) {
+    for bell in outcome.bells { bell.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
-      case .publish(let stamp): publish(stamp, outcome.retractions)
-      case .retract: showPresent(.value) { $0.retract(to: $1.stamp, retractions: $1.retractions) }
+      case .publish, .retract, .readiness, .publishMembers, .confirmFresh: break
       case .answer(let request, let answer):
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
-        give(answer, to: client, outcome.retractions)
+        give(answer, to: client)
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
       case .watch(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
@@ -172,12 +167,10 @@ extension Agent {
       case .store(let stamp, let lineage):
         disk?.store(stamp, lineage) { [weak self] failure in self?.handle(failure.map { .storeFailed($0) } ?? .stored) }
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
-      case .readiness: showPresent(.readiness) { $0.show($1.readinessState) }
       case .report(let report): writeToLog(report)
       case .left: left.open()
       }
     }
-    if outcome.changedMembers { shown.change(.members) { $0.memberChanges += 1 } }
     dispatch(outgoing, mustArm: outcome.mustArm)
   }
 
@@ -199,19 +192,6 @@ extension Agent {
   private func unmetSeeds() -> Set<Address> {
     let active = (core.withLockedValue { $0.node?.lastSeen } ?? []).filter { $0.lost == nil }
     return Set((workers?.resolver.addresses ?? []).joined()).subtracting(active.map(\.address))
-  }
-
-  private func publish(_ stamp: Stamp, _ retractions: UInt64) {
-    shown.change(.value) { $0.publish(stamp, retractions: retractions) }
-  }
-
-  /// Publishes what the node says now, not what it said when the effect was made, because two threads may arrive here
-  /// in the wrong order. It holds both locks, so that neither thread publishes an older state after a newer one.
-  private func showPresent(_ topic: Topics, _ show: (inout PublishedState, Node) -> Void) {
-    let bells = core.withLockedValue { core in
-      core.node.map { node in shown.bellsAfterChanging(topic) { show(&$0, node) } }
-    }
-    for bell in bells ?? [] { bell.yield() }
   }
 
   private func writeToLog(_ report: Report) {

@@ -7,12 +7,8 @@ struct AgentCore {
   /// What is left to do after the lock is released.
   struct Outcome {
     var effects: [Effect] = []
-    /// `Node.retractions` at that time.
-    var retractions: UInt64 = 0
-    /// Whether the member list changed.
-    var changedMembers = false
-    /// Whether the event was an answer to a request of this node.
-    var heardAnswer = false
+    /// Those who wait for what has just been published.
+    var bells: [Changes.Bell] = []
     /// Whether the timer would fire too late for the new deadline.
     var mustArm = false
 
@@ -34,6 +30,8 @@ struct AgentCore {
     let isWrite: Bool
   }
 
+  /// What clients see. We change it under the node's lock, so they see changes in the order in which they happened.
+  let shown: Published
   /// The node; nil before the start.
   var node: Node?
   /// Whether the node has ended. It then handles no more events, but can still be queried.
@@ -62,13 +60,21 @@ struct AgentCore {
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.note(event, at: now, moreFollow: moreFollow)
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
-    var outcome = Outcome(
-      effects: effects, retractions: node?.retractions ?? 0, changedMembers: node?.changedMembers ?? false,
-      heardAnswer: node?.heardAnswer ?? false)
+    var outcome = Outcome(effects: effects)
+    for effect in effects { publish(effect, waking: &outcome.bells) }
     if !moreFollow, let deadline = node?.nextDeadline, deadline < armed {
       armed = deadline
       outcome.mustArm = true
     }
     return outcome
+  }
+
+  private func publish(_ effect: Effect, waking bells: inout [Changes.Bell]) {
+    switch effect {
+    case .publish(let stamp), .retract(let stamp): bells += shown.bellsAfterChanging(.value) { $0.stamp = stamp }
+    case .readiness(let state): bells += shown.bellsAfterChanging(.readiness) { $0.show(state) }
+    case .publishMembers: bells += shown.bellsAfterChanging(.members) { $0.memberChanges += 1 }
+    default: break
+    }
   }
 }

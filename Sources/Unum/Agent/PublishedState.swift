@@ -1,33 +1,18 @@
 // What clients see without asking the node.
 //
-// It has its own lock, which is held only for nanoseconds, so that `/get` never waits for the protocol. The price is
-// that two threads may carry out effects in a different order than the node decided. Each rule here deals with that.
+// It has its own lock, which is held only for nanoseconds, so that `/get` never waits for the protocol.
 
 import Logging
 import UnumCore
 
 /// The value and the readiness as last published.
 struct PublishedState {
-  private(set) var stamp = Stamp.initial
+  var stamp = Stamp.initial
   private(set) var readiness = ReadinessState.starting
-  /// `Node.retractions` when the last retraction was published.
-  private var retractions: UInt64 = 0
   /// How often the members have changed.
   var memberChanges: UInt64 = 0
   /// The last lines of the log, oldest first.
   private(set) var lines: [LoggedLine] = []
-
-  /// Publishes a stamp that the node held after this number of retractions. This merges, because an older stamp may
-  /// come later; a stamp from before a published retraction comes too late.
-  mutating func publish(_ stamp: Stamp, retractions: UInt64) {
-    if self.stamp < stamp, self.retractions <= retractions { self.stamp = stamp }
-  }
-
-  /// Publishes what the node holds now, even though it is less than what was published.
-  mutating func retract(to stamp: Stamp, retractions: UInt64) {
-    self.stamp = stamp
-    self.retractions = retractions
-  }
 
   /// Publishes the node's readiness. A stop shows at once, before the node hears of it, and is final.
   mutating func show(_ readiness: ReadinessState) {

@@ -125,8 +125,7 @@ struct Push: Equatable, Sendable {
 
   /// Starts a round of pushes if one is due.
   ///
-  /// The receivers are members that do not hold this stamp. They bypass the outbox, because they all get the same
-  /// datagram, and it is the kind that a node sends most often.
+  /// The receivers are members that do not hold this stamp.
   /// - Parameter loss: the share of pings that got lost lately.
   mutating func advance(
     _ stamp: Stamp, loss: Double, _ context: Context, using generator: inout Generator

@@ -1,5 +1,5 @@
 // Everything that a node wants done, in the imperative. This is the one door out: `Node.handle` returns effects in
-// order.
+// order, with datagrams last.
 
 /// The result of a client's write or of a notify.
 package enum Answer: Equatable, Sendable {
@@ -37,12 +37,14 @@ package enum Effect: Equatable, Sendable {
   case watch([Address])
   /// Open a connection to this member's HTTP port, hand in `Event.portAnswered`, and close it.
   case dial(Address, http: Address)
-  /// Show this stamp to readers that bypass the node. Merge it: the greater wins. It comes before any `answer` that
-  /// depends on it.
+  /// Show this stamp to readers that bypass the node, before the node handles another event.
   case publish(Stamp)
-  /// Show this stamp although readers saw a greater one, which was accepted while the clock was wrong by years. Several
-  /// threads may carry out effects at once: stamps published before `Node.retractions` rose no longer count.
+  /// The same, although readers saw a greater stamp, which was accepted while the clock was wrong by years.
   case retract(Stamp)
+  /// Tell those who follow the member list that it has changed.
+  case publishMembers
+  /// Trust the seal of the datagram that was just received: it answers a request of ours, so it is no replay.
+  case confirmFresh
   /// Keep this stamp on the disk, in place of the last one, and hand in `Event.stored` once it is safe from a power
   /// cut, or `Event.storeFailed`. The node asks for the next one only after that.
   case store(Stamp, Lineage)
@@ -50,8 +52,7 @@ package enum Effect: Equatable, Sendable {
   case answer(RequestID, Answer)
   /// Look up the seed with this index in `Settings.seeds`, and hand in the result as `Event.resolved`.
   case resolve(seed: Int)
-  /// Answer `/readyz` with this from now on. Several threads may carry out effects at once: in that case
-  /// `Node.readinessState` is authoritative.
+  /// Answer `/readyz` with this from now on.
   case readiness(ReadinessState)
   /// Report this to people.
   case report(Report)

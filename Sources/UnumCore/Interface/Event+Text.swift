@@ -37,6 +37,8 @@ extension Effect {
     case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.inWords) to extra peer \(peer)"
     case .watch(let members):
       "watches " + (members.isEmpty ? "nobody" : members.map(\.description).joined(separator: " "))
+    case .publishMembers: "has another list of members"
+    case .confirmFresh: "knows that this datagram is no replay"
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.inWords)"
     case .retract(let stamp): "holds \(stamp.inWords) in place of a stamp above the ceiling"

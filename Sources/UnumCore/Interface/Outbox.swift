@@ -1,10 +1,8 @@
-// The datagrams and reports that the parts of a node want to send.
+// What the parts of a node want done: effects, and datagrams that are not assembled yet.
 //
-// A part puts its datagrams and reports in here, in order, and does not know what else every datagram carries (the
-// stamp, the digest, other news, an accusation of the receiver). `Node` empties the outbox after the part's turn: it
-// makes the nonce of each request and records the purpose of its answer, fills the datagram with news, and encodes it.
-// Rejected: a directive type for each part (one library has nine, with a switch over each), and handing the node to its
-// parts.
+// A part does not know what else every datagram carries (the stamp, the digest, other news, an accusation of the
+// receiver). `Node` empties the outbox once, at the end of each event, so all of that is as new as it can be. Rejected: a
+// directive type for each part (one library has nine, with a switch over each), and handing the node to its parts.
 
 /// A datagram before it is assembled.
 struct Outgoing: Equatable, Sendable {
@@ -29,20 +27,26 @@ struct Outgoing: Equatable, Sendable {
   var expectedRecord: Int?
   /// The receiver is a stranger and gets no other news.
   var isStranger = false
+
+  /// Sets the limit to the size that this answer has now, with those of its records that fit into `room`.
+  /// - Returns: that size; nil if there is no room even without records.
+  mutating func fit(into room: Int, from ourselves: Address, accusation: Record?) -> Int? {
+    var size = Wire.answerSize(from: ourselves) + Wire.size(of: body)
+    guard size <= room else { return nil }
+    for record in (accusation.map { [$0] } ?? []) + first where size + Wire.size(of: record) <= room {
+      size += Wire.size(of: record)
+    }
+    limit = size
+    return size
+  }
 }
 
-/// Datagrams and effects, in order.
+/// Effects and datagrams, each in order.
 struct Outbox: Equatable, Sendable {
-  enum Item: Equatable, Sendable {
-    case datagram(Outgoing)
-    case effect(Effect)
-  }
+  var effects: [Effect] = []
+  var datagrams: [Outgoing] = []
 
-  private var items: [Item] = []
-
-  var isEmpty: Bool { items.isEmpty }
-
-  mutating func send(_ datagram: Outgoing) { items.append(.datagram(datagram)) }
+  mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
 
   /// Sends a request to the process that is known by this address.
   mutating func ask(
@@ -60,15 +64,12 @@ struct Outbox: Equatable, Sendable {
     ask(.join, address, for: purpose, introducesUs: true)
   }
 
-  mutating func emit(_ effect: Effect) { items.append(.effect(effect)) }
+  mutating func emit(_ effect: Effect) {
+    // A write has three effects and a round of fan-out four: reserve room for them at once, not after one, two and
+    // three.
+    if effects.isEmpty { effects.reserveCapacity(4) }
+    effects.append(effect)
+  }
 
-  mutating func report(_ report: Report) { items.append(.effect(.report(report))) }
-
-  // MARK: For `Node`
-
-  var count: Int { items.count }
-  subscript(index: Int) -> Item { items[index] }
-
-  /// Empties the outbox and keeps its memory for the next event.
-  mutating func removeAll() { items.removeAll(keepingCapacity: true) }
+  mutating func report(_ report: Report) { emit(.report(report)) }
 }

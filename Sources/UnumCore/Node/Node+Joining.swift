@@ -10,14 +10,12 @@ extension Node {
   mutating func receivedFirstStamp() {
     guard !readiness.vouches else { return }
     readiness.endWait()
-    announceReadiness()
   }
 
   /// Starts to leave.
   mutating func leave() {
     guard !leaving.isUnderWay else { return }
     leaving.begin(at: context.time, context.settings)
-    announceReadiness()
     probe.stop()
     book.stop()
     ticker.stop()
@@ -69,8 +67,6 @@ extension Node {
   /// An active member pinged us, and so reached us at the address that we advertise.
   mutating func reached(by member: Address) {
     reachability.reached(by: member, at: context.time, into: &outbox)
-    flush()
-    announceReadiness()
   }
 
   /// Handles a datagram from a node that we cannot understand. We answer with our header, so that the sender knows as
@@ -98,7 +94,6 @@ extension Node {
     if book.isSeed(source) { met(Obstacle(reason == .sealed ? .otherKey : .noKey, source)) }
     if book.contains(source), book.contactsUnreadable(at: context.time) {
       outbox.join(source)
-      flush()
     }
   }
 
@@ -111,7 +106,6 @@ extension Node {
 
   private mutating func met(_ obstacle: Obstacle) {
     readiness.met(obstacle, context, into: &outbox)
-    flush()
   }
 
   /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
@@ -122,7 +116,6 @@ extension Node {
     if reachability.noticed(refused, by: sender, among: context.others, at: context.time) {
       emit(.report(.advertisedAddressRefused(by: sender, refused)))
     }
-    announceReadiness()
   }
 
   /// What the value of a ready node is worth now; nil while the node waits for it.
@@ -166,7 +159,6 @@ extension Node {
     } else if message.sender.incarnation == context.ownIncarnation {
       guard message.body == .join, let request else { return }
       book.met(context.ourselves, at: request.target, context)
-      announceReadiness()
     } else if message.body == .join, size >= Wire.introductionSize, source != context.ourselves,
       admission.admits(source, isKnown: false, at: context.time)
     {
@@ -220,7 +212,8 @@ extension Node {
       return respond(target == context.ourselves ? .ack : .misdirected, to: message, at: destination, size: room)
     case .join: return respond(.ack, to: message, at: source, size: room)
     case .pull(let after, let buckets):
-      return sendPage(to: destination, address, nonce: message.nonce, after: after, buckets, limit: room)
+      let page = page(to: destination, address, nonce: message.nonce, after: after, buckets, limit: room)
+      return page.map { send($0, within: room) } ?? 0
     case .pingRequest:
       counters.drop(.notMember)
       return nil
@@ -234,9 +227,17 @@ extension Node {
     var answer = Outgoing(
       body: body, destination: destination, nonce: message.nonce, recipient: message.sender.address)
     if message.sender.wantsIntroduction { answer.first = [context.ownRecord] }
-    answer.limit = size
     answer.isStranger = true
-    return send(answer)
+    return send(answer, within: size)
+  }
+
+  private mutating func send(_ answer: Outgoing, within room: Int) -> Int {
+    var answer = answer
+    let accusation = accusation(of: answer.recipient ?? answer.destination)
+    guard let size = answer.fit(into: min(room, Wire.maximumPlainSize), from: context.ourselves, accusation: accusation)
+    else { return 0 }
+    send(answer)
+    return size
   }
 
   /// Tells a newcomer what is wrong with the address that it advertises.

@@ -167,7 +167,6 @@ extension Node {
   mutating func watchMembers() {
     let decisions = sentinels.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
     ticker.post(register.stamp, register.lineage, to: decisions.added, context, into: &outbox)
-    flush()
     for address in decisions.silent { probe.prioritize(address, context) }
     for address in decisions.accused { beginSuspicionWithEvidence(of: address) }
   }
@@ -176,7 +175,6 @@ extension Node {
   mutating func judgeSuspects() {
     let verdicts = suspicions.advance(
       pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    flush()
     // A suspect that misses enough of our pings to be declared dead counts as having failed our probe, only sooner.
     // Without this, most suspicions run for twice the minimum because confirmations are missing.
     for address in verdicts.unresponsive { confirm(address, by: context.ourselves) }
@@ -251,7 +249,6 @@ extension Node {
     // Anybody may have a dead member's address by now, and ask for a token there.
     guard isTaken || context.isActive(address) else { return }
     ticker.delivered(to: address, context, into: &outbox)
-    flush()
     suspicions.answeredNotify(address)
     guard let index = context.members.index(of: address) else { return }
     context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }

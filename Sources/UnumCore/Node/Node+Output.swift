@@ -5,30 +5,19 @@
 // search.
 
 extension Node {
-  /// Carries out what a part put into the outbox. It runs after each part's turn, so that a datagram carries the state
-  /// of that moment.
-  mutating func flush() {
-    guard !outbox.isEmpty else { return }
-    for index in 0..<outbox.count {
-      switch outbox[index] {
-      case .datagram(let datagram): send(datagram)
-      case .effect(let effect): emit(effect)
-      }
-    }
-    outbox.removeAll()
+  /// Empties the outbox: its effects, and then its datagrams.
+  mutating func flush() -> [Effect] {
+    for index in outbox.datagrams.indices { assemble(outbox.datagrams[index]) }
+    outbox.datagrams.removeAll(keepingCapacity: true)
+    defer { outbox.effects = [] }
+    return outbox.effects
   }
 
-  mutating func emit(_ effect: Effect) {
-    // A write has three effects and a round of fan-out four: reserve room for them at once, not after one, two and
-    // three.
-    if effects.isEmpty { effects.reserveCapacity(4) }
-    effects.append(effect)
-  }
+  mutating func emit(_ effect: Effect) { outbox.emit(effect) }
+  mutating func send(_ datagram: Outgoing) { outbox.send(datagram) }
 
   /// Sends a datagram. A request gets its nonce here, which will identify its answer.
-  /// - Returns: its size in bytes; 0 if it does not fit within its limit.
-  @discardableResult
-  mutating func send(_ datagram: Outgoing) -> Int {
+  private mutating func assemble(_ datagram: Outgoing) {
     var nonce = datagram.nonce
     if let purpose = datagram.purpose {
       nonce = pending.ask(datagram.destination, for: purpose, at: context.time)
@@ -37,7 +26,7 @@ extension Node {
     guard
       var draft = Draft(
         datagram, from: envelope(for: datagram, nonce: nonce), newsLimit: antiEntropy.pathSize.limit(at: context.time))
-    else { return 0 }
+    else { return }
     // While nothing reaches us, what we think of others says nothing about them.
     let accusation = probe.isDeaf ? nil : accusation(of: datagram.recipient ?? datagram.destination)
     draft.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
@@ -46,7 +35,6 @@ extension Node {
     if datagram.purpose == .join { pending.sent(bytes, nonce: nonce) }
     counters.count(datagram.body.kind, .sent, bytes: bytes.count)
     emit(.send(bytes, to: datagram.destination))
-    return bytes.count
   }
 
   /// A message without records: the body, and what every datagram says about this node.

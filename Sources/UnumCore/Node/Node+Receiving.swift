@@ -30,7 +30,7 @@ extension Node {
     let isLost = source != message.sender.address && !context.isActive(message.sender.address)
     let isMember = !isLost && recognizes(message.sender.cookie, of: message.sender.address)
     guard isMember || request != nil else { return receivedFromStranger(message, source, size: bytes.count) }
-    heardAnswer = request != nil
+    if request != nil { emit(.confirmFresh) }
     // A `join` and its answers need not use anybody's advertised address.
     let isJoin = message.body == .join || request?.purpose == .join || request?.purpose == .reach
     if !isJoin { probe.heardMember() }
@@ -96,7 +96,6 @@ extension Node {
     } else {
       antiEntropy.compare(
         message.digest, with: sender.address, isOnRequest: request?.purpose == .comparison, context, into: &outbox)
-      flush()
     }
   }
 
@@ -127,10 +126,11 @@ extension Node {
       let reason = relays.accept(
         target, for: sender, deadline: deadline, nonce: message.nonce, context, into: &outbox)
       if let reason { counters.drop(reason) }
-      flush()
       sendOwedUpdates(message, reply)
     case .pull(let after, let buckets):
-      sendPage(to: reply.source, sender, nonce: message.nonce, after: after, buckets, limit: limit)
+      if let page = page(to: reply.source, sender, nonce: message.nonce, after: after, buckets, limit: limit) {
+        send(page)
+      }
     case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice:
       sendOwedUpdates(message, reply)
     }
@@ -157,12 +157,10 @@ extension Node {
   }
 
   /// Sends a page: the records of the buckets that differ, in address order.
-  /// - Returns: the size of the page in bytes.
-  @discardableResult
-  mutating func sendPage(
+  func page(
     to source: Address, _ recipient: Address, nonce: UInt64, after: Address?, _ buckets: [UInt64], limit: Int
-  ) -> Int {
-    guard !antiEntropy.isRestarting else { return 0 }
+  ) -> Outgoing? {
+    guard !antiEntropy.isRestarting else { return nil }
     let limit = min(limit, Wire.maximumPlainSize)
     // Leave room for the longest header, and for an accusation of the requester, which goes first.
     let accusation = accusation(of: recipient).map { Wire.size(of: $0) } ?? 0
@@ -174,7 +172,7 @@ extension Node {
     answer.first = page.records
     answer.limit = limit
     answer.isStranger = true
-    return send(answer)
+    return answer
   }
 
   /// What we still owe the sender of the current datagram.
@@ -215,7 +213,6 @@ extension Node {
       let last = message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
       antiEntropy.pageCame(
         ofPull: number, more: more, last: last, learnt: learnt, context, using: &generator, into: &outbox)
-      flush()
     case .notice, .ping, .join, .pingRequest, .gossip, .directMail, .pull: break
     }
     // A positive answer may still follow a nack, so the request stays open.
@@ -245,7 +242,6 @@ extension Node {
     case .copy: copies.answered(at: context.time)
     case .probe, .suspicion, .comparison, .indirect, .pull: break
     }
-    flush()
   }
 
   /// A node answered our `join`. It may have been an obstacle under that address.
@@ -270,7 +266,6 @@ extension Node {
       if let failure = probe.anotherAnswered(for: request.target, context) { beginSuspicion(failure) }
     case .verification:
       verifications.misdirected(request.target, into: &outbox)
-      flush()
     case .suspicion, .relay, .comparison, .farewell, .join, .reach, .indirect, .pull, .copy: break
     }
   }

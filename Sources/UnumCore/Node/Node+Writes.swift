@@ -5,9 +5,6 @@ extension Node {
   /// The stamp that this node holds.
   package var stamp: Stamp { register.stamp }
 
-  /// How often a stamp was given up for a smaller one (see `Effect.retract`).
-  package var retractions: UInt64 { register.retractions }
-
   /// Handles a client's write. We accept it at once, or once we know the cluster's stamp or have waited long enough.
   mutating func handleWrite(_ value: Int64, _ request: RequestID) {
     if announcedReadiness.refusesWrites { return emit(.answer(request, .notReady(announcedReadiness))) }
@@ -63,7 +60,6 @@ extension Node {
     report(register.judge())
     for request in requests { emit(.answer(request, .notStored(reason))) }
     emit(.report(.storeFailed(reason)))
-    announceReadiness()
   }
 
   /// A client wants to know about the copies of its write.
@@ -178,6 +174,5 @@ extension Node {
   mutating func clockDiffers(from member: Address, at claimed: UInt64) {
     // Compare with the wall clock, not the effective clock, or a clock that is far behind would seem less wrong.
     skew.differs(from: member, by: claimed - min(claimed, context.now.wall), context, into: &outbox)
-    flush()
   }
 }

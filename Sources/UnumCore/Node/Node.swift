@@ -16,17 +16,12 @@ package struct Node: Equatable, Sendable {
   var generator: Generator
   var counters = Counters()
   var outbox = Outbox()
-  var effects: [Effect] = []
   /// The hash of the cluster's name, which every datagram carries.
   let cluster: UInt64
   let cookies: Cookies
   /// The sum of all stalls of this process. It is subtracted from the clock that the parts see and added to the
   /// deadline that callers see, and so moves all deadlines of all parts at once.
   var stalled = Duration.zero
-  /// Whether the last event changed the member list.
-  package private(set) var changedMembers = false
-  /// Whether the last event was an answer to a request of this node, and so cannot be a replayed datagram.
-  package internal(set) var heardAnswer = false
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
 
@@ -120,7 +115,6 @@ package struct Node: Equatable, Sendable {
   package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
     let changes = context.members.changes
     advance(to: real)
-    heardAnswer = false
     giveUpStampIfAboveCeiling()
     switch event {
     case .timePassed: break
@@ -131,9 +125,7 @@ package struct Node: Equatable, Sendable {
       handleNotify(stamp, lineage, by: notifier, request)
     case .resolved(let seed, let addresses, let failure):
       book.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
-      flush()
       if book.hasLookedUpAll { readiness.lookedUp(at: context.time, context.settings) }
-      announceReadiness()
     case .connectionRefused(let address): noteRefusedConnection(by: address)
     case .notifyDelivered(let address, let isTaken): noteDeliveredNotify(to: address, isTaken: isTaken)
     case .connectionEnded(let address): noteLostConnection(to: address)
@@ -146,12 +138,10 @@ package struct Node: Equatable, Sendable {
     case .moved(let identity): move(to: identity)
     case .leaveRequested: leave()
     }
-    if !readiness.vouches { announceReadiness() }
+    announceReadiness()
     if !moreFollow { nextDeadline = runTimers() + stalled }
-    changedMembers = context.members.changes != changes
-    if changedMembers { announceReadiness() }
-    defer { effects.removeAll() }
-    return effects
+    if context.members.changes != changes { emit(.publishMembers) }
+    return flush()
   }
 
   /// Sets the time, and detects whether this process was stopped meanwhile.
@@ -189,8 +179,8 @@ extension Node {
   /// everybody. The cases have numbers, so that iterating over them needs no list. Rejected: a queue of timers (it
   /// allocates, and a part that changes its mind would have to search it).
   private enum Timer: UInt8 {
-    case readiness, earlyWrites, disk, leaving, refutation, relays, verifications, sentinels, suspicions, probe, book
-    case reachability, antiEntropy, ticker, tombstones, push, copies, summaries
+    case readiness, leaving, book, reachability, verifications, refutation, relays, sentinels, suspicions, probe
+    case tombstones, antiEntropy, ticker, push, earlyWrites, disk, copies, summaries
   }
 
   @inline(__always)
@@ -234,8 +224,6 @@ extension Node {
     case .book: book.advance(isWaiting: !readiness.vouches, context, using: &generator, into: &outbox)
     case .reachability:
       reachability.judge(at: context.time, into: &outbox)
-      flush()
-      announceReadiness()
       reachability.advance(context, isLeaving: leaving.isUnderWay, using: &generator, into: &outbox)
     case .antiEntropy: antiEntropy.advance(context, using: &generator, into: &outbox)
     case .ticker:
@@ -251,7 +239,6 @@ extension Node {
       send(push.advance(register.stamp, loss: probe.loss, context, using: &generator))
     case .summaries: summaries.advance(register.stamp, context, into: &outbox)
     }
-    flush()
   }
 
   /// Runs all due timers, each once.
@@ -268,7 +255,9 @@ extension Node {
       }
       number += 1
     }
-    return hasRun ? earliestDeadline() : earliest
+    guard hasRun else { return earliest }
+    announceReadiness()
+    return earliestDeadline()
   }
 
   /// Inlined; otherwise the compiler copies the whole node, 1.8 kB, to call it after each event.

@@ -70,7 +70,7 @@ extension Wire {
   /// The size of an address.
   package static func size(of address: Address) -> Int { address.isIPv4 ? 7 : 19 }
 
-  private static func size(of body: Message.Body) -> Int {
+  static func size(of body: Message.Body) -> Int {
     switch body {
     case .ping(let target): size(of: target)
     case .pingRequest(let target, _): size(of: target) + 2

@@ -24,7 +24,7 @@ extension Cluster {
         MembershipLog.Change(
           time: time, observer: host, address: address, from: from, to: to, reason: reason, wasRunning: wasRunning))
     case .answer(_, .copied(let receipt)): lastReceipt = receipt
-    case .publish, .retract, .answer, .readiness, .report: break
+    case .publish, .retract, .answer, .readiness, .report, .publishMembers, .confirmFresh: break
     }
   }
 
@@ -74,8 +74,8 @@ extension Cluster {
 
   /// A process tells its node about a datagram that it has read, as `Agent.received` does.
   mutating func take(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
-    handle(opened(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
-    if nodes[host].heardAnswer { hosts[host].seal?.prove(bytes, at: time) }
+    let effects = handle(opened(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
+    if hosts[host].seal != nil, effects.contains(.confirmFresh) { hosts[host].seal?.prove(bytes, at: time) }
   }
 
   /// The event that the process gives its node for this datagram.

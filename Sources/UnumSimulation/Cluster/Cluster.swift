@@ -119,8 +119,9 @@ package struct Cluster {
 
   /// One event for one node: handles it, checks the rules, records it and carries out its effects.
   /// - Parameter moreFollow: whether the next event for this node follows at once, and the node is told so.
-  mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) {
-    guard violation == nil else { return }
+  @discardableResult
+  mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) -> [Effect] {
+    guard violation == nil else { return [] }
     if case .moved = event { hosts[host].isRenumbered = false }
     let now = readClock(of: host)
     let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
@@ -147,6 +148,7 @@ package struct Cluster {
     }
     for effect in effects { perform(effect, of: host) }
     rearm(host)
+    return effects
   }
 
   /// What the node gets in place of an event: the event, unless a bug is planted.

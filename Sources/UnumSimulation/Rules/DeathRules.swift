@@ -57,7 +57,7 @@ struct DeathRules {
         if case .portRefused = reason, !refused.contains(address) {
           findings.broken(.deathIsProven, "\(address) is called dead for a port that did not refuse")
         }
-      case .notify, .watch, .dial, .publish, .retract, .answer, .resolve, .readiness, .report, .left, .store: continue
+      default: continue
       }
     }
   }

@@ -41,7 +41,7 @@ struct DiskRules: Sendable {
         }
       // The node gave up a stamp that no clock allowed.
       case .retract(let stamp): answered = min(answered, stamp)
-      case .notify, .watch, .dial, .answer, .resolve, .readiness, .report, .left, .store: break
+      default: break
       }
     }
   }

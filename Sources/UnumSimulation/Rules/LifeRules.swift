@@ -17,7 +17,7 @@ struct LifeRules {
       case .left:
         if !isAskedToLeave { findings.broken(.lifeIsOrdered, "left without being asked") }
         isAskedToLeave = false
-      case .send, .notify, .watch, .dial, .publish, .retract, .answer, .resolve, .readiness, .report, .store: break
+      default: break
       }
     }
   }

@@ -46,7 +46,7 @@ struct Reach {
           listed[other] = step.time
         }
       case .report(.stalled(let stall)) where stall > tombstoneLifetime: listed = [:]
-      case .report, .readiness, .send, .notify, .watch, .dial, .answer, .resolve, .left, .store: break
+      default: break
       }
     }
   }

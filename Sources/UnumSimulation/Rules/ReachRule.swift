@@ -97,7 +97,7 @@ struct ReachRule {
       switch effect {
       case .publish(let stamp): written = stamp
       case .answer(_, .accepted): return written.map { $0.generation - 1 }
-      case .send, .notify, .watch, .dial, .retract, .answer, .resolve, .report, .readiness, .left, .store: break
+      default: break
       }
     }
     return nil

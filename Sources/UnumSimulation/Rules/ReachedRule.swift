@@ -41,7 +41,7 @@ struct ReachedRule {
           findings.broken(
             .reachedBeforeUsed, "\(bytes) bytes in a second to \(address), which never answered, \(all) to all such")
         }
-      case .notify, .watch, .dial, .publish, .retract, .answer, .resolve, .readiness, .report, .left, .store: continue
+      default: continue
       }
     }
   }

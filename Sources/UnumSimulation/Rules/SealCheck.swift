@@ -13,7 +13,7 @@ struct SealCheck {
   init(of node: Node) {
     stamp = node.register.stamp
     members = node.memberCount
-    own = [node.register.ownWrites.accepted, node.retractions]
+    own = [node.register.ownWrites.accepted, node.register.retractions]
   }
 
   /// Time alone adds no member, and changes no stamp except for the node's own reasons.

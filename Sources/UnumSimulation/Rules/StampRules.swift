@@ -53,7 +53,7 @@ struct StampRules {
         accepted.insert(stamp)
         history.wrote(stamp, onTopOf: grounds[stamp.generation] ?? before)
         if chained.contains(stamp.generation + 1) { grounds[stamp.generation + 1] = stamp }
-      case .send, .notify, .watch, .dial, .answer, .resolve, .readiness, .report, .left, .store: break
+      default: break
       }
     }
     if step.stamp != published { findings.broken(.publishedIsHeld, "holds \(step.stamp), published \(published)") }

@@ -41,7 +41,7 @@ struct VouchingRule {
       case .answer(_, .accepted(let stamp)):
         if case .notified = step.event { continue }
         findings.broken(.vouchesForWhatIsKnown, "writes \(stamp), and heard nobody")
-      case .send, .answer, .notify, .watch, .dial, .publish, .retract, .resolve, .readiness, .report, .left, .store:
+      default:
         continue
       }
     }

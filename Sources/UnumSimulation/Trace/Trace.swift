@@ -40,7 +40,14 @@ package struct Trace: Sendable {
     steps += 1
     add(UInt64(step.host), step.time)
     if case .received(let bytes, _) = step.event { add(bytes) }
-    for effect in step.effects { add(effect) }
+    // Only the order of datagrams has consequences, and those show in later steps.
+    var sum = hash
+    for effect in step.effects {
+      hash = 0
+      add(effect)
+      sum &+= hash
+    }
+    hash = Hash.mix(sum)
     guard let telling else { return }
     let start = "\(step.time.inWords) n\(step.host)"
     if telling.isWhole { lines.append("\(start) << \(step.event.inWords)") }
@@ -78,6 +85,7 @@ package struct Trace: Sendable {
       add(stamp)
       hash = Hash.mix(hash ^ UInt64(peer))
     case .watch(let members): for member in members { hash = Hash.mix(hash ^ member.low) }
+    case .publishMembers, .confirmFresh: break
     case .dial(let member, _): hash = Hash.mix(hash ^ member.low ^ 5)
     case .answer(let request, let answer):
       hash = Hash.mix(hash ^ request.number)

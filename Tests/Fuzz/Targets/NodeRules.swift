@@ -91,6 +91,7 @@ struct NodeRules {
       try expect(address.isReachable && http.high == address.high && http.low == address.low, "notify to \(http)")
     case .dial(let address, let http):
       try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
+    case .publishMembers, .confirmFresh: break
     case .watch(let members): try expect(members.count <= node.settings.sentinels, "watches \(members.count) members")
     case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
     }

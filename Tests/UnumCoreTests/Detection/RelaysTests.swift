@@ -84,8 +84,8 @@ import Testing
     for millisecond in 0..<1_000 {
       var later = Outbox()
       let silent = relays.advance(at: Instant(microseconds: Int64(millisecond) * 1_000), into: &later)
-      if later.count > 0 { nacks.append(millisecond) }
-      #expect(silent == (later.count > 0 ? [Peer(2).address] : []))
+      if later.datagrams.count > 0 { nacks.append(millisecond) }
+      #expect(silent == (later.datagrams.count > 0 ? [Peer(2).address] : []))
     }
     #expect(nacks == [200])
     var answer = Outbox()

@@ -16,7 +16,7 @@ import Testing
       let context = Context.withPeers(5, at: .milliseconds(millisecond))
       let decisions = sentinels.advance(pingsNeeded: 4, context, into: &outbox)
       pings += outbox.sent.count { $0.to == member }
-      if outbox.emitted.contains(where: { if case .dial = $0 { true } else { false } }), let isOpen {
+      if outbox.effects.contains(where: { if case .dial = $0 { true } else { false } }), let isOpen {
         sentinels.portAnswered(member, isOpen: isOpen)
       }
       if !decisions.accused.isEmpty || !decisions.silent.isEmpty {

@@ -21,7 +21,7 @@ import Testing
       var outbox = Outbox()
       context = Context.withPeers(8, at: .milliseconds(millisecond))
       let verdicts = suspicions.advance(pingsNeeded: 4, context, into: &outbox)
-      pings += outbox.count
+      pings += outbox.datagrams.count
       if verdicts.expired == [Peer(1).address] { expired = millisecond }
     }
     #expect(pings >= 4)
@@ -40,7 +40,7 @@ import Testing
       let verdicts = suspicions.advance(
         pingsNeeded: 4, Context.withPeers(3, at: .milliseconds(millisecond)), into: &outbox)
       #expect(verdicts == Suspicions.Verdicts())
-      if outbox.count > 0 { suspicions.answered(Peer(1).address) }
+      if outbox.datagrams.count > 0 { suspicions.answered(Peer(1).address) }
     }
   }
 

@@ -268,7 +268,7 @@ import Testing
     waits.advance(Ancestry(of: Write(stamp)), of: stamp, onOwnDisk: nil, context, using: &generator, into: &outbox)
     // One round of pings for all clients, to those that are behind.
     #expect(outbox.sent.count == (waits.isEmpty ? 0 : 5 - holders))
-    return outbox.emitted.compactMap { effect in
+    return outbox.effects.compactMap { effect in
       if case .answer(_, .copied(let receipt)) = effect { receipt } else { nil }
     }
   }

@@ -26,8 +26,8 @@ import Testing
       var (ticker, outbox, generator) = (NotifyTicker(at: context.time), Outbox(), Generator(seed: seed))
       if hasRefused { _ = ticker.refused(by: Peer(1).address, context) }
       ticker.advance(.initial, .unknown, watched: Peer(1).address, context, using: &generator, into: &outbox)
-      let posted = (0..<outbox.count).compactMap { index -> Address? in
-        guard case .effect(.notify(.member(let member, _), _, _)) = outbox[index] else { return nil }
+      let posted = outbox.effects.compactMap { effect -> Address? in
+        guard case .notify(.member(let member, _), _, _) = effect else { return nil }
         return member
       }
       #expect(posted.count == 2 && posted.contains(Peer(1).address) != hasRefused, "\(posted)")

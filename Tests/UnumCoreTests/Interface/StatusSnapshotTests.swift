@@ -21,10 +21,9 @@ import Testing
 
   @Test func `a member that restarts changes the list, and one that only speaks does not`() {
     var stage = Stage.settled(2)
-    stage.receive(from: Peer(1))
-    #expect(!stage.node.changedMembers)
-    stage.receive(from: Peer(2), rumours: [Peer(1).record(incarnation: Peer(1).incarnation + 5)])
-    #expect(stage.node.changedMembers)
+    #expect(!stage.receive(from: Peer(1)).contains(.publishMembers))
+    let restarted = Peer(1).record(incarnation: Peer(1).incarnation + 5)
+    #expect(stage.receive(from: Peer(2), rumours: [restarted]).contains(.publishMembers))
   }
 
   @Test func `members count as current, behind or unheard, by what they sent since the write`() {

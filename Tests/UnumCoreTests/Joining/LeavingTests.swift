@@ -146,7 +146,7 @@ import Testing
         let farewells = outbox.sent.filter { $0.purpose == .farewell }.map(\.to)
         told.formUnion(farewells)
         for member in farewells.prefix(knowing - leaving.confirmed.count) { leaving.acknowledged(by: member) }
-        if outbox.emitted.contains(.left(confirmed: knowing)) { end = 100 * tenth }
+        if outbox.effects.contains(.left(confirmed: knowing)) { end = 100 * tenth }
       }
       let timeout = Int(Settings().leaveTimeout.microseconds / 1000)
       #expect(leaving.isOver && end == (knowing == 0 ? timeout : 100) && told.count >= 3)

@@ -11,7 +11,7 @@ import Testing
       var outbox = Outbox()
       watch.differs(
         from: Peer(1).address, by: 3_000_000, Context.withPeers(2, at: .seconds(second)), into: &outbox)
-      return !outbox.isEmpty
+      return !outbox.effects.isEmpty
     }
     #expect(seconds == [0, 10, 30, 70, 150, 310])
   }

@@ -255,8 +255,8 @@ import Testing
       _ = verifications.advance(context, into: &outbox)
       context.now.monotonic = context.now.monotonic + .milliseconds(50)
     }
-    return (0..<outbox.count).compactMap { index in
-      guard case .datagram(let datagram) = outbox[index], case .notice = datagram.body else { return nil }
+    return outbox.datagrams.compactMap { datagram in
+      guard case .notice = datagram.body else { return nil }
       return (datagram.destination, datagram.nonce)
     }
   }
@@ -281,7 +281,7 @@ import Testing
       context.now.monotonic = Instant(microseconds: Int64(millisecond) * 1_000)
       var outbox = Outbox()
       _ = verifications.advance(context, into: &outbox)
-      if outbox.count > 0 { pings.append(millisecond) }
+      if outbox.datagrams.count > 0 { pings.append(millisecond) }
     }
     #expect(pings.count == 2 && pings[0] == 0, "\(pings)")
     #expect(pings[1] >= max(200, roundTrip) && pings[1] <= (roundTrip < 100 ? 200 : 1_000), "\(pings)")

@@ -82,10 +82,8 @@ import Testing
     var stage = Stage.settled(1)
     stage.answering = []
     let ping = try #require(stage.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
-    stage.receive(from: Peer(1))
-    #expect(!stage.node.heardAnswer)
-    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
-    #expect(stage.node.heardAnswer)
+    #expect(!stage.receive(from: Peer(1)).contains(.confirmFresh))
+    #expect(stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce).contains(.confirmFresh))
   }
 
   @Test func `a node remembers no more senders than it has room for`() throws {

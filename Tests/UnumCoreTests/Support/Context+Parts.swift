@@ -23,16 +23,7 @@ extension Context {
 
 extension Outbox {
   /// Where each datagram goes, and why.
-  var sent: [(to: Address, purpose: PendingRequests.Purpose?)] {
-    (0..<count).compactMap { index in
-      if case .datagram(let datagram) = self[index] { (datagram.destination, datagram.purpose) } else { nil }
-    }
-  }
-
-  /// Everything that is not a datagram.
-  var emitted: [Effect] {
-    (0..<count).compactMap { if case .effect(let effect) = self[$0] { effect } else { nil } }
-  }
+  var sent: [(to: Address, purpose: PendingRequests.Purpose?)] { datagrams.map { ($0.destination, $0.purpose) } }
 }
 
 extension Sentinels {

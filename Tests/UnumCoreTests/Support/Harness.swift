@@ -142,7 +142,9 @@ struct Harness {
         let address = Harness.address(hosts[index].seeds[seed])
         handle(index, .resolved(seed: seed, [address], failure: nil))
       case .left: hosts[index].isRunning = false
-      case .notify, .watch, .dial, .publish, .retract, .answer, .readiness, .report, .store: break
+      case .notify, .watch, .dial, .publish, .retract, .answer, .readiness, .report, .store, .publishMembers,
+        .confirmFresh:
+        break
       }
     }
   }

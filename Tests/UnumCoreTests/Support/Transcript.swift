@@ -104,6 +104,7 @@ struct Transcript {
     case .answer(_, let answer): return shown.contains("answer") ? "answers \(text(answer))" : nil
     case .notify(let target, let stamp, _):
       return shown.contains("notify") ? "notifies \(text(target)) \(text(stamp))" : nil
+    case .publishMembers, .confirmFresh: return nil
     case .watch(let members):
       return shown.contains("watch") ? "watches \(members.map(name).joined(separator: " "))" : nil
     case .dial(let member, _): return shown.contains("watch") ? "tries the port of \(name(member))" : nil
