@@ -163,7 +163,7 @@ extension Agent {
       return core.waiting.values.map(\.answer)
     }
     for completion in waiting { completion(.notStored("the node stopped")) }
-    await disk?.close(with: core.withLockedValue { $0.node?.register.latest }, within: Agent.diskTime, on: loop)
+    await disk?.close(with: core.withLockedValue { $0.node?.replica.register.latest }, within: Agent.diskTime, on: loop)
     await workers?.notifier.close()
     await joinPorts.close()
     await datagrams.close()

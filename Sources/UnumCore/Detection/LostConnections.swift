@@ -1,8 +1,8 @@
-// The watched members whose connection ended, and when to connect to each again.
+// The monitored members whose connection ended, and when to connect to each again.
 //
 // Most connections end once: the member restarted, or a firewall forgot the connection. The next notify then opens a
 // new one. But some members cannot keep one, because a proxy in front of them closes it after each answer. Each end
-// costs us a ping and an attempt to connect, so for these the wait doubles each time. Meanwhile the other watched
+// costs us a ping and an attempt to connect, so for these the wait doubles each time. Meanwhile the other monitored
 // members get the notifies.
 
 /// The connections that ended.
@@ -18,7 +18,7 @@ struct LostConnections: Equatable, Sendable {
   private var list: [Lost] = []
 
   /// The wait starts at the time between two notifies and grows to about a minute. With a longer wait, a member whose
-  /// proxy was fixed would go unwatched for longer; with a shorter one, we would ping and connect more often in vain.
+  /// proxy was fixed would go unmonitored for longer; with a shorter one, we would ping and connect more often in vain.
   private static let usualWait = Backoff(from: .seconds(2), to: .seconds(64))
   /// A connection that lasts this long was worth having, so we reconnect at once when it ends.
   private static let steady: Duration = .seconds(60)
@@ -54,6 +54,6 @@ struct LostConnections: Equatable, Sendable {
     (list[index].isBack, list[index].retryAt) = (true, now)
   }
 
-  /// Forgets all members except the watched ones.
-  mutating func keep(_ watched: [Address]) { list.removeAll { !watched.contains($0.address) } }
+  /// Forgets all members except the monitored ones.
+  mutating func keep(_ monitored: [Address]) { list.removeAll { !monitored.contains($0.address) } }
 }

@@ -207,10 +207,7 @@ struct Probe: Equatable, Sendable {
   ) {
     guard var attempt else { return }
     if attempt.helpers.isEmpty {
-      let (ourselves, target) = (context.ourselves, attempt.target)
-      let addresses = context.members.random(context.settings.helpers, using: &generator) {
-        $0.state == .alive && $0.isReached && $0.address != ourselves && $0.address != target
-      }
+      let addresses = context.randomPeers(context.settings.helpers, except: attempt.target, using: &generator)
       attempt.helpers = addresses.map { address in
         let heard = context.members.index(of: address).flatMap { context.members[$0].heard }
         return Helper(address: address, wasHeard: heard.map { context.time - $0 <= context.settings.period } ?? false)

@@ -3,19 +3,19 @@
 // When a process ends, its machine closes the process's TCP connections and refuses new ones. So a node that has a
 // connection to a member learns within a round trip what a probe finds out after a second. Each node keeps a connection
 // to a few members: the next ones after it in a ring, in the order of a hash of their addresses. So every member has
-// the same number of watchers, they are seldom on one machine, and a change affects only the neighbours. Rejected:
-// choosing the members with the greatest hash of both addresses, which leaves one in twenty unwatched.
+// the same number of monitors, they are seldom on one machine, and a change affects only the neighbours. Rejected:
+// choosing the members with the greatest hash of both addresses, which leaves one in twenty unmonitored.
 //
 // The end of a connection is only a hint, because servers, proxies and firewalls end connections too. We ping the
 // member and try its port. If it answers, nothing happened. If it does not, and its port refuses connections, we accuse
 // it with evidence: then all members check for themselves (see `Suspicions`), and it still takes their own pings to
 // declare a death.
 
-/// The members that this node watches, and those whose connection ended.
+/// The members that this node monitors, and those whose connection ended.
 struct Sentinels: Equatable, Sendable {
   /// What the other parts have to do.
   struct Decisions: Equatable, Sendable {
-    /// Members that we watch from now on.
+    /// Members that we monitor from now on.
     var added: [Address] = []
     /// Members that do not answer, and whose port refuses connections.
     var accused: [Address] = []
@@ -38,7 +38,7 @@ struct Sentinels: Equatable, Sendable {
     var isRefused = false
   }
 
-  private(set) var watched: [Address] = []
+  private(set) var monitored: [Address] = []
   private var lost = LostConnections()
   private var inquiries: [Inquiry] = []
   /// When to choose again.
@@ -50,10 +50,10 @@ struct Sentinels: Equatable, Sendable {
 
   /// How long the list must stay as it is before we choose again, and how long we wait for that at most. When a hundred
   /// nodes start at once, the list changes all the time, and each choice costs three connections. Until we choose, a
-  /// member that has lost a watcher has one fewer, and a newcomer may have none.
+  /// member that has lost a monitor has one fewer, and a newcomer may have none.
   private static let choiceDelay: Duration = .milliseconds(100)
   private static let longestChoiceDelay: Duration = .seconds(1)
-  /// The most inquiries at a time. We watch three members, and all of their processes may have ended.
+  /// The most inquiries at a time. We monitor three members, and all of their processes may have ended.
   private static let capacity = 16
 
   var deadline: Instant { inquiries.reduce(choiceAt) { min($0, $1.due) } }
@@ -65,13 +65,13 @@ struct Sentinels: Equatable, Sendable {
     choiceAt = min(latestChoice, context.time + Sentinels.choiceDelay)
   }
 
-  /// The watched member that gets the next notify. We send notifies anyway, and they keep the connections open, so the
-  /// watched members take turns. One whose connection ended comes first, when it is time to connect again.
+  /// The monitored member that gets the next notify. We send notifies anyway, and they keep the connections open, so the
+  /// monitored members take turns. One whose connection ended comes first, when it is time to connect again.
   mutating func next(at now: Instant) -> Address? {
     if let address = lost.next(at: now) { return address }
-    for _ in watched {
-      turn = (turn + 1) % watched.count
-      if !lost.contains(watched[turn]) { return watched[turn] }
+    for _ in monitored {
+      turn = (turn + 1) % monitored.count
+      if !lost.contains(monitored[turn]) { return monitored[turn] }
     }
     return nil
   }
@@ -81,15 +81,15 @@ struct Sentinels: Equatable, Sendable {
     isStopped = true
     choiceAt = .distantFuture
     inquiries = []
-    watched = []
-    outbox.emit(.watch([]))
+    monitored = []
+    outbox.emit(.keepConnections([]))
   }
 
   // MARK: Events
 
-  /// The connection to a watched member ended, and we did not close it.
+  /// The connection to a monitored member ended, and we did not close it.
   mutating func lostConnection(to address: Address, _ context: Context) {
-    guard watched.contains(address) else { return }
+    guard monitored.contains(address) else { return }
     lost.add(address, at: context.time)
     guard let index = context.members.index(of: address), context.members[index].state == .alive,
       !inquiries.contains(where: { $0.address == address }), inquiries.count < Sentinels.capacity
@@ -120,11 +120,11 @@ struct Sentinels: Equatable, Sendable {
     if choiceAt <= context.time {
       choiceAt = .distantFuture
       let chosen = Sentinels.choose(context)
-      // A member that ended and started again is watched anew.
-      decisions.added = chosen.filter { !watched.contains($0) || lost.contains($0) }
+      // A member that ended and started again is monitored anew.
+      decisions.added = chosen.filter { !monitored.contains($0) || lost.contains($0) }
       for address in decisions.added { lost.reconnect(to: address, at: context.time) }
-      if chosen != watched { outbox.emit(.watch(chosen)) }
-      watched = chosen
+      if chosen != monitored { outbox.emit(.keepConnections(chosen)) }
+      monitored = chosen
       lost.keep(chosen)
     }
     // If another process runs there now, what we know is about the one before.

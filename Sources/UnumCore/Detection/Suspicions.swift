@@ -59,6 +59,14 @@ struct Suspicions: Equatable, Sendable {
     return record
   }
 
+  /// The record that we hold against this member, if it is not listed as alive.
+  func accusation(of address: Address, _ context: Context) -> Record? {
+    guard address != context.ourselves, let index = context.members.index(of: address),
+      context.members[index].state != .alive
+    else { return nil }
+    return withAccuser(context.members[index].record)
+  }
+
   /// Marks a member as suspect, or as suspect at a higher incarnation.
   mutating func begin(
     of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
@@ -89,11 +97,11 @@ struct Suspicions: Equatable, Sendable {
   /// One more member accuses a suspect.
   /// - Returns: the claim to pass on, for the first few accusers. It is explicit, because the order of claims would
   ///   drop it as known.
-  mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumours.Claim? {
+  mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
     guard let index = list.firstIndex(where: { $0.address == address }),
       list[index].confirm(by: accuser, wanted: Suspicions.wanted(context))
     else { return nil }
-    return Rumours.Claim(
+    return Rumour(
       address: address, incarnation: list[index].incarnation, state: .suspect, accuser: accuser)
   }
 

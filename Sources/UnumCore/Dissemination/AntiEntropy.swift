@@ -96,7 +96,7 @@ struct AntiEntropy: Equatable, Sendable {
       pull(
         from: current.peer, after: current.after, tries: current.tries + 1, peersLeft: current.peersLeft, context,
         into: &outbox)
-    } else if current.peersLeft > 1, let other = otherPeer(than: current.peer, context, using: &generator) {
+    } else if current.peersLeft > 1, let other = context.randomPeers(1, except: current.peer, using: &generator).first {
       pull(from: other, after: current.after, peersLeft: current.peersLeft - 1, context, into: &outbox)
     } else {
       ended(learnt: current.learnt, at: context.time, context.settings)
@@ -121,7 +121,7 @@ struct AntiEntropy: Equatable, Sendable {
     // The cursor must advance with each page, or a liar could keep us pulling for ever.
     let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
     if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
-      let peer = otherPeer(than: current.peer, context, using: &generator) ?? current.peer
+      let peer = context.randomPeers(1, except: current.peer, using: &generator).first ?? current.peer
       pull(from: peer, after: last, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
     } else {
       ended(learnt: current.learnt, at: context.time, settings)
@@ -230,15 +230,6 @@ struct AntiEntropy: Equatable, Sendable {
     pull = nil
     difference = nil
     isRestarting = false
-  }
-
-  private func otherPeer(
-    than peer: Address, _ context: Context, using generator: inout Generator
-  ) -> Address? {
-    let ourselves = context.ourselves
-    return context.members.random(1, using: &generator) {
-      $0.state == .alive && $0.isReached && $0.address != ourselves && $0.address != peer
-    }.first
   }
 
   /// How long a node is new, and how soon it pulls again meanwhile. Fifty nodes that start together know each other

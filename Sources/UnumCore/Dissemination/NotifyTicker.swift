@@ -1,6 +1,6 @@
 // The original program's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
 // extra peers. It is the safety net if datagrams get lost, and all that the original program understands. One of the
-// two is the watched member whose turn it is, because these posts keep its connection open (see `Sentinels`); the other
+// two is the monitored member whose turn it is, because these posts keep its connection open (see `Sentinels`); the other
 // is random.
 //
 // If a firewall blocks datagrams, all members behind it are soon dead, and then the safety net matters most. So now and
@@ -19,9 +19,9 @@ struct NotifyTicker: Equatable, Sendable {
   init(at first: Instant) { deadline = first }
 
   /// Posts the stamp if it is time.
-  /// - Parameter watched: the member whose turn it is, if we watch any.
+  /// - Parameter monitored: the member whose turn it is, if we monitor any.
   mutating func advance(
-    _ stamp: Stamp, _ lineage: Lineage, watched: Address?, _ context: Context, using generator: inout Generator,
+    _ stamp: Stamp, _ lineage: Lineage, monitored: Address?, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     guard deadline <= context.time else { return }
@@ -34,10 +34,10 @@ struct NotifyTicker: Equatable, Sendable {
         && !refused.isResting(member.address, incarnation: member.incarnation, at: context.time)
     }
     var peers: [Address] = []
-    if let watched, let index = context.members.index(of: watched), context.members[index].isActive,
+    if let monitored, let index = context.members.index(of: monitored), context.members[index].isActive,
       canPost(to: context.members[index])
     {
-      peers.append(watched)
+      peers.append(monitored)
     }
     peers += context.members.random(max(0, context.settings.notifyFanout - peers.count), using: &generator) {
       canPost(to: $0) && !peers.contains($0.address)

@@ -34,17 +34,6 @@
 
 /// When the next push goes out. Each change except a newcomer restarts it, and it always carries the newest stamp.
 struct Push: Equatable, Sendable {
-  /// The cause of a push.
-  enum Cause: Sendable {
-    /// A write from one of our clients, which nobody else knows of yet.
-    case write
-    /// A newer stamp from anywhere else.
-    case stamp
-    /// A stamp that its writer sends to all members.
-    case directMail
-    case membership, newcomer
-  }
-
   /// The receivers of one round.
   struct Round: Equatable, Sendable {
     var receivers: [Address] = []
@@ -64,7 +53,7 @@ struct Push: Equatable, Sendable {
   /// When the stamp last changed.
   private var stampAt: Instant
   /// The newest change. Once we have sent our own write to all members, we treat it as direct mail too.
-  private var cause = Cause.stamp
+  private var cause = PushCause.stamp
   /// The newest change is a stamp of a stream (see above).
   private var isStreaming = false
   private var last: Instant
@@ -83,7 +72,7 @@ struct Push: Equatable, Sendable {
   }
 
   /// Something changed: all rounds start over. Only newcomers wait for rounds that are due anyway, and for each other.
-  mutating func changed(_ cause: Cause, at now: Instant, _ settings: Settings) {
+  mutating func changed(_ cause: PushCause, at now: Instant, _ settings: Settings) {
     switch cause {
     case .newcomer: return welcomeNewcomer(at: now, settings)
     case .membership:

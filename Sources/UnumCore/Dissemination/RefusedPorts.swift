@@ -42,7 +42,7 @@ struct RefusedPorts: Equatable, Sendable {
   /// How long we leave a port alone. At first it is the time of five notifies: a port that refused only for a moment
   /// goes without the safety net for this long, and each node tries a port that refuses for ever six times in its first
   /// ten minutes. Later there are six tries an hour, which cost nothing; with fewer, an opened firewall would go
-  /// unnoticed for longer than people watch.
+  /// unnoticed for longer than people wait.
   private static let usualRest = Backoff(from: .seconds(10), to: .seconds(600))
   /// A node posts to one member a second, so no more ports than this can be resting within the longest wait. The bound
   /// also matters because each draw for a notify searches this list.

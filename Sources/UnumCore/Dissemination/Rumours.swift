@@ -9,36 +9,12 @@
 
 /// The claims that this node still passes on.
 struct Rumours: Equatable, Sendable {
-  /// One claim about one member.
-  struct Claim: Equatable, Sendable {
-    var address: Address
-    var incarnation: UInt64
-    var state: Record.State
-    /// The accuser, when the state is suspect or dead.
-    var accuser: Address?
-    /// Whether the accuser found a member dead by evidence. For a suspect, its suspicion says so.
-    var hasEvidence = false
-
-    init(address: Address, incarnation: UInt64, state: Record.State, accuser: Address? = nil) {
-      self.address = address
-      self.incarnation = incarnation
-      self.state = state
-      self.accuser = accuser
-    }
-
-    /// The claim that a record makes.
-    init(_ record: Record, accuser: Address?, hasEvidence: Bool = false) {
-      self.init(address: record.address, incarnation: record.incarnation, state: record.state, accuser: accuser)
-      self.hasEvidence = hasEvidence
-    }
-  }
-
   /// The claims in `rows[i]` were sent `i` times; the oldest is first.
-  private var rows: [[Claim]] = []
+  private var rows: [[Rumour]] = []
   private(set) var count = 0
 
   /// Adds news. It goes out before everything that was sent already.
-  mutating func add(_ claim: Claim, limit: Int) {
+  mutating func add(_ claim: Rumour, limit: Int) {
     if rows.isEmpty { rows.append([]) }
     rows[0].append(claim)
     count += 1
@@ -55,15 +31,15 @@ struct Rumours: Equatable, Sendable {
   ///   - record: the record to send for a claim; nil when the claim is outdated, which drops it.
   ///   - fits: whether this record still fits; the first that does not ends the datagram.
   mutating func take(
-    transmissions: Int, record: (Claim) -> Record?, fits: (Record) -> Bool
+    transmissions: Int, record: (Rumour) -> Record?, fits: (Record) -> Bool
   ) -> [Record] {
     guard count > 0 else { return [] }
     var taken: [Record] = []
-    var sent: [(row: Int, claims: ArraySlice<Claim>)] = []
+    var sent: [(row: Int, claims: ArraySlice<Rumour>)] = []
     var isFull = false
     for row in rows.indices where !isFull {
       var used = 0
-      var kept: [Claim] = []
+      var kept: [Rumour] = []
       for claim in rows[row] {
         if let record = record(claim) {
           guard fits(record) else { isFull = true; break }

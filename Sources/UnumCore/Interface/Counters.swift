@@ -9,7 +9,7 @@ package enum Direction: String, CaseIterable, Sendable {
 /// All counters of one node. They only grow.
 package struct Counters: Equatable, Sendable {
   /// What is counted besides datagrams.
-  enum Moment { case failedProbe, refutation, suspicion, death, stall, addressNotice, pull }
+  enum Moment { case failedProbe, refutation, suspicion, death, stall, addressNotice }
 
   private var datagrams = [UInt64](repeating: 0, count: Message.Kind.allCases.count * Direction.allCases.count)
   private var drops = [UInt64](repeating: 0, count: DropReason.allCases.count)
@@ -26,7 +26,7 @@ package struct Counters: Equatable, Sendable {
   /// How often another process said that our advertised address does not lead to us.
   package private(set) var addressNotices: UInt64 = 0
   /// Pulls that we sent.
-  package private(set) var pulls: UInt64 = 0
+  package var pulls: UInt64 { datagrams(.pull, .sent) }
   /// Bytes of datagrams, without UDP and IP headers.
   package private(set) var bytesSent: UInt64 = 0
   package private(set) var bytesReceived: UInt64 = 0
@@ -60,7 +60,6 @@ package struct Counters: Equatable, Sendable {
     case .death: deaths += 1
     case .stall: stalls += 1
     case .addressNotice: addressNotices += 1
-    case .pull: pulls += 1
     }
   }
 

@@ -34,7 +34,7 @@ package enum Effect: Equatable, Sendable {
   case notify(NotifyTarget, Stamp, Lineage)
   /// Keep the connections over which these members got notifies, and only these, for as long as they last. Hand in
   /// `Event.connectionEnded` when one ends and you did not close it.
-  case watch([Address])
+  case keepConnections([Address])
   /// Open a connection to this member's HTTP port, hand in `Event.portAnswered`, and close it.
   case dial(Address, http: Address)
   /// Show this stamp to readers that bypass the node, before the node handles another event.

@@ -35,8 +35,8 @@ extension Effect {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
     case .notify(.member(_, let http), let stamp, _): "notify of \(stamp.inWords) to \(http)"
     case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.inWords) to extra peer \(peer)"
-    case .watch(let members):
-      "watches " + (members.isEmpty ? "nobody" : members.map(\.description).joined(separator: " "))
+    case .keepConnections(let members):
+      "monitors " + (members.isEmpty ? "nobody" : members.map(\.description).joined(separator: " "))
     case .publishMembers: "has another list of members"
     case .confirmFresh: "knows that this datagram is no replay"
     case .dial(_, let http): "tries \(http)"

@@ -21,7 +21,7 @@ package enum Event: Equatable, Sendable {
   /// The member answered our notify over HTTP, so its process runs. That excuses a suspect's silence once. It has
   /// not taken the stamp if it wants a token or another signature.
   case notifyDelivered(Address, isTaken: Bool = true)
-  /// The connection to a member that we watch ended, and we did not close it.
+  /// The connection to a member that we monitor ended, and we did not close it.
   case connectionEnded(Address)
   /// The member's HTTP port accepted the connection that `Effect.dial` asked for, or refused it. If it does neither,
   /// there is no event.

@@ -1,5 +1,5 @@
 // What a node says about itself when it is asked: the state behind `/members` and `/metrics`, and the small views that
-// a checker takes after each step. `Node/Node+Output.swift` fills them in.
+// a checker takes after each step. `Node+Queries.swift` fills them in.
 //
 // They are copies. Rejected: opening the member list itself to other modules, which would then depend on its layout.
 

@@ -82,3 +82,9 @@ extension Record.State {
     }
   }
 }
+
+extension Now {
+  /// The incarnation of a process that starts now. A clock beyond the year 2255 is not plausible, and starting there
+  /// would leave less of the range for refuting.
+  var firstIncarnation: UInt64 { min(max(wall, 1), 1 << 53) }
+}

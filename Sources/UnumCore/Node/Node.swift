@@ -4,65 +4,35 @@
 // socket, waits for nothing and draws its randomness from its own seed, so that the same events give the same effects
 // in every process, and a thousand nodes run in one simulation.
 //
-// The parts own their state and know nothing about each other. `Node` only connects them: it hands a part what it may
-// read (`Context`), carries its decisions to the parts that they concern, and empties the outbox. This file dispatches
-// events and timers. `Node+Receiving` handles members' datagrams, `Node+Joining` strangers and readiness,
-// `Node+Merging` claims and suspicions, `Node+Writes` the value, and `Node+Output` everything that comes out. Rejected:
-// parts that call each other through protocols, which hides that they all change one member list.
+// The parts own their state and never call each other. `Node` decides nothing: it hands each event to the parts that it
+// concerns, passes their news on, lets those act whose time has come, and empties the outbox. This file has these steps
+// in that order. Rejected: parts that call each other through protocols, which hides that they share one member list.
 
 /// One node of a cluster.
 package struct Node: Equatable, Sendable {
+  /// Who may speak, and which addresses are real.
+  private(set) var admission: Admission
+  /// Who is alive.
+  var detector: FailureDetector
+  /// The value. The simulation reads it after each step, and a call would copy the whole node.
+  package private(set) var replica: Replica
+  /// Joining, readiness and leaving.
+  private(set) var presence: Presence
+  /// Telling others.
+  var gossip: Gossip
+  private var summaries: Summaries
+
   var context: Context
-  var generator: Generator
-  var counters = Counters()
-  var outbox = Outbox()
-  /// The hash of the cluster's name, which every datagram carries.
-  let cluster: UInt64
-  let cookies: Cookies
+  private var generator: Generator
+  private(set) var outbox = Outbox()
   /// The sum of all stalls of this process. It is subtracted from the clock that the parts see and added to the
   /// deadline that callers see, and so moves all deadlines of all parts at once.
-  var stalled = Duration.zero
+  private(set) var stalled = Duration.zero
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
 
-  // Value
-  /// Visible to the simulation, which reads the stamp after each step: a call would copy the whole node.
-  package internal(set) var register: Register
-  var writes: PendingWrites
-
-  // Dissemination
-  var push: Push
-  var rumours = Rumours()
-  var antiEntropy: AntiEntropy
-  var copies = CopyWaits()
-  var spreadTime = SpreadTime()
-  var ticker: NotifyTicker
-
-  // Detection
-  var probe: Probe
-  var suspicions: Suspicions
-  var sentinels = Sentinels()
-  var relays = Relays()
-  var refutation: Refutation
-
-  // Joining
-  var book: AddressBook
-  var verifications = Verifications()
-  var admission: AdmissionControl
-  var readiness: ReadinessGate
-  var reachability: Reachability
-  var leaving = Leaving()
-  var skew: SkewWatch
-
-  var pending: PendingRequests
-  var summaries: Summaries
-  /// The last readiness that an effect announced.
-  var announcedReadiness = ReadinessState.starting
-  var hasBeenReady = false
-  var forgetAt: Instant
-
   /// - Parameters:
-  ///   - seed: seeds the node's random choices. An observer who watches them for long enough may find it out.
+  ///   - seed: seeds the node's random choices. An observer who sees enough of them may find it out.
   ///   - key: generates the numbers that must be unguessable. A real node gets it from the system, a simulated one from
   ///     the seed.
   ///   - now: the time of the start; its wall clock is the first incarnation.
@@ -70,214 +40,274 @@ package struct Node: Equatable, Sendable {
   ///     effect announces it.
   ///   - lastSeen: where members were when the node last ran. It contacts them there, as it does lost members.
   package init(
-    identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
-    restored: Write = .initial, lastSeen: [LastSeen] = []
+    identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now, restored: Write = .initial,
+    lastSeen: [LastSeen] = []
   ) {
     let start = now.monotonic
-    var identity = identity
+    var (identity, generator) = (identity, Generator(seed: seed))
     identity.name = Wire.truncated(identity.name)
-    let record = Record(identity, incarnation: Node.firstIncarnation(at: now))
-    context = Context(
-      identity: identity, settings: settings, now: now,
-      members: Membership(ourselves: MemberEntry(record: record, since: start)))
-    cluster = Hash.of(settings.cluster)
-    generator = Generator(seed: seed)
-    pending = PendingRequests(key: key)
-    cookies = Cookies(key: key.derived(for: 1))
-    register = Register(restored, at: start)
-    writes = PendingWrites(hasDisk: settings.hasDisk, stored: restored.stamp)
-    push = Push(at: start, settings)
-    // A random phase; otherwise nodes that start together would probe and notify together for ever.
-    let phase = Duration.microseconds(generator.below(Int(settings.period.microseconds)))
-    probe = Probe(at: start + phase)
-    suspicions = Suspicions(at: start)
-    refutation = Refutation(at: start)
-    admission = AdmissionControl(key: key.derived(for: 0), at: start, settings)
-    antiEntropy = AntiEntropy(at: start, settings)
-    book = AddressBook(seeds: settings.seeds.count, at: start)
-    readiness = ReadinessGate(restored: restored.stamp, at: start, settings)
+    let ourselves = MemberEntry(record: Record(identity, incarnation: now.firstIncarnation), since: start)
+    context = Context(identity: identity, settings: settings, now: now, members: Membership(ourselves: ourselves))
+    admission = Admission(key: key, at: start, settings)
+    detector = FailureDetector(at: start, settings, using: &generator)
+    replica = Replica(restored, at: start, settings)
+    gossip = Gossip(at: start, settings, using: &generator)
+    presence = Presence(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
     summaries = Summaries(at: start, settings)
-    reachability = Reachability(at: start)
-    skew = SkewWatch(at: start)
-    let firstNotify = Duration.microseconds(generator.below(Int(max(settings.notifyInterval.microseconds, 1))))
-    ticker = NotifyTicker(at: start + firstNotify)
-    forgetAt = start + Node.forgetInterval
-    nextDeadline = start
-    book.restore(lastSeen, except: identity.address, at: now, settings, using: &generator)
+    (self.generator, nextDeadline) = (generator, start)
   }
-
-  package var identity: Identity { context.identity }
-  package var settings: Settings { context.settings }
 
   /// Handles an event and returns what to do about it, in order.
   /// - Parameter moreFollow: whether the caller has another event waiting, and will pass it in at once. Timers wait for
   ///   the last event, so that the node neither judges a member nor pushes a stamp before it has read its input.
   package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
     let changes = context.members.changes
-    advance(to: real)
-    giveUpStampIfAboveCeiling()
-    switch event {
-    case .timePassed: break
-    case .received(let bytes, let source): receive(bytes, from: source)
-    case .dropped(let reason, let source): receivedUnreadable(reason, from: source)
-    case .setRequested(let value, let request): handleWrite(value, request)
-    case .notified(let stamp, let lineage, let notifier, let request):
-      handleNotify(stamp, lineage, by: notifier, request)
-    case .resolved(let seed, let addresses, let failure):
-      book.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
-      if book.hasLookedUpAll { readiness.lookedUp(at: context.time, context.settings) }
-    case .connectionRefused(let address): noteRefusedConnection(by: address)
-    case .notifyDelivered(let address, let isTaken): noteDeliveredNotify(to: address, isTaken: isTaken)
-    case .connectionEnded(let address): noteLostConnection(to: address)
-    case .portAnswered(let address, let isOpen): notePort(at: address, isOpen: isOpen)
-    case .copiesWanted(let stamp, let goal, let time, let request):
-      handleCopiesWanted(stamp, goal, within: time, request)
-    case .copiesUnwanted(let request): copies.end(request, at: context.time)
-    case .stored: finishStoring()
-    case .storeFailed(let reason): stopStoring(reason)
-    case .moved(let identity): move(to: identity)
-    case .leaveRequested: leave()
-    }
-    announceReadiness()
+    setClock(to: real)
+    replica.checkCeiling(&context, into: &outbox)
+    dispatch(event)
+    catchUp()
     if !moreFollow { nextDeadline = runTimers() + stalled }
-    if context.members.changes != changes { emit(.publishMembers) }
-    return flush()
+    if context.members.changes != changes { outbox.emit(.publishMembers) }
+    return emptyOutbox()
   }
 
-  /// Sets the time, and detects whether this process was stopped meanwhile.
+  // MARK: The event
+
+  /// Sets the time, and detects whether this process was stopped meanwhile. Nobody is accused because of that.
   ///
   /// This comes first in every event: after a stop, waiting datagrams arrive before timers, and would be judged by
   /// deadlines that passed while this process could not act.
-  private mutating func advance(to real: Now) {
+  private mutating func setClock(to real: Now) {
     // The process was running at the last event, even if a timer was still due afterwards.
-    let late = real.monotonic - max(nextDeadline, context.time + stalled)
-    if late > context.settings.stallThreshold { notice(stall: late) }
-    let monotonic = max(real.monotonic - stalled, context.time)
-    context.now = Now(monotonic: monotonic, wall: real.wall)
+    let stall = real.monotonic - max(nextDeadline, context.time + stalled)
+    if stall > context.settings.stallThreshold {
+      stalled += stall
+      outbox.counters.count(.stall)
+      outbox.report(.stalled(stall))
+      detector.stalled(for: stall, context.settings)
+      // By now the others have forgotten us.
+      if stall > context.settings.tombstoneLifetime { rejoin() }
+    }
+    context.now = Now(monotonic: max(real.monotonic - stalled, context.time), wall: real.wall)
   }
 
-  /// Handles a stall. All deadlines except those of refutations move by its length, nobody is accused because of it,
-  /// and we trust ourselves less for a while (this is what Lifeguard's local health is for).
-  private mutating func notice(stall: Duration) {
-    stalled += stall
-    counters.count(.stall)
-    probe.worsenHealth(by: 1, context.settings)
-    refutation.noteStall(of: stall)
-    emit(.report(.stalled(stall)))
-    if stall > context.settings.tombstoneLifetime { rejoin() }
+  private mutating func dispatch(_ event: Event) {
+    switch event {
+    case .timePassed: break
+    case .received(let bytes, let source): receive(bytes, from: source)
+    case .dropped(let reason, let source): presence.dropped(reason, from: source, context, into: &outbox)
+    case .setRequested(let value, let request):
+      replica.set(value, request, readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
+    case .notified(let stamp, let lineage, let notifier, let request):
+      replica.notified(of: Write(stamp, lineage), by: notifier, request, context, into: &outbox)
+    case .copiesWanted(let stamp, let goal, let time, let request):
+      replica.waitForCopies(of: stamp, goal, within: time, request, context, into: &outbox)
+    case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
+    case .stored: replica.stored(at: context.time, into: &outbox)
+    case .storeFailed(let reason): replica.storeFailed(reason, into: &outbox)
+    case .resolved(let seed, let addresses, let failure):
+      presence.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
+    case .connectionRefused(let member):
+      if gossip.notifyRefused(by: member, context) { detector.probe.prioritize(member, context) }
+    case .notifyDelivered(let member, let isTaken):
+      if gossip.notifyAnswered(by: member, isTaken: isTaken, context, into: &outbox) {
+        detector.notifyAnswered(by: member, &context)
+      }
+    case .connectionEnded(let member): detector.connectionEnded(to: member, context)
+    case .portAnswered(let member, let isOpen): detector.portAnswered(at: member, isOpen: isOpen, context)
+    case .moved(let identity): if presence.canMove(to: identity.address, context) { move(to: identity) }
+    case .leaveRequested: if !presence.isLeaving { leave() }
+    }
   }
-}
 
-extension Node {
-  /// The timers. Each is one case, and the compiler demands its deadline and what runs when it is due.
-  ///
-  /// There are no timer objects: a deadline is a number that its part keeps, and after each event all due timers run,
-  /// in the order of the cases. Readiness comes first, because every datagram says whether we vouch for our stamp; then
-  /// leaving and refuting, which change how others see us; then the timers that judge members, because the later ones
-  /// choose among active members; and pushes and reports last, so that they include everything that changed. Pings for
-  /// copies follow pushes: a member that got a write by ping would push it on, although it is already on its way to
-  /// everybody. The cases have numbers, so that iterating over them needs no list. Rejected: a queue of timers (it
-  /// allocates, and a part that changes its mind would have to search it).
-  private enum Timer: UInt8 {
-    case readiness, leaving, book, reachability, verifications, refutation, relays, sentinels, suspicions, probe
-    case tombstones, antiEntropy, ticker, push, earlyWrites, disk, copies, summaries
+  private mutating func receive(_ bytes: [UInt8], from source: Address) {
+    switch admission.screen(bytes, from: source, isContacted: { presence.book.contains($0) }, context, into: &outbox) {
+    case .member(let incoming): receive(incoming)
+    case .stranger(let stranger):
+      let page = gossip.page(
+        answering: stranger.message, at: stranger.replyAddress, limit: stranger.budget.answer, detector.suspicions,
+        context)
+      let accusation = detector.suspicions.accusation(of: stranger.message.sender.address, context)
+      admission.serve(stranger, page: page, accusation: accusation, context, into: &outbox)
+    case .ownJoin(let address): presence.metOurselves(at: address, context)
+    case .notice(let refused, let sender): presence.noticed(refused, by: sender, context, into: &outbox)
+    case .foreignAnswer(let obstacle): presence.answered(by: obstacle, context, into: &outbox)
+    case .unreadable(let reason): presence.dropped(reason, from: source, context, into: &outbox)
+    case .nothing: break
+    }
+  }
+
+  /// The way of a member's datagram. Its claims come first, because they may make its sender a member, and answers last.
+  private mutating func receive(_ incoming: Incoming) {
+    let (changes, incarnation) = (context.members.changes, context.ownIncarnation)
+    let owed = detector.merge(incoming, &context, using: &generator, into: &outbox)
+    // A refutation changes the list, too, but teaches us nothing.
+    let learnt = context.members.changes != changes &+ (context.ownIncarnation == incarnation ? 0 : 1)
+    passOnNews()
+    admission.receive(incoming, &context, into: &outbox)
+    let isStampTaken = replica.receive(incoming, &context, into: &outbox)
+    presence.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
+    gossip.compareLists(with: incoming, context, into: &outbox)
+    detector.receive(incoming, owing: owed, &context, using: &generator, into: &outbox)
+    gossip.receive(incoming, learnt: learnt, context, using: &generator, into: &outbox)
+    gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, detector.suspicions, context, into: &outbox)
+  }
+
+  /// Forgets the members, and joins again as at the start.
+  private mutating func rejoin() {
+    presence.restart(context, using: &generator)
+    detector.restart(&context)
+    gossip.restart(canJoin: presence.book.count > 0, context)
+    summaries.changed()
+  }
+
+  /// Starts over as a new member at another address. The others declare the old one dead.
+  private mutating func move(to identity: Identity) {
+    rejoin()
+    detector.move(to: identity, &context)
+    presence.moved(context)
+    admission.restart()
+    gossip.moved()
+  }
+
+  private mutating func leave() {
+    presence.leave(context)
+    gossip.leave()
+    detector.leave(&context, into: &outbox)
+  }
+
+  // MARK: News
+
+  /// Brings all parts up to date with what one of them has done.
+  private mutating func catchUp() {
+    passOnNews()
+    presence.announce(diskFailure: replica.diskFailure, context, into: &outbox)
+    replica.releaseWrites(readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
+    passOnNews()
   }
 
   @inline(__always)
-  private func deadline(of timer: Timer) -> Instant {
-    switch timer {
-    case .readiness: readiness.vouches ? .distantFuture : readiness.deadline(context)
-    case .earlyWrites: writes.earlyDeadline
-    case .disk: writes.diskDeadline
-    case .leaving: leaving.deadline(context)
-    case .refutation: refutation.deadline
-    case .relays: relays.deadline
-    case .verifications: verifications.deadline
-    case .sentinels: sentinels.deadline
-    case .suspicions: suspicions.deadline
-    case .probe: probe.deadline(context.settings)
-    case .book: book.deadline
-    case .reachability: reachability.deadline
-    case .antiEntropy: antiEntropy.deadline(context.settings)
-    case .ticker: ticker.deadline
-    case .tombstones: forgetAt
-    case .copies: copies.deadline
-    case .push: push.deadline
-    case .summaries: summaries.deadline
+  private mutating func passOnNews() {
+    guard !outbox.news.isEmpty else { return }
+    // News may cause more news.
+    var index = 0
+    while index < outbox.news.count {
+      passOn(outbox.news[index])
+      index += 1
+    }
+    outbox.news.removeAll(keepingCapacity: true)
+  }
+
+  /// Who hears what.
+  private mutating func passOn(_ news: News) {
+    switch news {
+    case .member(let address, let old, let new):
+      let isArrival = new < .dead && old.map { $0 >= .dead } ?? true
+      summaries.changed(address)
+      guard isArrival || new >= .dead else { return }
+      presence.memberChanged(address, to: new, context, using: &generator)
+      gossip.membersChanged(byArrival: isArrival, context)
+      if isArrival { replica.copies.memberJoined(at: context.time) }
+    case .rumour(let rumour, let cause): gossip.spread(rumour, because: cause, context)
+    case .hint(let record, let teller): admission.verify(record, toldBy: teller, context, into: &outbox)
+    case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context)
+    case .reachedByHelper(let address, let incarnation, let helper):
+      detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
+    case .sentinelsChosen(let members):
+      gossip.ticker.post(replica.register.stamp, replica.register.lineage, to: members, context, into: &outbox)
+    case .stampChanged(let cause):
+      gossip.stampChanged(because: cause, context)
+      summaries.changed()
+    case .stampRepeated: gossip.stampRepeated()
     }
   }
 
-  private mutating func run(_ timer: Timer) {
-    switch timer {
-    case .readiness:
-      readiness.advance(context, into: &outbox)
-      announceReadiness()
-    case .earlyWrites: refuseEarlyWrites()
-    case .disk: stopStoring("no answer for \(PendingWrites.diskTimeout.microseconds / 1_000_000) s")
-    case .leaving: leaving.advance(context, using: &generator, into: &outbox)
-    case .refutation: refute()
-    case .relays: for silent in relays.advance(at: context.time, into: &outbox) { probe.prioritize(silent, context) }
-    case .verifications: askWhetherReached(verifications.advance(context, into: &outbox))
-    case .sentinels: watchMembers()
-    case .suspicions: judgeSuspects()
-    case .probe: if let failure = probe.advance(context, using: &generator, into: &outbox) { beginSuspicion(failure) }
-    case .book: book.advance(isWaiting: !readiness.vouches, context, using: &generator, into: &outbox)
-    case .reachability:
-      reachability.judge(at: context.time, into: &outbox)
-      reachability.advance(context, isLeaving: leaving.isUnderWay, using: &generator, into: &outbox)
-    case .antiEntropy: antiEntropy.advance(context, using: &generator, into: &outbox)
-    case .ticker:
-      ticker.advance(
-        register.stamp, register.lineage, watched: sentinels.next(at: context.time), context, using: &generator,
-        into: &outbox)
-    case .tombstones: forget()
-    case .copies:
-      copies.advance(
-        register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
+  // MARK: Timers
+
+  /// Lets each part act once if its deadline has come, and returns the earliest deadline after that.
+  ///
+  /// There are no timer objects: a deadline is a number that its part keeps. The detector comes before the parts that
+  /// choose among active members. Pings for copies follow pushes: a member that got a write by ping would push it on,
+  /// although it is already on its way to everybody. Summaries come last, so that they include everything. Rejected: a
+  /// queue of timers (it allocates, and a part that changes its mind would have to search it).
+  private mutating func runTimers() -> Instant {
+    let (now, earliest) = (context.time, earliestDeadline())
+    guard earliest <= now else { return earliest }
+    if presence.deadline(context) <= now {
+      presence.advance(context, using: &generator, into: &outbox)
+      catchUp()
+    }
+    if admission.deadline <= now { admission.advance(context, using: &generator, into: &outbox) }
+    if detector.deadline(context.settings) <= now {
+      detector.advance(&context, using: &generator, into: &outbox)
+      catchUp()
+    }
+    if gossip.deadline(context.settings) <= now {
+      gossip.advance(
+        replica.register.held, loss: detector.probe.loss, nextSentinel: { detector.sentinels.next(at: $0) }, context,
         using: &generator, into: &outbox)
-    case .push:
-      send(push.advance(register.stamp, loss: probe.loss, context, using: &generator))
-    case .summaries: summaries.advance(register.stamp, context, into: &outbox)
     }
-  }
-
-  /// Runs all due timers, each once.
-  /// - Returns: the earliest deadline after that. Usually no timer is due, and one pass finds it.
-  mutating func runTimers() -> Instant {
-    var (number, earliest, hasRun) = (0 as UInt8, Instant.distantFuture, false)
-    while let timer = Timer(rawValue: number) {
-      let deadline = deadline(of: timer)
-      if deadline <= context.time {
-        run(timer)
-        hasRun = true
-      } else {
-        earliest = min(earliest, deadline)
-      }
-      number += 1
+    if replica.deadline <= now {
+      replica.advance(readiness: presence.readiness, context, using: &generator, into: &outbox)
+      catchUp()
     }
-    guard hasRun else { return earliest }
-    announceReadiness()
+    summaries.advance(replica.register.stamp, context, into: &outbox)
     return earliestDeadline()
   }
 
   /// Inlined; otherwise the compiler copies the whole node, 1.8 kB, to call it after each event.
   @inline(__always)
   private func earliestDeadline() -> Instant {
-    var (number, earliest) = (0 as UInt8, Instant.distantFuture)
-    while let timer = Timer(rawValue: number) {
-      earliest = min(earliest, deadline(of: timer))
-      number += 1
-    }
-    return earliest
+    let members = min(presence.deadline(context), admission.deadline, detector.deadline(context.settings))
+    return min(members, min(gossip.deadline(context.settings), replica.deadline, summaries.deadline))
   }
 
-  private mutating func forget() {
-    forgetAt = context.time + Node.forgetInterval
-    for member in context.retention.forgetExpired(in: &context.members, at: context.time) {
-      emit(.report(.memberForgotten(name: member.name, member.address)))
-    }
+  // MARK: The outbox
+
+  /// The effects of this event, and then its datagrams.
+  private mutating func emptyOutbox() -> [Effect] {
+    assert(outbox.news.isEmpty, "a part has not heard what another one found out")
+    for index in outbox.datagrams.indices { send(outbox.datagrams[index]) }
+    outbox.datagrams.removeAll(keepingCapacity: true)
+    defer { outbox.effects = [] }
+    return outbox.effects
   }
 
-  /// How often we look for tombstones to forget; six seconds more or less do not matter here.
-  package static let forgetInterval: Duration = .seconds(6)
+  /// Adds what every datagram carries, and as many rumours as fit (see `Draft`).
+  private mutating func send(_ datagram: Outgoing) {
+    let nonce = admission.nonce(for: datagram, at: context.time)
+    let envelope = envelope(for: datagram, nonce: nonce)
+    guard var draft = Draft(datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
+    else { return }
+    // While nothing reaches us, what we think of others says nothing about them.
+    let isDeaf = detector.probe.isDeaf
+    let accusation =
+      isDeaf ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
+    draft.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
+    if !datagram.isStranger, !isDeaf, gossip.rumours.count > 0 {
+      draft.addNews(gossip.takeRumours(room: draft.room, except: accusation?.address, detector.suspicions, context))
+    }
+    let bytes = Wire.encode(draft.message, cluster: admission.cluster)
+    if datagram.purpose == .join { admission.sentJoin(bytes, nonce: nonce) }
+    outbox.counters.count(datagram.body.kind, .sent, bytes: bytes.count)
+    outbox.emit(.send(bytes, to: datagram.destination))
+  }
+
+  /// A message without records: the body, and what every datagram says about this node.
+  @inline(__always)
+  private func envelope(for datagram: Outgoing, nonce: UInt64) -> Message {
+    var sender = Message.Sender(
+      address: context.ourselves, incarnation: context.ownIncarnation,
+      vouches: !presence.isLeaving && presence.gate.vouches,
+      wantsIntroduction: datagram.introducesUs || datagram.expectedRecord != nil,
+      isHeldBack: presence.gate.isHeldBack(at: context.time))
+    sender.cookie = admission.cookies.cookie(for: datagram.destination)
+    sender.isLossy = detector.probe.isLossy
+    // A stranger gets no more bytes than it sent, and does not wait for copies.
+    replica.describeDisk(in: &sender, isBrief: datagram.limit != nil || datagram.isStranger)
+    var message = Message(
+      sender: sender, stamp: replica.register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
+    message.lineage = replica.register.lineage
+    return message
+  }
 }

@@ -103,7 +103,7 @@ package struct Settings: Equatable, Sendable {
   // MARK: Evidence (see `Sentinels`)
 
   /// How many members this node keeps a connection to; 0 turns it off. With three, detection falls back to the speed of
-  /// probes only if all three watchers of a killed member end with it, or lost their connections to it in the last few
+  /// probes only if all three monitors of a killed member end with it, or lost their connections to it in the last few
   /// seconds.
   package var sentinels = 3
   /// The least time between two pings to a member whose port refuses; a slower network widens it. Four of them decide,
@@ -195,7 +195,7 @@ package struct Settings: Equatable, Sendable {
   /// the probe order, and spare room for an eighth more.
   package var maximumMembers = 10_000
   /// Three limits per second, of this many each: datagrams from unknown strangers, datagrams from strangers at
-  /// addresses that we know, and addresses that we verify because a member mentions them (see `AdmissionControl`).
+  /// addresses that we know, and addresses that we verify because a member mentions them (see `StrangerShares`).
   package var strangerRate = 100
   /// How many newcomers above that limit are challenged each second to prove their address: 190 bytes for their 500. A
   /// flood of as many forged newcomers, 2 MB/s, keeps no real one out; among ten times as many a real one gets in at

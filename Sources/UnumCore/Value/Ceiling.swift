@@ -7,8 +7,8 @@
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them
-//   more     they may refuse each other's generations, and report it (`SkewWatch`); once the clocks are set right they
-//            continue without a restart (`giveUpStampIfAboveCeiling`)
+//   more     they may refuse each other's generations, and report it (`SkewReports`); once the clocks are set right they
+//            continue without a restart (`Replica.checkCeiling`)
 //
 // A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
 // what a node holds (one message could make nodes disagree for ever about what to accept), an effective clock that

@@ -1,7 +1,7 @@
 // A bug, planted at the boundary of a node: a test changes what goes in and what comes out, to see a rule fail.
 //
 // The rules see the real event, not what the mutation made of it: if a node ignores a datagram, that is a bug, and the
-// datagram still arrived. Rejected: bugs in the core itself, like the two in `Tests/Deploy`. They are the real thing,
+// datagram still arrived. Rejected: bugs in the core itself, like the two in `Tests/System`. They are the real thing,
 // but each needs its own build, and forty builds are more than a test run can do.
 
 package import UnumCore

@@ -13,7 +13,7 @@ extension Cluster {
     case .notify(.member(let member, let http), let stamp, let lineage):
       post(stamp, lineage, from: host, to: http, of: member)
     case .notify(.peer, _, _): break
-    case .watch(let members): connections.watch(members, by: host)
+    case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)
     case .store(let stamp, let lineage): store(stamp, lineage, on: host)

@@ -135,8 +135,9 @@ package struct Cluster {
     let published = invariants.published(host)
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
-      host: host, event: event, effects: effects, stamp: nodes[host].register.stamp,
-      latest: nodes[host].register.latest.stamp, settled: nodes[host].register.ownWrites.settled, isOverdue: isOverdue,
+      host: host, event: event, effects: effects, stamp: nodes[host].replica.register.stamp,
+      latest: nodes[host].replica.register.latest.stamp, settled: nodes[host].replica.register.ownWrites.settled,
+      isOverdue: isOverdue,
       time: time, wall: now.wall,
       heldBefore: heldBefore)
     violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
@@ -278,7 +279,7 @@ package struct Cluster {
 
   /// What running nodes say about their writes: how many were overwritten, and of how many they cannot tell.
   package var reportedLosses: (overwritten: Int, unknown: Int) {
-    let accounts = running.map { nodes[$0].register.ownWrites }
+    let accounts = running.map { nodes[$0].replica.register.ownWrites }
     return (accounts.reduce(0) { $0 + Int($1.overwritten) }, accounts.reduce(0) { $0 + Int($1.unknown) })
   }
 

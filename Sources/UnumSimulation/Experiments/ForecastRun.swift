@@ -12,7 +12,7 @@ internal import UnumCore
 struct ForecastRun: ~Copyable {
   private let scenario: Scenario
   private var cluster: Cluster
-  private var watch: ForecastWatch
+  private var observer: ForecastObserver
   private var forecast: Forecast
   private var generator: Generator
   /// False alarms before the second act.
@@ -34,7 +34,7 @@ struct ForecastRun: ~Copyable {
       Experiment(
         hosts: scenario.nodes, conditions: scenario.conditions, settings: scenario.settings, seed: scenario.seed
       ).started()
-    watch = ForecastWatch(nodes: scenario.nodes)
+    observer = ForecastObserver(nodes: scenario.nodes)
     forecast = Forecast(scenario: scenario)
     generator = Generator(seed: scenario.seed, for: "forecast")
   }
@@ -45,11 +45,11 @@ struct ForecastRun: ~Copyable {
   mutating func comeUp(_ progress: (Double) -> Void) throws(Violation) {
     let start = cluster.time
     let share = scenario.acts.life
-    let isWhole = try pass(ForecastRun.timeLimit) { watch in
-      progress(share * watch.acquaintance)
-      return watch.isWhole
+    let isWhole = try pass(ForecastRun.timeLimit) { observer in
+      progress(share * observer.acquaintance)
+      return observer.isWhole
     }
-    forecast.joining = isWhole ? watch.lastChange - start : nil
+    forecast.joining = isWhole ? observer.lastChange - start : nil
     try pass(ForecastRun.warmUp)
     progress(share)
   }
@@ -57,7 +57,7 @@ struct ForecastRun: ~Copyable {
   /// Nobody writes; some processes are killed, at moments spread over the time and unrelated to any period.
   mutating func live(_ progress: (Double) -> Void) throws(Violation) {
     let start = cluster.time
-    watch.begin(at: start)
+    observer.begin(at: start)
     alarmsBefore = cluster.membershipLog.falseAlarms
     let before = cluster.sent
     var victims = Array(0..<scenario.nodes)
@@ -79,7 +79,7 @@ struct ForecastRun: ~Copyable {
       progress(from + (to - from) * Double(part) / 100)
     }
     forecast.perSecond = (cluster.sent - before).divided(by: lived(from: start))
-    watch.endTimeline(at: cluster.time)
+    observer.endTimeline(at: cluster.time)
     let killed = forecast.losses.map(\.node)
     try pass(ForecastRun.timeLimit) { $0.knowsDead(killed) }
   }
@@ -114,7 +114,7 @@ struct ForecastRun: ~Copyable {
     forecast.stream = WriteStream.run(
       on: &cluster, writes: scenario.writes, perSecond: Double(rate), using: &generator)
     try cluster.check()
-    watch.read(cluster)
+    observer.read(cluster)
   }
 
   /// What a node sends in a second if nobody was killed just before. We compare writes with that.
@@ -131,14 +131,16 @@ struct ForecastRun: ~Copyable {
     for index in forecast.losses.indices {
       let loss = forecast.losses[index]
       // A node that listed it as dead before it was killed has detected nothing.
-      let delays = running.map { watch.death(of: loss.node, by: $0) - watch.start - loss.time }.filter { $0 >= .zero }
+      let delays = running.map { observer.death(of: loss.node, by: $0) - observer.start - loss.time }.filter {
+        $0 >= .zero
+      }
       let known = delays.filter { $0 < ForecastRun.timeLimit + scenario.duration }
       forecast.losses[index].first = known.min()
       forecast.losses[index].all = known.count == delays.count ? delays.max() : nil
     }
     forecast.falseAlarms = cluster.membershipLog.falseAlarms - alarmsBefore
-    forecast.nodeTime = .microseconds(Int64(lived(from: watch.start) * 1_000_000))
-    forecast.timeline = watch.timeline
+    forecast.nodeTime = .microseconds(Int64(lived(from: observer.start) * 1_000_000))
+    forecast.timeline = observer.timeline
     forecast.hash = cluster.trace.hash
     return forecast
   }
@@ -149,14 +151,14 @@ struct ForecastRun: ~Copyable {
   /// - Returns: whether the condition held.
   @discardableResult
   private mutating func pass(
-    _ duration: Duration, until isDone: (ForecastWatch) -> Bool = { _ in false }
+    _ duration: Duration, until isDone: (ForecastObserver) -> Bool = { _ in false }
   ) throws(Violation) -> Bool {
     let end = cluster.time + duration
     while cluster.time < end {
       cluster.run(until: min(end, cluster.time + ForecastRun.look))
       try cluster.check()
-      watch.read(cluster)
-      if isDone(watch) { return true }
+      observer.read(cluster)
+      if isDone(observer) { return true }
     }
     return false
   }
@@ -173,7 +175,7 @@ struct ForecastRun: ~Copyable {
       try cluster.check()
       isComplete = running.allSatisfy { cluster.stamp(of: $0) >= stamp }
     }
-    watch.read(cluster)
+    observer.read(cluster)
     let holders = running.filter { cluster.stamp(of: $0) >= stamp }
     return Forecast.Spread(
       arrivals: holders.map { cluster.hosts[$0].stampSince - start }.sorted(), isComplete: isComplete)
@@ -182,7 +184,7 @@ struct ForecastRun: ~Copyable {
   /// The seconds that all processes together ran since the second act began.
   private func lived(from start: Instant) -> Double {
     let dead = forecast.losses.reduce(0.0) { sum, loss in
-      sum + max(0, (cluster.time - (watch.start + loss.time)).inSeconds)
+      sum + max(0, (cluster.time - (observer.start + loss.time)).inSeconds)
     }
     return Double(scenario.nodes) * (cluster.time - start).inSeconds - dead
   }

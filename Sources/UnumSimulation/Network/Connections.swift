@@ -1,5 +1,5 @@
 // TCP connections, as far as a node needs them to notice that a process ended: the ones that a process keeps to the
-// members it watches.
+// members it monitors.
 
 internal import UnumCore
 
@@ -19,20 +19,20 @@ struct Connections {
     var isForgotten = false
   }
 
-  private var watched: [Int: [Address]] = [:]
+  private var monitored: [Int: [Address]] = [:]
   private var list: [Connection] = []
   /// How long connections to a host may be idle before something on the way forgets them.
   private var idleTimeouts: [Int: Duration] = [:]
 
   /// From now on a host's process keeps its connections to these members only.
-  mutating func watch(_ members: [Address], by host: Int) {
-    watched[host] = members
+  mutating func monitor(_ members: [Address], by host: Int) {
+    monitored[host] = members
     list.removeAll { $0.from.host == host && !members.contains($0.member) }
   }
 
-  /// A notify got through. Its connection stays open if the member is watched.
+  /// A notify got through. Its connection stays open if the member is monitored.
   mutating func open(from: Process, to: Process, of member: Address, at now: Instant) {
-    guard watched[from.host]?.contains(member) ?? false else { return }
+    guard monitored[from.host]?.contains(member) ?? false else { return }
     list.removeAll { $0.from.host == from.host && $0.member == member }
     list.append(Connection(from: from, to: to, member: member, used: now))
   }
@@ -40,7 +40,7 @@ struct Connections {
   /// A host's process ended, or its machine with it.
   /// - Returns: other hosts' connections to it.
   mutating func endAll(of host: Int, isBehindProxy: Bool, at now: Instant) -> [Connection] {
-    watched[host] = nil
+    monitored[host] = nil
     list.removeAll { $0.from.host == host }
     return isBehindProxy ? [] : reset(to: host, at: now)
   }

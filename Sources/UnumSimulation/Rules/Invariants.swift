@@ -11,7 +11,7 @@ internal import UnumCore
 
 /// All rules that are checked at each step.
 struct Invariants {
-  /// The rules that watch one process.
+  /// The rules of one process.
   private struct Process {
     var settings = Settings()
     /// Whether the process advertises another's address. It may say what it likes about itself only if the address is

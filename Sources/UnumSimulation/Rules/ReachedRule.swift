@@ -49,7 +49,7 @@ struct ReachedRule {
   /// An address that somebody mentions gets two pings and then a pause of a second. A member that only others reach
   /// gets one from each probe and one a second while it is suspect, with the accusation, and some in the name of
   /// others. An address that a flood claims gets the most: six verifying pings and, where two slots of
-  /// `AdmissionControl` meet, eight challenges, of 190 bytes each.
+  /// `StrangerShares` meet, eight challenges, of 190 bytes each.
   private static let perAddress = 2700
   /// A hundred such addresses in a burst and a hundred a second after it, with two pings of some 120 bytes each.
   private static let perNode = 50_000

@@ -11,9 +11,9 @@ struct SealCheck {
   private let own: [UInt64]
 
   init(of node: Node) {
-    stamp = node.register.stamp
+    stamp = node.replica.register.stamp
     members = node.memberCount
-    own = [node.register.ownWrites.accepted, node.register.retractions]
+    own = [node.replica.register.ownWrites.accepted, node.replica.register.retractions]
   }
 
   /// Time alone adds no member, and changes no stamp except for the node's own reasons.

@@ -7,7 +7,9 @@ extension Effect {
   var isForOthers: Bool {
     switch self {
     case .send, .notify, .resolve, .dial: true
-    case .watch, .publish, .retract, .answer, .readiness, .report, .left, .store, .publishMembers, .confirmFresh: false
+    case .keepConnections, .publish, .retract, .answer, .readiness, .report, .left, .store, .publishMembers,
+      .confirmFresh:
+      false
     }
   }
 
@@ -15,7 +17,8 @@ extension Effect {
   func matters(after step: Step) -> Bool {
     switch self {
     // A name that does not resolve is reported when that begins.
-    case .send, .notify, .watch, .dial, .resolve, .store, .readiness, .publishMembers, .confirmFresh, .report(.summary),
+    case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .confirmFresh,
+      .report(.summary),
       .report(.seedUnresolved):
       return false
     case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }

@@ -84,7 +84,7 @@ package struct Trace: Sendable {
     case .notify(.peer(let peer), let stamp, _):
       add(stamp)
       hash = Hash.mix(hash ^ UInt64(peer))
-    case .watch(let members): for member in members { hash = Hash.mix(hash ^ member.low) }
+    case .keepConnections(let members): for member in members { hash = Hash.mix(hash ^ member.low) }
     case .publishMembers, .confirmFresh: break
     case .dial(let member, _): hash = Hash.mix(hash ^ member.low ^ 5)
     case .answer(let request, let answer):

@@ -5,11 +5,11 @@
 extension Node {
   package mutating func handle(_ event: Event, at now: Now, moreFollow: Bool = false) -> [Effect] {
     var event = event
-    if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster),
+    if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: admission.cluster),
       message.stamp.value <= stamp.value
     {
       (message.stamp, message.paddedSize) = (min(message.stamp, stamp), bytes.count)
-      event = .received(Wire.encode(message, cluster: cluster), from: source)
+      event = .received(Wire.encode(message, cluster: admission.cluster), from: source)
     } else if case .notified(let other, _, let notifier, let request) = event, other.value <= stamp.value {
       event = .notified(min(other, stamp), by: notifier, request)
     }

@@ -5,11 +5,12 @@
 extension Node {
   package mutating func handle(_ event: Event, at now: Now, moreFollow: Bool = false) -> [Effect] {
     var event = event
-    if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster) {
+    if case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: admission.cluster)
+    {
       let ourselves = identity.address
       message.rumours.removeAll { $0.address == ourselves }
       message.paddedSize = bytes.count
-      event = .received(Wire.encode(message, cluster: cluster), from: source)
+      event = .received(Wire.encode(message, cluster: admission.cluster), from: source)
     }
     return handleWithoutBug(event, at: now, moreFollow: moreFollow)
   }

@@ -44,7 +44,7 @@ struct NodeRules {
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
     // Whatever lineages liars make up, each write is overwritten, unknown or neither, and counted once.
-    let writes = node.register.ownWrites
+    let writes = node.replica.register.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
     if case .notified(_, _, _, let request) = event {
       try expect(!unanswered.contains(request), "a notify waits for its answer")
@@ -92,7 +92,8 @@ struct NodeRules {
     case .dial(let address, let http):
       try expect(http.high == address.high && http.low == address.low, "tries the port \(http) of \(address)")
     case .publishMembers, .confirmFresh: break
-    case .watch(let members): try expect(members.count <= node.settings.sentinels, "watches \(members.count) members")
+    case .keepConnections(let members):
+      try expect(members.count <= node.settings.sentinels, "monitors \(members.count) members")
     case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
     }
   }

@@ -37,7 +37,7 @@ enum PagesTarget {
     while !input.isEmpty {
       if input.flag() {
         rumours.add(
-          Rumours.Claim(address: FuzzInput.member(input.below(8)), incarnation: next, state: .alive), limit: limit)
+          Rumour(address: FuzzInput.member(input.below(8)), incarnation: next, state: .alive), limit: limit)
         sent[next] = 0
         next += 1
       } else {

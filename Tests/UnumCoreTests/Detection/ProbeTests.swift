@@ -6,9 +6,9 @@ import Testing
   /// Lets one peer fall silent, and lets time pass until it is probed.
   private static func untilProbed(_ stage: inout Stage, _ peer: Peer) {
     stage.answering.removeAll { $0.address == peer.address }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.node.probe.attempt?.target == peer.address })
+    #expect(stage.pass(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
     // The first ping went out in this millisecond.
-    stage.time = (stage.node.probe.attempt?.started.microseconds ?? 0) + 1
+    stage.time = (stage.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
   }
 
   @Test func `a probe pings at 0, 70, 140 and 210 ms, asks three helpers at 100 and 200 ms, and fails at 350 ms`() {
@@ -20,7 +20,7 @@ import Testing
     #expect(requests.map(\.at) == [100, 100, 100, 200, 200, 200])
     #expect(Set(requests.map { [$0.effect].sent[0].to }).count == 3)
     #expect(line.filter { [$0.effect].changes(of: Peer(1)) == [.suspect] }.map(\.at) == [350])
-    #expect(stage.node.counters.failedProbes == 1)
+    #expect(stage.node.outbox.counters.failedProbes == 1)
   }
 
   @Test func `an answer to any of the pings ends the probe`() throws {
@@ -35,8 +35,8 @@ import Testing
       stage.answering.removeAll { $0 == Peer(1) }
       stage.pass(.milliseconds(pings[answered].at))
       stage.receive(.ack, from: Peer(1), nonce: [pings[answered].effect].sent[0].message.nonce)
-      #expect(stage.node.probe.attempt?.target != Peer(1).address)
-      #expect(stage.node.counters.failedProbes == 0)
+      #expect(stage.node.detector.probe.attempt?.target != Peer(1).address)
+      #expect(stage.node.outbox.counters.failedProbes == 0)
     }
   }
 
@@ -49,9 +49,9 @@ import Testing
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
     // An ack about another member, or from a member that we did not ask, does not count.
     stage.receive(.indirectAck(target: Peer(2).address, incarnation: 1), from: helper, nonce: request.message.nonce)
-    #expect(stage.node.probe.attempt?.target == Peer(1).address)
+    #expect(stage.node.detector.probe.attempt?.target == Peer(1).address)
     stage.receive(ack, from: helper, nonce: request.message.nonce)
-    #expect(stage.node.probe.attempt == nil)
+    #expect(stage.node.detector.probe.attempt == nil)
     #expect(stage.pass(.milliseconds(300)).changes(of: Peer(1)) == [])
   }
 
@@ -61,7 +61,7 @@ import Testing
     var last: Instant?
     for _ in 0..<40_000 where targets.count < 48 {
       stage.pass(.milliseconds(1))
-      guard let attempt = stage.node.probe.attempt, attempt.started != last else { continue }
+      guard let attempt = stage.node.detector.probe.attempt, attempt.started != last else { continue }
       last = attempt.started
       targets.append(attempt.target)
     }
@@ -91,7 +91,7 @@ import Testing
     // Some ten deadlines lie between two probes.
     for _ in 0..<100 * count where probes.count < count {
       // Each answer would restore a point.
-      stage.node.probe.worsenHealth(by: health - stage.node.probe.localHealth, stage.node.settings)
+      stage.node.detector.probe.worsenHealth(by: health - stage.node.detector.probe.localHealth, stage.node.settings)
       // Up to the next deadline, so that a ping goes out at the end.
       let effects = stage.pass(.microseconds(max(1, stage.node.nextDeadline.microseconds - stage.time)))
       let period = stage.now.wall / UInt64(stage.node.settings.period.microseconds)
@@ -139,27 +139,27 @@ import Testing
     stage.pass(.milliseconds(351))
     #expect(stage.status.localHealth == 2)
     // The next probe takes three times as long.
-    stage.node.suspicions.removeAll()
-    let begun = stage.pass(atMost: .seconds(3)) { $0.node.probe.attempt != nil }
+    stage.node.detector.suspicions.removeAll()
+    let begun = stage.pass(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
     #expect(begun)
-    #expect(stage.node.probe.attempt?.stretch == 3)
+    #expect(stage.node.detector.probe.attempt?.stretch == 3)
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
     var stage = Stage.settled(3) { $0.indirectPings = [.milliseconds(300)] }
     stage.answering = []
     // At the third failure no helper would be left, which rightly worsens local health.
-    #expect(stage.pass(atMost: .seconds(3)) { $0.node.counters.failedProbes == 2 })
+    #expect(stage.pass(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
     #expect(stage.status.localHealth == 0)
   }
 
   @Test func `an answered probe restores health, one point at a time`() {
     var stage = Stage.settled(3)
-    stage.node.probe.worsenHealth(by: 3, stage.node.settings)
+    stage.node.detector.probe.worsenHealth(by: 3, stage.node.settings)
     #expect(stage.status.localHealth == 3)
     #expect(stage.pass(atMost: .seconds(20)) { $0.status.localHealth == 2 })
     #expect(stage.pass(atMost: .seconds(20)) { $0.status.localHealth == 0 })
-    stage.node.probe.worsenHealth(by: 100, stage.node.settings)
+    stage.node.detector.probe.worsenHealth(by: 100, stage.node.settings)
     #expect(stage.status.localHealth == stage.node.settings.maximumLocalHealth)
   }
 
@@ -188,9 +188,9 @@ import Testing
     var peer = Peer(1)
     peer.incarnation += 1
     stage.receive(from: peer, rumours: [peer.record()])
-    #expect(stage.node.probe.attempt == nil)
+    #expect(stage.node.detector.probe.attempt == nil)
     #expect(stage.pass(.milliseconds(60)).changes(of: peer) == [])
-    #expect(stage.node.counters.failedProbes == 0)
+    #expect(stage.node.outbox.counters.failedProbes == 0)
   }
 
   @Test func `one answer that waited in a stopped process's socket stretches no probe for long`() {
@@ -254,9 +254,9 @@ import Testing
     for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
       var stage = Stage.settled(1)
       stage.answering = []
-      #expect(stage.pass(atMost: .seconds(1)) { $0.node.probe.attempt != nil })
-      stage.node.probe.cancel(address)
-      #expect((stage.node.probe.attempt == nil) == isVoided)
+      #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
+      stage.node.detector.probe.cancel(address)
+      #expect((stage.node.detector.probe.attempt == nil) == isVoided)
     }
   }
 
@@ -294,7 +294,7 @@ import Testing
 
   @Test func `local health is capped at eight, and silent seeds are reported at least every ten minutes`() {
     var stage = Stage.settled(2)
-    stage.node.probe.worsenHealth(by: 100, stage.node.settings)
+    stage.node.detector.probe.worsenHealth(by: 100, stage.node.settings)
     #expect(stage.status.localHealth == 8)
     var alone = Stage { $0.seeds = ["seed"] }
     let told = alone.timeline(.seconds(10_000)).filter {

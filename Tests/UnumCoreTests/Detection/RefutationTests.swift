@@ -117,7 +117,7 @@ import Testing
     #expect(stage.own.state == .alive)
     #expect(effects.told(of: stage.own.address).contains(stage.own))
     #expect(effects.reports == [.refuted(state.status, incarnation: before + 1)])
-    #expect(stage.node.counters.refutations == 1)
+    #expect(stage.node.outbox.counters.refutations == 1)
     // A suspicion or a death worsens its local health; a goodbye in its name does not.
     #expect(stage.status.localHealth == (state == .left ? 0 : 1))
   }

@@ -7,8 +7,8 @@ import Testing
 @Suite struct SentinelInquiryTests {
   /// How often the sentinels ping a member before they decide, if its port gives this answer.
   private func inquiry(isOpen: Bool?) throws -> (pings: Int, Sentinels.Decisions) {
-    var sentinels = Sentinels.watching()
-    let member = try #require(sentinels.watched.first)
+    var sentinels = Sentinels.monitoring()
+    let member = try #require(sentinels.monitored.first)
     sentinels.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
     var pings = 0
     for millisecond in 1000..<3000 {
@@ -37,9 +37,9 @@ import Testing
   }
 
   @Test func `a member that answers is not asked again`() throws {
-    var sentinels = Sentinels.watching()
+    var sentinels = Sentinels.monitoring()
     let context = Context.withPeers(5, at: .seconds(1))
-    let member = try #require(sentinels.watched.last)
+    let member = try #require(sentinels.monitored.last)
     sentinels.lostConnection(to: member, context)
     #expect(sentinels.deadline == context.time)
     sentinels.answered(member)

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 @Suite struct SentinelTests {
-  /// A node that has known five peers for two seconds, and watches three of them.
+  /// A node that has known five peers for two seconds, and monitors three of them.
   private static func stage(_ change: (inout Settings) -> Void = { _ in }) -> Stage {
     Stage.settled(5) {
       $0.sentinels = 3
@@ -13,11 +13,11 @@ import Testing
     }
   }
 
-  private static func watched(by stage: Stage) -> [Address] { stage.node.sentinels.watched }
+  private static func monitored(by stage: Stage) -> [Address] { stage.node.detector.sentinels.monitored }
 
-  /// The number of the first peer that the node watches.
+  /// The number of the first peer that the node monitors.
   private static func victim(of stage: Stage) throws -> Peer {
-    let address = try #require(watched(by: stage).first)
+    let address = try #require(monitored(by: stage).first)
     return try #require((1...5).map { Peer($0) }.first { $0.address == address })
   }
 
@@ -25,11 +25,11 @@ import Testing
     effects.compactMap { if case .dial(let member, let http) = $0, http.port == 8080 { member } else { nil } }
   }
 
-  // MARK: Whom to watch
+  // MARK: Whom to monitor
 
   @Test(arguments: [2, 4, 5, 20, 100])
-  func `every member has the same number of watchers`(count: Int) {
-    var watchers: [Address: Int] = [:]
+  func `every member has the same number of monitors`(count: Int) {
+    var monitors: [Address: Int] = [:]
     for own in 0..<count {
       var context = Context.withPeers(count - 1)
       context = Context(
@@ -37,13 +37,13 @@ import Testing
         now: context.now, members: context.members)
       let chosen = Sentinels.choose(context)
       #expect(Set(chosen).count == min(3, count - 1) && !chosen.contains(Peer(own).address))
-      for address in chosen { watchers[address, default: 0] += 1 }
+      for address in chosen { monitors[address, default: 0] += 1 }
     }
-    #expect(watchers.count == count)
-    #expect(watchers.values.allSatisfy { $0 == min(3, count - 1) }, "\(watchers.values)")
+    #expect(monitors.count == count)
+    #expect(monitors.values.allSatisfy { $0 == min(3, count - 1) }, "\(monitors.values)")
   }
 
-  @Test func `a member that goes changes the choice of its own watchers only`() {
+  @Test func `a member that goes changes the choice of its own monitors only`() {
     let (before, after) = (Context.withPeers(49), Context.withPeers(48))
     var changed = 0
     for own in 0..<49 {
@@ -60,22 +60,22 @@ import Testing
     #expect(changed == 3)
   }
 
-  @Test func `members are posted to as soon as they are watched, and in turn from then on`() {
+  @Test func `members are posted to as soon as they are monitored, and in turn from then on`() {
     var stage = Stage { $0.sentinels = 3 }
     let peers = (1...5).map { Peer($0) }
     var effects = stage.join(peers)
     effects += stage.pass(.milliseconds(150))
-    let watched = Self.watched(by: stage)
-    #expect(watched.count == 3 && effects.contains(.watch(watched)))
+    let monitored = Self.monitored(by: stage)
+    #expect(monitored.count == 3 && effects.contains(.keepConnections(monitored)))
     func posts(_ effects: [Effect]) -> [Address] {
       effects.compactMap { if case .notify(.member(let member, _), _, _) = $0 { member } else { nil } }
     }
-    #expect(Set(posts(effects)).isSuperset(of: watched))
+    #expect(Set(posts(effects)).isSuperset(of: monitored))
     let later = posts(stage.pass(.seconds(60)))
     #expect(later.count == 60)
-    for member in watched { #expect(later.count { $0 == member } >= 10) }
+    for member in monitored { #expect(later.count { $0 == member } >= 10) }
     // The others still get their share.
-    for peer in peers where !watched.contains(peer.address) { #expect(later.contains(peer.address)) }
+    for peer in peers where !monitored.contains(peer.address) { #expect(later.contains(peer.address)) }
   }
 
   @Test func `while the list changes all the time, a node chooses once a second`() {
@@ -84,7 +84,9 @@ import Testing
     for millisecond in 0..<2_600 {
       var effects = stage.pass(.milliseconds(1))
       if millisecond % 50 == 0 { effects += stage.join([Peer(1 + millisecond / 50)]) }
-      if effects.contains(where: { if case .watch = $0 { true } else { false } }) { choices.append(millisecond) }
+      if effects.contains(where: { if case .keepConnections = $0 { true } else { false } }) {
+        choices.append(millisecond)
+      }
     }
     #expect(choices.count == 2 && choices.allSatisfy { (1_000...1_010).contains($0) || (2_000...2_200).contains($0) })
   }
@@ -149,13 +151,13 @@ import Testing
     #expect(stage.pass(.milliseconds(100)).changes(of: victim) == [.suspect, .dead])
   }
 
-  @Test func `the end of a connection to a member that we do not watch is ignored`() throws {
+  @Test func `the end of a connection to a member that we do not monitor is ignored`() throws {
     var stage = Self.stage()
-    let other = try #require((1...5).map { Peer($0).address }.first { !Self.watched(by: stage).contains($0) })
+    let other = try #require((1...5).map { Peer($0).address }.first { !Self.monitored(by: stage).contains($0) })
     #expect(stage.handle(.connectionEnded(other)).isEmpty)
     #expect(stage.handle(.connectionEnded(Peer(9).address)).isEmpty)
     let victim = try Self.victim(of: stage)
-    #expect(stage.handle(.leaveRequested).contains(.watch([])))
+    #expect(stage.handle(.leaveRequested).contains(.keepConnections([])))
     #expect(stage.handle(.connectionEnded(victim.address)).isEmpty)
   }
 
@@ -229,7 +231,7 @@ import Testing
     let victim = try Self.victim(of: stage)
     stage.answering.removeAll { $0 == victim }
     _ = stage.handle(.connectionEnded(victim.address))
-    #expect(stage.pass(atMost: .milliseconds(450)) { $0.node.probe.attempt?.target == victim.address })
+    #expect(stage.pass(atMost: .milliseconds(450)) { $0.node.detector.probe.attempt?.target == victim.address })
   }
 
   @Test func `evidence does not count against a member that answers, or whose port is open`() {
@@ -301,7 +303,7 @@ import Testing
     // Nobody knows yet.
     #expect(Probe(at: Instant(microseconds: 0)).pingsNeeded(Settings()) == 7)
     var stage = Self.stage()
-    #expect(stage.node.probe.pingsNeeded(Settings()) == 4)
+    #expect(stage.node.detector.probe.pingsNeeded(Settings()) == 4)
     // Of three pings, two are answered; and then one of two.
     let answering = stage.answering
     for (cycle, needed) in [(3, 8...14), (2, Int.max...Int.max)] {
@@ -310,7 +312,9 @@ import Testing
         stage.answering = pings % cycle == 0 ? [] : answering
         pings += stage.pass(.milliseconds(1)).sent(.ping).count
       }
-      #expect(needed.contains(stage.node.probe.pingsNeeded(Settings())), "\(stage.node.probe.pingsNeeded(Settings()))")
+      #expect(
+        needed.contains(stage.node.detector.probe.pingsNeeded(Settings())),
+        "\(stage.node.detector.probe.pingsNeeded(Settings()))")
     }
   }
 

@@ -127,7 +127,7 @@ import Testing
     for number in 2..<2 + confirmations { stage.accuse(Peer(1), by: Peer(number)) }
     let died = try #require(Self.change(&stage, to: .dead))
     #expect(expected.contains(died), "\(died) ms")
-    #expect(stage.node.counters.deaths == 1)
+    #expect(stage.node.outbox.counters.deaths == 1)
   }
 
   @Test func `one accuser counts once, however many members pass its accusation on`() throws {
@@ -137,7 +137,7 @@ import Testing
     for teller in 3...5 {
       effects += stage.receive(from: Peer(teller), rumours: [Peer(1).record(.suspect, accuser: Peer(2).address)])
     }
-    #expect(stage.node.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
+    #expect(stage.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
     #expect(effects.told(of: Peer(1).address).allSatisfy { $0.accuser == Peer(2).address })
     // With our own missed pings that makes two, not enough for the shortest time.
     let died = try #require(Self.change(&stage, to: .dead))
@@ -198,7 +198,7 @@ import Testing
     }
     let confirmed = try #require(own).at
     #expect((400...500).contains(confirmed), "\(confirmed) ms")
-    #expect(stage.node.counters.failedProbes <= 1)
+    #expect(stage.node.outbox.counters.failedProbes <= 1)
     let died = try #require(line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }).at
     #expect(died < 1_100, "\(died) ms")
   }
@@ -217,7 +217,7 @@ import Testing
     var peer = Peer(1)
     peer.incarnation += 1
     #expect(stage.receive(from: peer, rumours: [peer.record()]).changes(of: peer) == [.alive])
-    #expect(stage.node.suspicions.isEmpty)
+    #expect(stage.node.detector.suspicions.isEmpty)
   }
 
   /// Otherwise a liar could have the whole cluster post to any port of a member's machine.

@@ -50,14 +50,14 @@ import Testing
       ($0.suspectPingInterval, $0.suspicionMaximum) = (.seconds(30), .seconds(60))
     }
     stage.answering = []
-    #expect(stage.pass(atMost: .seconds(1)) { $0.node.probe.attempt != nil })
-    guard let target = stage.node.probe.attempt?.target else { return }
+    #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
+    guard let target = stage.node.detector.probe.attempt?.target else { return }
     let teller = (1...3).map { Peer($0) }.first { $0.address != target }!
     let accused = (1...3).map { Peer($0) }.first { $0.address == target }!
     stage.accuse(accused, by: teller)
     #expect(stage.status.counters.suspicions == 1)
     stage.pass(.milliseconds(400))
-    #expect(stage.node.suspicions[target]?.accusers == [teller.address, Peer(0).address])
+    #expect(stage.node.detector.suspicions[target]?.accusers == [teller.address, Peer(0).address])
     #expect(stage.status.counters.suspicions == 1)
   }
 

@@ -160,8 +160,8 @@ import Testing
     var peer = Peer(2)
     peer.stamp = stamp
     stage.receive(.page(more: false), from: peer, nonce: nonce, digest: 1, rumours: rumours)
-    #expect(stage.node.stamp == stamp && stage.node.antiEntropy.pull == nil)
-    return stage.node.antiEntropy.notBefore - stage.node.context.time
+    #expect(stage.node.stamp == stamp && stage.node.gossip.antiEntropy.pull == nil)
+    return stage.node.gossip.antiEntropy.notBefore - stage.node.context.time
   }
 
   @Test func `a page counts as useful only if it has news of members, whatever its stamp`() throws {
@@ -235,7 +235,7 @@ import Testing
     stage.join([Peer(1), Peer(2), Peer(3)])
     stage.meet([Peer(9)], toldBy: Peer(1))
     #expect(stage.member(Peer(9)) == nil)
-    #expect(stage.node.counters.dropped(.full) == 1)
+    #expect(stage.node.outbox.counters.dropped(.full) == 1)
     stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
     stage.pass(.milliseconds(10))
     stage.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
@@ -303,7 +303,7 @@ import Testing
     stage.digests[Peer(2).address] = 1
     let pulls = stage.pass(.seconds(20)).sent(.pull).count
     #expect(pulls > 0)
-    #expect(stage.node.counters.pulls == UInt64(pulls))
+    #expect(stage.node.outbox.counters.pulls == UInt64(pulls))
   }
 
   @Test func `an old mismatch does not shorten the backoff after fruitless pulls`() {
@@ -351,7 +351,7 @@ import Testing
           .page(more: true), from: Peer(1), nonce: pull.message.nonce, digest: 1,
           rumours: [Peer(1_000 + pages).record(.left)])
       }
-      if pages > 0 && stage.node.antiEntropy.pull == nil { break }
+      if pages > 0 && stage.node.gossip.antiEntropy.pull == nil { break }
     }
     #expect(pages == 4)
   }

@@ -20,12 +20,12 @@ import Testing
     for case .member(let address, let http) in line.map(\.target) { #expect(http == address.with(port: 8080)) }
   }
 
-  @Test func `a member whose port refused is not posted to when its turn to be watched comes`() {
+  @Test func `a member whose port refused is not posted to when its turn to be monitored comes`() {
     let context = Stage.settled(4).node.context
     for (hasRefused, seed) in [false, true].flatMap({ hasRefused in (1...9).map { (hasRefused, UInt64($0)) } }) {
       var (ticker, outbox, generator) = (NotifyTicker(at: context.time), Outbox(), Generator(seed: seed))
       if hasRefused { _ = ticker.refused(by: Peer(1).address, context) }
-      ticker.advance(.initial, .unknown, watched: Peer(1).address, context, using: &generator, into: &outbox)
+      ticker.advance(.initial, .unknown, monitored: Peer(1).address, context, using: &generator, into: &outbox)
       let posted = outbox.effects.compactMap { effect -> Address? in
         guard case .notify(.member(let member, _), _, _) = effect else { return nil }
         return member

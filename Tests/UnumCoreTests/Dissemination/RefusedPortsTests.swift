@@ -11,7 +11,7 @@ import Testing
   }
 
   private static func untilQuiet(_ stage: inout Stage) {
-    #expect(stage.pass(atMost: .seconds(8)) { $0.node.probe.attempt == nil })
+    #expect(stage.pass(atMost: .seconds(8)) { $0.node.detector.probe.attempt == nil })
   }
 
   /// The members that get notifies, and when.
@@ -24,8 +24,8 @@ import Testing
   @Test func `a refused port shortens neither a running probe nor a suspicion`() {
     var stage = Self.stage(5)
     stage.answering.removeFirst()
-    #expect(stage.pass(atMost: .seconds(8)) { $0.node.probe.attempt?.target == Peer(1).address })
-    stage.time = (stage.node.probe.attempt?.started.microseconds ?? 0) + 1
+    #expect(stage.pass(atMost: .seconds(8)) { $0.node.detector.probe.attempt?.target == Peer(1).address })
+    stage.time = (stage.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
     #expect(stage.handle(.connectionRefused(Peer(1).address)).changes(of: Peer(1)) == [])
     let line = stage.timeline(.seconds(3)).flatMap { at, effect in [effect].changes(of: Peer(1)).map { (at, $0) } }
     #expect(line.map(\.1) == [.suspect, .dead])
@@ -37,10 +37,10 @@ import Testing
 
   @Test func `an active member whose answer is under way is not suspected for its port`() {
     var stage = Self.stage(5)
-    #expect(stage.pass(atMost: .seconds(8)) { $0.node.probe.attempt?.target == Peer(1).address })
+    #expect(stage.pass(atMost: .seconds(8)) { $0.node.detector.probe.attempt?.target == Peer(1).address })
     #expect(stage.handle(.connectionRefused(Peer(1).address)).changes(of: Peer(1)) == [])
     #expect(stage.pass(.seconds(4)).changes(of: Peer(1)) == [])
-    #expect(stage.node.counters.failedProbes == 0)
+    #expect(stage.node.outbox.counters.failedProbes == 0)
     #expect(stage.status.localHealth == 0)
   }
 
@@ -69,12 +69,13 @@ import Testing
 
   @Test func `a refusal while another member is probed makes that member the next`() {
     var stage = Self.stage(8)
-    #expect(stage.pass(atMost: .seconds(8)) { $0.node.probe.attempt.map { $0.target != Peer(8).address } ?? false })
+    #expect(
+      stage.pass(atMost: .seconds(8)) { $0.node.detector.probe.attempt.map { $0.target != Peer(8).address } ?? false })
     #expect(stage.handle(.connectionRefused(Peer(8).address)).sent.isEmpty)
-    let ended = stage.pass(atMost: .seconds(1)) { $0.node.probe.attempt == nil }
+    let ended = stage.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt == nil }
     #expect(ended)
-    #expect(stage.pass(atMost: .seconds(1)) { $0.node.probe.attempt != nil })
-    #expect(stage.node.probe.attempt?.target == Peer(8).address)
+    #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
+    #expect(stage.node.detector.probe.attempt?.target == Peer(8).address)
   }
 
   @Test func `a suspect's refused port takes no probe from the others`() {
@@ -83,7 +84,7 @@ import Testing
     stage.accuse(Peer(1), by: Peer(2))
     Self.untilQuiet(&stage)
     _ = stage.handle(.connectionRefused(Peer(1).address))
-    #expect(stage.node.probe.attempt == nil)
+    #expect(stage.node.detector.probe.attempt == nil)
   }
 
   @Test func `a member whose port refused is posted to after 10, 20, 40 seconds, and others meanwhile`() {
@@ -152,7 +153,7 @@ import Testing
     _ = stage.handle(.notifyDelivered(Peer(1).address))
     _ = unaccused.handle(.notifyDelivered(Peer(1).address))
     // The next refusal is news to both.
-    for var ticker in [stage.node.ticker, unaccused.node.ticker] {
+    for var ticker in [stage.node.gossip.ticker, unaccused.node.gossip.ticker] {
       let isNews = ticker.refused(by: Peer(1).address, unaccused.node.context)
       #expect(isNews)
     }

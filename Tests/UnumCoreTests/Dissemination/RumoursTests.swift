@@ -3,8 +3,8 @@ import Testing
 @testable import UnumCore
 
 @Suite struct RumoursTests {
-  private static func claim(_ number: Int) -> Rumours.Claim {
-    Rumours.Claim(address: Peer(number).address, incarnation: 1, state: .alive)
+  private static func claim(_ number: Int) -> Rumour {
+    Rumour(address: Peer(number).address, incarnation: 1, state: .alive)
   }
 
   /// The numbers of the peers in one datagram with room for so many.
@@ -82,10 +82,10 @@ import Testing
     for (peers, expected) in [(1, 4), (2, 4), (3, 6), (6, 6), (7, 8), (14, 8), (15, 10)] {
       var stage = Stage { $0.pushes = [] }
       stage.join((1...peers).map { Peer($0) }, answering: false)
-      stage.node.rumours = Rumours()
+      stage.node.gossip.rumours = Rumours()
       let peer = Peer(1)
-      stage.node.rumours.add(
-        Rumours.Claim(address: peer.address, incarnation: peer.incarnation, state: .alive), limit: 100)
+      stage.node.gossip.rumours.add(
+        Rumour(address: peer.address, incarnation: peer.incarnation, state: .alive), limit: 100)
       var sent = 0
       for _ in 0..<30 {
         sent += stage.receive(.ping(target: Peer(0).address), from: peer, nonce: 9).told(of: peer.address).count

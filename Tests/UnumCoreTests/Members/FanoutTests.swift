@@ -29,7 +29,7 @@ import Testing
       stage.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
     }
     stage.answering = peers.filter(\.lives)
-    #expect(stage.pass(atMost: .seconds(120)) { $0.node.rumours.count == 0 })
+    #expect(stage.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
     #expect(stage.node.context.members.activeCount == 21 && stage.node.context.members.count == 221)
     var (pushed, helpers) = ([Int](), [Int]())
     for value in 0..<40 {
@@ -48,7 +48,7 @@ import Testing
       helpers.append(Set(asked).count)
       stage.answering = answering
       stage.pass(.milliseconds(400))
-      stage.node.suspicions.removeAll()
+      stage.node.detector.suspicions.removeAll()
     }
     #expect(helpers == Array(repeating: 3, count: 20))
   }

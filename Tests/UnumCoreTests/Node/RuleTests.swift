@@ -38,7 +38,7 @@ import Testing
     stage.accuse(Peer(1), by: Peer(2))
     let stranger = Peer(99).address
     stage.receive(from: Peer(3), rumours: [Peer(1).record(.suspect, accuser: stranger)])
-    #expect(stage.node.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
+    #expect(stage.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
   }
 
   @Test func `an old accusation is answered with what we hold, or it would go round for ever`() {
@@ -65,7 +65,7 @@ import Testing
       #expect(stage.member(Peer(1))?.incarnation == Peer(1).incarnation)
       #expect(stage.member(Peer(1))?.status == .alive)
       #expect(effects.sent(.ping, to: Peer(1).address).count == 1)
-      #expect(stage.node.counters.dropped(.incarnation) == 1)
+      #expect(stage.node.outbox.counters.dropped(.incarnation) == 1)
       #expect(effects.told(of: Peer(1).address).allSatisfy { $0.incarnation == Peer(1).incarnation })
     }
     // A little ahead only means that a clock runs fast.
@@ -152,7 +152,7 @@ import Testing
     other.join([Peer(1), Peer(2)])
     other.pass(.seconds(2))
     for minute in 1...6 {
-      let before = one.node.counters.refutations + other.node.counters.refutations
+      let before = one.node.outbox.counters.refutations + other.node.outbox.counters.refutations
       for _ in 0..<600 {
         // The others tell each of the two what they hold of it, which is what the other one said last.
         one.pass(.milliseconds(100))
@@ -161,10 +161,10 @@ import Testing
         if second.incarnation > first.incarnation { one.receive(from: Peer(1), rumours: [second]) }
         if first.incarnation > second.incarnation { other.receive(from: Peer(1), rumours: [first]) }
       }
-      let rumours = one.node.counters.refutations + other.node.counters.refutations - before
+      let rumours = one.node.outbox.counters.refutations + other.node.outbox.counters.refutations - before
       #expect(rumours <= (minute < 4 ? 20 : 4), "\(rumours) in minute \(minute)")
     }
-    #expect(one.node.counters.refutations > 5 && other.node.counters.refutations > 5)
+    #expect(one.node.outbox.counters.refutations > 5 && other.node.outbox.counters.refutations > 5)
   }
 
   @Test func `no notify that is accepted can make the value unwritable`() {
@@ -183,7 +183,7 @@ import Testing
       #expect(written == [.accepted(stage.node.stamp)])
       #expect(stage.node.stamp.value == 1)
     }
-    #expect(stage.node.counters.dropped(.notify) > 10)
+    #expect(stage.node.outbox.counters.dropped(.notify) > 10)
   }
 
   @Test func `a member's stamp above the ceiling is ignored`() {
@@ -191,7 +191,7 @@ import Testing
     var liar = Peer(1)
     liar.stamp = Stamp(generation: stage.node.context.ceiling.forMembers + 1, value: 1)
     #expect(stage.receive(from: liar).published == [])
-    #expect(stage.node.counters.dropped(.stamp) == 1)
+    #expect(stage.node.outbox.counters.dropped(.stamp) == 1)
     liar.stamp.generation -= 1
     #expect(stage.receive(from: liar).published == [liar.stamp])
     // Here our own sets end until the clock has moved on: with a clear answer, and no trap.
@@ -211,7 +211,7 @@ import Testing
       #expect(effects.isEmpty || effects == [.send(answer, to: Peer(1).address)])
     }
     #expect(stage.status.members.map(\.address) == before.members.map(\.address))
-    #expect(DropReason.allCases.reduce(0) { $0 + stage.node.counters.dropped($1) } == 1_300)
+    #expect(DropReason.allCases.reduce(0) { $0 + stage.node.outbox.counters.dropped($1) } == 1_300)
   }
 
   @Test func `a node reports its own write within a second, as it does those of peers`() {

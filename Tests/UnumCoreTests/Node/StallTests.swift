@@ -9,7 +9,7 @@ import Testing
   @Test func `a node accuses nobody because of its own stall`() {
     for late in [201, 350, 1_000, 30_000] as [Int64] {
       var stage = Stage.settled(5)
-      #expect(stage.pass(atMost: .seconds(5)) { $0.node.probe.attempt != nil })
+      #expect(stage.pass(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil })
       let due = stage.node.nextDeadline.microseconds
       // The process runs again. Either what waited in its socket comes before its timers, or nothing waited.
       stage.time = due + late * 1000
@@ -17,7 +17,7 @@ import Testing
       #expect(effects.reports.first == .stalled(.milliseconds(late)))
       #expect(effects.told(of: Peer(1).address).allSatisfy { $0.state == .alive })
       #expect(stage.status.members.allSatisfy { $0.status == .alive }, "\(late) ms")
-      #expect(stage.node.counters.stalls == 1 && stage.node.counters.failedProbes == 0)
+      #expect(stage.node.outbox.counters.stalls == 1 && stage.node.outbox.counters.failedProbes == 0)
     }
   }
 
@@ -25,7 +25,7 @@ import Testing
     var stage = Stage.settled(2)
     stage.time = stage.node.nextDeadline.microseconds + 200_000
     #expect(!stage.handle(.timePassed).reports.contains { if case .stalled = $0 { true } else { false } })
-    #expect(stage.node.counters.stalls == 0)
+    #expect(stage.node.outbox.counters.stalls == 0)
   }
 
   @Test func `a suspect gets its full time to refute, counted from the end of our stall`() {
@@ -49,7 +49,7 @@ import Testing
       #expect(stage.own.state == .alive)
       stage.time += 3_000_000
     }
-    #expect(stage.node.counters.stalls == 1)
+    #expect(stage.node.outbox.counters.stalls == 1)
   }
 
   @Test func `a stall raises local health by one`() {
@@ -90,7 +90,7 @@ import Testing
       #expect(stage.status.members.count == 4)
       stage.pass(.seconds(2))
     }
-    #expect(stage.node.counters.stalls == 3)
+    #expect(stage.node.outbox.counters.stalls == 3)
   }
 
   @Test func `two nodes that slept past the tombstone lifetime find each other again`() {
@@ -112,10 +112,10 @@ import Testing
   @Test func `a long sleep cancels the probe that it interrupted`() {
     var stage = Stage.settled(3)
     stage.answering = []
-    #expect(stage.pass(atMost: .seconds(5)) { $0.node.probe.attempt != nil })
+    #expect(stage.pass(atMost: .seconds(5)) { $0.node.detector.probe.attempt != nil })
     stage.time += Settings().tombstoneLifetime.microseconds + 10_000_000
     _ = stage.handle(.timePassed)
-    #expect(stage.node.probe.attempt == nil)
+    #expect(stage.node.detector.probe.attempt == nil)
   }
 
   @Test func `a node that slept past the tombstone lifetime contacts all former members, even without seeds`() {

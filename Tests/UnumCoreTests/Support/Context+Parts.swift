@@ -27,8 +27,8 @@ extension Outbox {
 }
 
 extension Sentinels {
-  /// Sentinels that have watched three of five members since the first second.
-  static func watching() -> Sentinels {
+  /// Sentinels that have monitored three of five members since the first second.
+  static func monitoring() -> Sentinels {
     var sentinels = Sentinels()
     var outbox = Outbox()
     sentinels.listChanged(Context.withPeers(5))

@@ -142,7 +142,7 @@ struct Harness {
         let address = Harness.address(hosts[index].seeds[seed])
         handle(index, .resolved(seed: seed, [address], failure: nil))
       case .left: hosts[index].isRunning = false
-      case .notify, .watch, .dial, .publish, .retract, .answer, .readiness, .report, .store, .publishMembers,
+      case .notify, .keepConnections, .dial, .publish, .retract, .answer, .readiness, .report, .store, .publishMembers,
         .confirmFresh:
         break
       }

@@ -105,9 +105,9 @@ struct Transcript {
     case .notify(let target, let stamp, _):
       return shown.contains("notify") ? "notifies \(text(target)) \(text(stamp))" : nil
     case .publishMembers, .confirmFresh: return nil
-    case .watch(let members):
-      return shown.contains("watch") ? "watches \(members.map(name).joined(separator: " "))" : nil
-    case .dial(let member, _): return shown.contains("watch") ? "tries the port of \(name(member))" : nil
+    case .keepConnections(let members):
+      return shown.contains("monitor") ? "monitors \(members.map(name).joined(separator: " "))" : nil
+    case .dial(let member, _): return shown.contains("monitor") ? "tries the port of \(name(member))" : nil
     case .left(let confirmed): return shown.contains("left") ? "has left, \(confirmed) know it" : nil
     case .readiness(let state): return shown.contains("readiness") ? "says \(state)" : nil
     case .report(.summary): return nil

@@ -161,11 +161,11 @@ import Testing
     let effects = stage.handle(.received(bytes, from: Peer(1).address))
     #expect(stage.node.stamp == Stamp(generation: 9, value: 99))
     #expect(effects.sent(.ping, to: Peer(2).address).count == 1)
-    #expect(DropReason.allCases.allSatisfy { stage.node.counters.dropped($0) == 0 })
+    #expect(DropReason.allCases.allSatisfy { stage.node.outbox.counters.dropped($0) == 0 })
     // Marked as critical it brings nothing.
     bytes[Wire.kindOffset] = 200
     bytes.replaceSubrange(bytes.count - 4..<bytes.count, with: Checksum.crc32c(bytes.dropLast(4)).bigEndianBytes)
     _ = stage.handle(.received(bytes, from: Peer(1).address))
-    #expect(stage.node.counters.dropped(.unsupported) == 1)
+    #expect(stage.node.outbox.counters.dropped(.unsupported) == 1)
   }
 }

@@ -1,0 +1,301 @@
+// The door of a node: bytes become a member's message, a stranger's, or nothing.
+//
+// We accept datagrams that carry their sender's cookie, wherever they come from, and answers to our nonces. Every other
+// sender is a stranger: we merge nothing that it says, and we verify the address that it claims. `StrangerShares` decides
+// whether it gets our attention, and `StrangerBudget` how many bytes: never more than it sent, so nobody can aim us at a
+// third party.
+//
+// Some legitimate races look like mistakes, and are ignored: an answer that comes twice (networks duplicate); an answer
+// after five seconds (its request is forgotten); a page of a pull that was given up; our own datagram coming back (we
+// are one of our own seeds); a nack for a probe that has ended; a `misdirected` from an address whose owner has just
+// changed.
+
+/// Decides who has sent a datagram, and verifies addresses.
+struct Admission: Equatable, Sendable {
+  /// What a datagram turned out to be.
+  enum Arrival {
+    case member(Incoming)
+    /// It may get an answer, and its address a ping; see `serve`.
+    case stranger(Stranger)
+    /// Our own `join` to this address came back.
+    case ownJoin(to: Address)
+    /// The owner of the address that we advertise says that it is not ours.
+    case notice(RefusedAddress, by: Address)
+    /// Our `join` was answered by a node of another version or cluster.
+    case foreignAnswer(Obstacle)
+    /// It cannot be decoded.
+    case unreadable(DropReason)
+    /// It has been dropped or answered, and concerns no other part.
+    case nothing
+  }
+
+  /// A datagram from a sender that we do not recognise: a newcomer, a member that restarted, or a liar.
+  struct Stranger {
+    let message: Message
+    let source: Address
+    let budget: StrangerBudget
+    /// Where answers go. If the stranger asks in the name of an active member, that is the member's address: it may have
+    /// restarted behind a port mapping.
+    let replyAddress: Address
+  }
+
+  /// The hash of the cluster's name, which every datagram carries.
+  let cluster: UInt64
+  let cookies: Cookies
+  private(set) var verifications = Verifications()
+  private var requests: PendingRequests
+  private var shares: StrangerShares
+
+  init(key: SecretKey, at now: Instant, _ settings: Settings) {
+    cluster = Hash.of(settings.cluster)
+    cookies = Cookies(key: key.derived(for: 1))
+    requests = PendingRequests(key: key)
+    shares = StrangerShares(key: key.derived(for: 0), at: now, settings)
+  }
+
+  // MARK: Who is it?
+
+  /// - Parameter isContacted: whether we keep contacting an address, and so expect datagrams from there.
+  mutating func screen(
+    _ bytes: [UInt8], from source: Address, isContacted: (Address) -> Bool, _ context: Context,
+    into outbox: inout Outbox
+  ) -> Arrival {
+    let message: Message
+    do {
+      message = try Wire.decode(bytes, cluster: cluster)
+    } catch {
+      guard error.reason == .version || error.reason == .cluster else { return .unreadable(error.reason) }
+      outbox.counters.drop(error.reason)
+      return screenForeign(bytes, from: source, at: context.time, into: &outbox)
+    }
+    outbox.counters.count(message.body.kind, .received, bytes: bytes.count)
+    guard source.isReachable else { return drop(.address, into: &outbox) }
+    let sender = message.sender.address
+    if sender == context.ourselves { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
+    let request = requests.find(answeredBy: message, from: source) ?? challenge(answeredBy: message, context, &outbox)
+    if request == nil, message.body.isAnswer { outbox.counters.drop(.unsolicited) }
+    // If we list the sender as dead, its address may lead elsewhere by now. It returns only when it answers there.
+    let isLost = source != sender && !context.isActive(sender)
+    let hasCookie = !isLost && Admission.recognizes(message.sender.cookie, of: sender, context)
+    guard hasCookie || request != nil else {
+      let isKnown = source == sender && (context.members.index(of: source) != nil || isContacted(source))
+      return screenStranger(message, source, size: bytes.count, isKnown: isKnown, context, into: &outbox)
+    }
+    var incoming = Incoming(message: message, source: source, size: bytes.count, request: request, hasCookie: hasCookie)
+    if let request {
+      outbox.emit(.confirmFresh)
+      incoming.isFirstNotice = message.body.kind == .notice && requests.noticed(request.nonce)
+      incoming.isFirstAnswer = requests.answered(request.nonce)
+      // A positive answer may still follow a nack, so the request stays open.
+      if incoming.isFirstAnswer, message.body == .nack { requests.reopen(request.nonce) }
+    }
+    return .member(incoming)
+  }
+
+  /// Whether a datagram with this cookie is the member's own word: the member gave it to us from its address.
+  static func recognizes(_ cookie: UInt64, of address: Address, _ context: Context) -> Bool {
+    guard let index = context.members.index(of: address) else { return false }
+    return context.members[index].isReached && context.members[index].cookie == cookie
+  }
+
+  /// A node that we cannot understand gets our header, so that it knows as much as we do. That goes even for a member's
+  /// address: the member may just have been upgraded, and a node that understands us ignores the header. We never answer
+  /// such an answer, or two nodes would exchange them for ever.
+  private mutating func screenForeign(
+    _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
+  ) -> Arrival {
+    guard source.isReachable, let header = Header(bytes) else { return .nothing }
+    if bytes.count > Wire.foreignAnswerSize, shares.admitsForeign(source, at: now) {
+      outbox.counters.countHeader()
+      outbox.emit(.send(Header(cluster: cluster).answer(to: bytes), to: source))
+    }
+    guard let node = requests.join(answeredBy: bytes, from: source),
+      let obstacle = Obstacle(header, from: node, to: cluster)
+    else { return .nothing }
+    return .foreignAnswer(obstacle)
+  }
+
+  /// A datagram claims our own address: either ours came back, or another process uses the address.
+  private mutating func screenOwn(
+    _ message: Message, _ source: Address, size: Int, _ context: Context, into outbox: inout Outbox
+  ) -> Arrival {
+    let request = requests.find(message.nonce)
+    if case .notice(let refused) = message.body, let request, [.join, .reach].contains(request.purpose) {
+      return requests.noticed(request.nonce) ? .notice(refused, by: source) : .nothing
+    }
+    if message.sender.incarnation == context.ownIncarnation {
+      guard message.body == .join, let request else { return .nothing }
+      return .ownJoin(to: request.target)
+    }
+    guard message.body == .join, size >= Wire.introductionSize, source != context.ourselves,
+      shares.admits(source, isKnown: false, at: context.time)
+    else { return drop(.address, into: &outbox) }
+    outbox.notice(.taken, to: source, nonce: message.nonce)
+    return .nothing
+  }
+
+  private func drop(_ reason: DropReason, into outbox: inout Outbox) -> Arrival {
+    outbox.counters.drop(reason)
+    return .nothing
+  }
+
+  // MARK: Strangers
+
+  /// - Parameter isKnown: whether it comes from a seed, a lost member or a listed one. Those heal partitions.
+  private mutating func screenStranger(
+    _ message: Message, _ source: Address, size: Int, isKnown: Bool, _ context: Context, into outbox: inout Outbox
+  ) -> Arrival {
+    guard !message.body.isAnswer else { return .nothing }
+    // A long ping may make us verify its sender, and that has its own rate limit.
+    let isPing = message.body.kind == .ping && size < Wire.introductionSize
+    guard shares.admits(source, isKnown: isKnown, isPing: isPing, at: context.time) else {
+      return challenge(message, from: source, size: size, context, into: &outbox)
+    }
+    guard message.body.kind != .pingRequest else { return drop(.notMember, into: &outbox) }
+    let address = message.sender.address
+    let budget = StrangerBudget(
+      message, size: size, isListed: context.members.index(of: address) != nil, ourselves: context.ourselves)
+    let replyAddress = context.isActive(address) && message.body != .join ? address : source
+    return .stranger(Stranger(message: message, source: source, budget: budget, replyAddress: replyAddress))
+  }
+
+  /// Answers a stranger, and spends what is left of its budget on verifying the address that it claims.
+  /// - Parameters:
+  ///   - page: the answer, if it has pulled.
+  ///   - accusation: what we hold against the member in whose name it speaks, which goes into any answer.
+  mutating func serve(
+    _ stranger: Stranger, page: Outgoing?, accusation: Record?, _ context: Context, into outbox: inout Outbox
+  ) {
+    let (sender, budget) = (stranger.message.sender, stranger.budget)
+    var answer = page ?? Outgoing(acknowledging: stranger.message, at: stranger.replyAddress, context)
+    answer?.isStranger = true
+    let spent = answer?.fit(into: budget.answer, from: context.ourselves, accusation: accusation)
+    if let answer, spent != nil { outbox.send(answer) }
+    guard context.canVerify(sender.address, seenAt: stranger.source) else {
+      outbox.counters.drop(.address)
+      if let join = budget.join { outbox.notice(.unreachable, to: stranger.source, nonce: join) }
+      return
+    }
+    if let record = budget.expectedRecord {
+      let claim = Verifications.Claim(
+        incarnation: sender.incarnation, source: stranger.source, join: budget.join,
+        credit: budget.credit(after: spent ?? 0))
+      verifications.verify(sender.address, because: .claimed, claim: claim, expecting: record, context)
+    } else if budget.paysForPing(after: spent ?? 0) {
+      verifications.verify(sender.address, because: .unrecognised, context)
+    }
+  }
+
+  /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
+  private mutating func challenge(
+    _ message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
+  ) -> Arrival {
+    let address = message.sender.address
+    guard message.body == .join, size >= Wire.introductionSize, !context.isActive(address),
+      context.canVerify(address, seenAt: source), let nonce = shares.challenge(address, from: source, at: context.time)
+    else { return drop(.flood, into: &outbox) }
+    var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
+    ping.isStranger = true
+    // Do not trust the size in the `join`: a forger could use a short name and leave no room for the answer.
+    ping.expectedRecord = Wire.largestRecord
+    outbox.send(ping)
+    return .nothing
+  }
+
+  /// Rebuilds the challenge that this message answers; nil if it answers none, or if too many others answer theirs.
+  private mutating func challenge(
+    answeredBy message: Message, _ context: Context, _ outbox: inout Outbox
+  ) -> PendingRequests.Request? {
+    let address = message.sender.address
+    guard message.body == .ack, !context.isActive(address),
+      shares.isChallenge(message.nonce, to: address, at: context.time)
+    else { return nil }
+    guard shares.admitsProven(address, at: context.time) else {
+      outbox.counters.drop(.flood)
+      return nil
+    }
+    return PendingRequests.Request(nonce: message.nonce, target: address, purpose: .verification, asked: context.time)
+  }
+
+  // MARK: Members
+
+  /// Learns the cookie of a member that answers, and asks who it is if that is in question. Its claims are merged already.
+  mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
+    let sender = incoming.message.sender
+    if let index = incoming.member(in: context) {
+      let held = context.members[index].incarnation
+      // An answer from an earlier incarnation: the member restarted with its clock turned back. We are a stranger to it,
+      // so it trusts only a long ping.
+      var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
+      if incoming.request?.target == sender.address {
+        // A member that we listed on others' word has not told us its name and its port.
+        let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address }
+        if !context.members[index].isReached, !isIntroduced { isInQuestion = true }
+        context.members.observe(at: index) { $0.learn(cookie: sender.cookie) }
+      }
+      if isInQuestion { verifications.verify(sender.address, because: .known, context) }
+    }
+    if let request = incoming.answered { answered(request, by: incoming, context, into: &outbox) }
+  }
+
+  private mutating func answered(
+    _ request: PendingRequests.Request, by incoming: Incoming, _ context: Context, into outbox: inout Outbox
+  ) {
+    switch (incoming.message.body, request.purpose) {
+    case (.ack, .verification):
+      let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
+      if let teller { shares.returnHearsay(to: teller, at: context.time) }
+    case (.misdirected, .verification): verifications.misdirected(request.target, into: &outbox)
+    // Either we contacted that node under an alias, or we list it as dead and it is about to object.
+    case (.ack, .join) where !context.isActive(incoming.sender):
+      guard context.canVerify(incoming.sender, seenAt: incoming.source) else { return outbox.counters.drop(.address) }
+      let isNew = context.members.index(of: incoming.sender) == nil
+      verifications.verify(incoming.sender, because: isNew ? .told(by: request.target) : .known, context)
+    case (.indirectAck(let target, let incarnation), _) where verifications.isUnreached(target):
+      outbox.tell(.reachedByHelper(target, incarnation: incarnation, helper: incoming.sender))
+    default: break
+    }
+  }
+
+  /// Verifies the address in a member's hint. The node there becomes a member only if it answers.
+  mutating func verify(_ hint: Record, toldBy teller: Address, _ context: Context, into outbox: inout Outbox) {
+    guard context.canReach(hint.address) else { return outbox.counters.drop(.address) }
+    guard shares.admitsHearsay(from: teller, at: context.time) else { return outbox.counters.drop(.flood) }
+    var record = hint
+    record.accuser = nil
+    let isNew = verifications.verify(
+      hint.address, because: .told(by: teller), expecting: Wire.size(of: record), context)
+    if !isNew { shares.returnHearsay(to: teller, at: context.time) }
+  }
+
+  /// Asks a listed member who it is. If another member is the reason, that uses up its share.
+  mutating func question(_ member: Address, becauseOf teller: Address?, _ context: Context) {
+    if let teller, !shares.admitsHearsay(from: teller, at: context.time) { return }
+    verifications.verify(member, because: .known, context)
+  }
+
+  // MARK: Our own requests
+
+  var deadline: Instant { verifications.deadline }
+
+  /// Pings the addresses that are due, and asks members whether they reach those that do not answer us.
+  mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+    for address in verifications.advance(context, into: &outbox) {
+      let deadline = UInt16(clamping: context.settings.probeTimeout.microseconds / 1000)
+      for helper in context.randomPeers(context.settings.helpers, using: &generator) {
+        outbox.ask(.pingRequest(target: address, deadline: deadline), helper, for: .indirect(address))
+      }
+    }
+  }
+
+  /// The nonce of a datagram. A request gets a new one, which will identify its answer.
+  mutating func nonce(for datagram: Outgoing, at now: Instant) -> UInt64 {
+    datagram.purpose.map { requests.ask(datagram.destination, for: $0, at: now) } ?? datagram.nonce
+  }
+
+  /// Notes the bytes of a `join`: a node that does not understand us repeats their hash.
+  mutating func sentJoin(_ bytes: [UInt8], nonce: UInt64) { requests.sent(bytes, nonce: nonce) }
+
+  /// Ends all verifications, because we have moved to another address.
+  mutating func restart() { verifications = Verifications() }
+}

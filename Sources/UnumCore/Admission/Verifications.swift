@@ -1,0 +1,257 @@
+// Reached before used: an address becomes a member's only when it has answered our own nonce.
+//
+// Anybody who sends datagrams may claim any address, and a member may mention anybody. If we believed either, one liar
+// could fill every list with ghosts and have the whole cluster send to a third party. So we ping the address first, and
+// only the answer, which carries the member's own record, makes it a member here.
+//
+// Addresses that have never answered get as little as possible: a ping that is just as long as the answer that we want.
+// We ping an address that a stranger claims only as far as the claim's own bytes pay for it, so nobody can use us to
+// send more than they sent. An address that a member mentions gets two pings, and then rests. Each kind of address has
+// its own room, so that no kind crowds out another.
+//
+// Rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
+// address), and believing what a member says, just because it is a member (joining is open to everybody).
+
+/// The addresses that we are verifying.
+struct Verifications: Equatable, Sendable {
+  /// Why we verify an address.
+  enum Reason: Equatable, Sendable {
+    /// It is listed, or has just answered, and something about the member is in question.
+    case known
+    /// Somebody whose cookie we do not know speaks in a member's name: the member may have restarted.
+    case unrecognised
+    /// A newcomer claims it.
+    case claimed
+    /// This member told us of it.
+    case told(by: Address)
+  }
+
+  /// A node that claims an address.
+  struct Claim: Equatable, Sendable {
+    var incarnation: UInt64
+    /// Where the claim came from.
+    var source: Address
+    /// The nonce of the newcomer's `join`, which a notice must repeat; nil when it sent something else, or a short one.
+    var join: UInt64?
+    /// How many bytes the claim still pays for.
+    var credit = 0
+
+    /// Whether a process other than the claimant answered at the address. The claimant may have refuted a few
+    /// accusations meanwhile, each of which raises its incarnation by one.
+    fileprivate func isAnother(than sender: Message.Sender, at address: Address) -> Bool {
+      let isClaimant = sender.incarnation >= incarnation && sender.incarnation - incarnation < 16
+      return !isClaimant && source != address
+    }
+  }
+
+  private struct Entry: Equatable, Sendable {
+    let address: Address
+    var reason: Reason
+    var claim: Claim?
+    /// The size of the record that we expect in the answer.
+    var recordSize: Int
+    var tries = 0
+    var next: Instant
+
+    /// The length of a ping that asks for the record.
+    var pingSize: Int { Wire.answerSize(from: address) + recordSize }
+
+    /// Whether to ping once more. At 20 % loss, one address in twenty fails three tries.
+    var mayPing: Bool {
+      switch reason {
+      case .known: tries < 3
+      case .unrecognised: tries < 1
+      case .claimed: tries < 3 && (claim?.credit ?? 0) >= pingSize
+      case .told: tries < 2
+      }
+    }
+  }
+
+  private var list: [Entry] = []
+
+  var count: Int { list.count }
+
+  /// When the next ping is due, or when we give up on the next address.
+  private(set) var deadline = Instant.distantFuture
+
+  /// Whether a member mentioned this address, and it did not answer us.
+  func isUnreached(_ address: Address) -> Bool {
+    list.contains { entry in
+      if case .told = entry.reason { entry.address == address && entry.tries > 2 } else { false }
+    }
+  }
+
+  /// Verifies an address, unless that is under way already.
+  ///
+  /// - Parameter recordSize: the size of the record that the member should send, as far as somebody told us.
+  /// - Returns: whether this began a verification.
+  @discardableResult
+  mutating func verify(
+    _ address: Address, because reason: Reason, claim: Claim? = nil, expecting recordSize: Int = Wire.largestRecord,
+    _ context: Context
+  ) -> Bool {
+    guard address != context.ourselves else { return false }
+    if let index = list.firstIndex(where: { $0.address == address }) {
+      renew(index, because: reason, claim, recordSize, at: context.time)
+      return false
+    }
+    guard list.count(where: { Verifications.room(of: $0.reason) == Verifications.room(of: reason) }) < capacity(reason)
+    else { return false }
+    list.append(
+      Entry(address: address, reason: reason, claim: claim, recordSize: recordSize, next: context.time))
+    deadline = min(deadline, context.time)
+    return true
+  }
+
+  /// The same address comes up again. Only the first node that claimed it learns the result, and a better reason
+  /// replaces a worse one.
+  private mutating func renew(
+    _ index: Int, because reason: Reason, _ claim: Claim?, _ recordSize: Int, at now: Instant
+  ) {
+    if let claim {
+      if let former = list[index].claim {
+        guard former.source == claim.source else { return }
+        list[index].claim?.incarnation = claim.incarnation
+        list[index].claim?.join = claim.join ?? former.join
+        list[index].claim?.credit += claim.credit
+      } else {
+        list[index].claim = claim
+      }
+    }
+    let isBetter: Bool
+    switch (list[index].reason, reason) {
+    case (.unrecognised, .known), (.unrecognised, .claimed), (.told, .known), (.told, .claimed), (.claimed, .known):
+      isBetter = true
+    default: isBetter = false
+    }
+    guard isBetter else { return }
+    let mayPingNow = !list[index].mayPing
+    list[index].reason = reason
+    list[index].recordSize = recordSize
+    list[index].tries = 0
+    if mayPingNow { list[index].next = now }
+    deadline = min(deadline, list[index].next)
+  }
+
+  /// Pings again, or gives up. It handles only some addresses at a time, because after a flood and a stall all are due
+  /// at once. The rest stay due.
+  /// - Returns: the addresses that a member told us of and that do not answer: somebody else may reach them.
+  mutating func advance(_ context: Context, into outbox: inout Outbox) -> [Address] {
+    let now = context.time
+    guard deadline <= now else { return [] }
+    var (over, unreached): ([Entry], [Address]) = ([], [])
+    var left = Verifications.atOnce
+    for index in list.indices where list[index].next <= now && left > 0 {
+      left -= 1
+      if list[index].mayPing {
+        ping(index, into: &outbox)
+        list[index].next = now + Verifications.interval(context)
+      } else if case .told = list[index].reason, list[index].tries == 2 {
+        // We pause, so that repeated hearsay cannot make us ping it all the time.
+        list[index].tries += 1
+        list[index].next = now + Verifications.rest
+        unreached.append(list[index].address)
+      } else if case .told = list[index].reason, context.isUnreached(list[index].address) {
+        // Others reach it. We may have failed by chance, so we go on, but less and less often after a while.
+        list[index].next = now + Verifications.rest * min(max(list[index].tries - 6, 1), Verifications.longestRest)
+        ping(index, into: &outbox)
+      } else {
+        over.append(list[index])
+      }
+    }
+    for entry in over { conclude(entry, with: .unreachable, into: &outbox) }
+    schedule()
+    return unreached
+  }
+
+  private mutating func ping(_ index: Int, into outbox: inout Outbox) {
+    let entry = list[index]
+    list[index].tries += 1
+    list[index].claim?.credit -= entry.pingSize
+    var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
+    request.isStranger = true
+    switch entry.reason {
+    case .known: request.introducesUs = true
+    // The datagram that made us ask pays for no record.
+    case .unrecognised: request.expectedRecord = 0
+    // The claim has paid for this size, and not for a tombstone of the address. Our ack carries that.
+    case .claimed: (request.expectedRecord, request.limit) = (entry.recordSize, entry.pingSize)
+    case .told: request.expectedRecord = entry.recordSize
+    }
+    outbox.send(request)
+  }
+
+  /// The address answered. If the member sent its record, it is listed now; if the record did not fit, we ask again
+  /// with a longer ping, which it has earned. If another node claimed the address, that one gets a notice.
+  /// - Returns: the member that told us of the address, if one did.
+  mutating func answered(by sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
+    guard let index = list.firstIndex(where: { $0.address == sender.address }) else { return nil }
+    let entry = list[index]
+    // This answer itself gave a new reason to ask, and that request is still to come.
+    if entry.reason == .known, entry.tries == 0 { return nil }
+    let isAnother = entry.claim.map { $0.isAnother(than: sender, at: entry.address) } ?? false
+    if context.isActive(sender.address) || entry.reason == .known {
+      conclude(entry, with: isAnother ? .taken : nil, into: &outbox)
+    } else {
+      list[index].reason = .known
+      list[index].tries = 0
+      list[index].next = context.time
+    }
+    schedule()
+    if case .told(let teller) = entry.reason { return teller }
+    return nil
+  }
+
+  /// Another process answered at that address.
+  mutating func misdirected(_ address: Address, into outbox: inout Outbox) {
+    guard let entry = list.first(where: { $0.address == address }) else { return }
+    conclude(entry, with: .taken, into: &outbox)
+    schedule()
+  }
+
+  private mutating func conclude(_ entry: Entry, with refused: RefusedAddress?, into outbox: inout Outbox) {
+    list.removeAll { $0.address == entry.address }
+    guard let refused, let claim = entry.claim, let nonce = claim.join else { return }
+    outbox.notice(refused, to: claim.source, nonce: nonce)
+  }
+
+  private mutating func schedule() { deadline = list.reduce(.distantFuture) { min($0, $1.next) } }
+
+  // MARK: Limits
+
+  private static func room(of reason: Reason) -> Int {
+    switch reason {
+    case .known, .unrecognised: 0
+    case .claimed: 1
+    case .told: 2
+    }
+  }
+
+  /// How many verifications of this kind may be under way. A claim takes one round trip, or three intervals if nobody
+  /// answers, and a newcomer that finds no room comes again. Answers limit what members mention (`StrangerShares`),
+  /// and an address that does not answer rests here for a second.
+  private func capacity(_ reason: Reason) -> Int {
+    switch reason {
+    case .known, .unrecognised: 192
+    case .claimed: 320
+    case .told: 512
+    }
+  }
+
+  private static let interval: Duration = .milliseconds(200)
+
+  /// When to ping again. While many nodes start on one machine, answers take longer than usual, and second pings and
+  /// requests to helpers would only keep it busy: they were two thirds of all verification traffic.
+  private static func interval(_ context: Context) -> Duration {
+    max(interval, min(.microseconds(context.members.roundTrip.bound), rest))
+  }
+
+  /// How long an address rests. A new member that answers late is found a second later, and an unused address gets two
+  /// pings in that time.
+  private static let rest: Duration = .seconds(1)
+  /// The longest pause between two pings of a member that only others reach, in rests. At 20 % loss, both of the first
+  /// two pings go unanswered one time in eight, and the next ones find the member within seconds.
+  private static let longestRest = 10
+  /// How many verifications one event advances: a full list takes some thirty events.
+  private static let atOnce = 32
+}

@@ -1,0 +1,246 @@
+// A claim about a member becomes a change of the list. `Merge` decides what a claim changes, and this file carries it out.
+
+extension FailureDetector {
+  /// Merges the records in a member's datagram.
+  /// - Returns: the records that its sender lacks: ours, if it accused us, and those for which its claims are older.
+  mutating func merge(
+    _ incoming: Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) -> [Record] {
+    noteArrival(of: incoming, &context, into: &outbox)
+    let (sender, records) = (incoming.message.sender, incoming.message.rumours)
+    // The sender's own record comes first, because the others may name it as their accuser.
+    for record in records where record.address == sender.address {
+      guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
+      _ = merge(record, from: sender.address, &context, using: &generator, into: &outbox)
+    }
+    var owed: [Record] = []
+    for record in records where record.address != sender.address {
+      if let held = merge(record, from: sender.address, &context, using: &generator, into: &outbox) {
+        owed.append(held)
+      }
+    }
+    // The sender may not know what we hold about it.
+    if let index = incoming.member(in: context) {
+      let held = context.members[index].incarnation
+      if held > sender.incarnation || held == sender.incarnation && context.members[index].state != .alive {
+        owed.append(suspicions.withAccuser(context.members[index].record))
+      }
+    }
+    return owed
+  }
+
+  private mutating func noteArrival(of incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
+    // A `join` and its answers need not use anybody's advertised address.
+    let purpose = incoming.request?.purpose
+    guard incoming.message.body != .join, purpose != .join, purpose != .reach else { return }
+    probe.heardMember()
+    // The member is behind a port mapping, or has several addresses. That does no harm, but explains what an operator
+    // sees in a packet capture.
+    guard incoming.hasCookie, incoming.source != incoming.sender, let index = incoming.member(in: context),
+      !context.members[index].isElsewhere
+    else { return }
+    context.members.observe(at: index) { $0.spokeFromElsewhere() }
+    outbox.report(.memberElsewhere(name: context.members[index].name, incoming.sender, source: incoming.source))
+  }
+
+  /// Merges a record. One about its own sender must be that member's own word.
+  /// - Returns: the record to send back: ours, if the sender's claim is older.
+  private mutating func merge(
+    _ claim: Record, from sender: Address, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) -> Record? {
+    if claim.address == context.ourselves { return mergeOfOurselves(claim, &context, into: &outbox) }
+    let (held, isOwnWord) = (context.record(of: claim.address), claim.address == sender)
+    let isReachable = context.canReach(claim.address)
+    let merge = Merge(
+      claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
+    switch merge {
+    case .known, .outdatedButAlive: suspicions.heardOfEvidence(in: claim, context)
+    case .hint: outbox.tell(.hint(claim, by: sender))
+    case .outdated: return held.map(suspicions.withAccuser)
+    case .implausible:
+      outbox.counters.drop(.incarnation)
+      if held == nil { outbox.tell(.hint(claim, by: sender)) }
+      if held != nil, isReachable { outbox.tell(.doubt(claim.address, by: sender)) }
+    case .unreachable: outbox.counters.drop(.address)
+    case .newcomer: admit(claim, because: .joined, &context, using: &generator, into: &outbox)
+    case .introduced: change(to: claim, because: .joined, &context, using: &generator, into: &outbox)
+    case .confirmed(let accuser):
+      if context.isActive(accuser) { confirm(claim.address, by: accuser, context, into: &outbox) }
+      suspicions.heardOfEvidence(in: claim, context)
+    case .confirmedFully:
+      suspicions.confirmFully(claim.address)
+      suspicions.heardOfEvidence(in: claim, context)
+    case .alive, .suspect, .stillDead, .left:
+      adopt(claim, merge, from: sender, &context, using: &generator, into: &outbox)
+    }
+    return nil
+  }
+
+  /// Takes a claim that outranks our record of a member.
+  private mutating func adopt(
+    _ claim: Record, _ merge: Merge, from sender: Address, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    let isOwnWord = claim.address == sender
+    var record = isOwnWord ? claim : keepingKnownName(claim, from: sender, context, into: &outbox)
+    record.accuser = nil
+    switch merge {
+    case .suspect(let isConfirmed):
+      let accusation = Suspicions.Accusation(
+        accuser: claim.accuser, isConfirmed: isConfirmed, hasEvidence: claim.hasEvidence)
+      suspect(
+        record, accusation, because: .told(by: claim.accuser ?? sender), &context, using: &generator, into: &outbox)
+    case .alive:
+      let reason = context.record(of: claim.address)?.state == .alive ? Reason.told(by: sender) : .refuted
+      change(to: record, because: reason, &context, using: &generator, into: &outbox)
+      spread(Rumour(record, accuser: nil), context, into: &outbox)
+    case .left:
+      change(
+        to: record, because: isOwnWord ? .announced : .told(by: sender), &context, using: &generator, into: &outbox)
+      spread(Rumour(record, accuser: nil), context, into: &outbox)
+      // The member must be able to object to a forged goodbye; pings from sixteen nodes are enough.
+      if !isOwnWord, generator.chance(16 / Double(context.members.activeCount)) {
+        outbox.tell(.doubt(record.address, by: nil))
+      }
+    default: change(to: record, because: .told(by: sender), &context, using: &generator, into: &outbox)
+    }
+  }
+
+  /// We take a member's name and HTTP port only from the member itself, or a liar could make others post to any port.
+  /// If others report different ones, the member may have restarted, so we ask it.
+  private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
+    -> Record
+  {
+    guard let index = context.members.index(of: claim.address) else { return claim }
+    let member = context.members[index]
+    var record = claim
+    (record.name, record.httpPort) = (member.name, member.httpPort)
+    if record != claim, claim.state != .left, member.isActive, member.isReached {
+      outbox.tell(.doubt(claim.address, by: sender))
+    }
+    return record
+  }
+
+  /// Lists a node that answers other members but not us, on their word. We never send it anything but pings.
+  mutating func admitUnreached(
+    _ address: Address, incarnation: UInt64, by helper: Address, _ context: inout Context,
+    using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    guard context.members.mayListUnreached, incarnation <= context.ceiling.forHearsay else { return }
+    // It has not told us its name or its port yet.
+    let record = Record(
+      address: address, incarnation: incarnation, state: .alive, name: Wire.truncated(address.description), httpPort: 0)
+    guard let index = context.members.index(of: address) else {
+      return admit(record, because: .told(by: helper), &context, using: &generator, into: &outbox)
+    }
+    guard record.outranks(context.members[index].record) else { return }
+    context.members.observe(at: index) { $0.learn(cookie: 0) }
+    change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
+  }
+
+  // MARK: Changes of the list
+
+  /// Adds a member that was not in the list and has just answered.
+  private mutating func admit(
+    _ claim: Record, because reason: Reason, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    guard context.retention.makePlace(in: &context.members) else { return outbox.counters.drop(.full) }
+    var record = claim
+    record.state = .alive
+    _ = context.members.insert(MemberEntry(record: record, since: context.time))
+    becameActive(record.address, context, using: &generator, into: &outbox)
+    outbox.tell(.member(record.address, from: nil, to: .alive))
+    outbox.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason))
+    outbox.tell(.rumour(Rumour(record, accuser: nil), .newcomer))
+  }
+
+  /// Replaces the record of a member.
+  mutating func change(
+    to record: Record, because reason: Reason, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    guard let index = context.members.index(of: record.address) else { return }
+    let held = context.members[index].record
+    context.members.update(at: index, to: record, since: context.time)
+    if record.state != .suspect { suspicions.remove(record.address) }
+    // Our earlier pings may have been lost in the partition from which the member is returning.
+    if record.state == .alive { probe.cancel(record.address) }
+    if record.state >= .dead {
+      sentinels.listChanged(context)
+    } else if held.state >= .dead {
+      becameActive(record.address, context, using: &generator, into: &outbox)
+    }
+    guard held.state != record.state || held.incarnation != record.incarnation else { return }
+    outbox.tell(.member(record.address, from: held.state, to: record.state))
+    guard held.state != record.state else { return }
+    outbox.report(
+      .memberChanged(
+        name: record.name, record.address, from: held.state.status, to: record.state.status, because: reason))
+  }
+
+  private mutating func becameActive(
+    _ address: Address, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    probe.added(address, using: &generator)
+    sentinels.listChanged(context)
+    if let size = context.settings.size, context.members.activeCount == size + 1 {
+      outbox.report(.sizeTooSmall(size: size))
+    }
+  }
+
+  /// Marks an active member as suspect, or as suspect in a higher incarnation.
+  mutating func suspect(
+    _ claim: Record, _ accusation: Suspicions.Accusation, because reason: Reason, _ context: inout Context,
+    using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    // After a move, our address may be that of a member which a probe or a sentinel still has in mind.
+    guard claim.address != context.ourselves, let index = context.members.index(of: claim.address) else { return }
+    suspicions.begin(of: context.members[index], incarnation: claim.incarnation, accusation, context, using: &generator)
+    outbox.counters.count(.suspicion)
+    var record = claim
+    record.state = .suspect
+    change(to: record, because: reason, &context, using: &generator, into: &outbox)
+    spread(Rumour(record, accuser: accusation.accuser), context, into: &outbox)
+  }
+
+  /// One more member accuses a suspect.
+  mutating func confirm(_ address: Address, by accuser: Address, _ context: Context, into outbox: inout Outbox) {
+    if let rumour = suspicions.confirm(address, by: accuser, context) { spread(rumour, context, into: &outbox) }
+  }
+
+  /// Has a claim passed on. While we are deaf, our own accusations are not: they would wait until we hear again, and then
+  /// reach members that know better.
+  func spread(_ rumour: Rumour, _ context: Context, into outbox: inout Outbox) {
+    if !probe.isDeaf || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour, .membership)) }
+  }
+
+  // MARK: Ourselves
+
+  /// Merges a record about ourselves. Returns our own record if the sender's is older, or if we just refuted it.
+  private mutating func mergeOfOurselves(_ claim: Record, _ context: inout Context, into outbox: inout Outbox)
+    -> Record?
+  {
+    switch refutation.merge(claim, own: context.ownRecord) {
+    case .agrees: nil
+    case .outdated: context.ownRecord
+    case .disputed: refute(&context, into: &outbox) ? context.ownRecord : nil
+    }
+  }
+
+  /// Outbids a record held against us, if there is one and its wait is over.
+  @discardableResult
+  mutating func refute(_ context: inout Context, into outbox: inout Outbox) -> Bool {
+    guard refutation.deadline <= context.time else { return false }
+    var own = context.ownRecord
+    guard let record = refutation.take(own: own, at: context.time, context.settings) else { return false }
+    own.incarnation = record.incarnation + 1
+    context.members.update(at: context.ownIndex, to: own, since: context.time)
+    outbox.counters.count(.refutation)
+    if record.state == .suspect || record.state == .dead { probe.worsenHealth(by: 1, context.settings) }
+    outbox.report(.refuted(record.state.status, incarnation: own.incarnation))
+    spread(Rumour(own, accuser: nil), context, into: &outbox)
+    return true
+  }
+}

@@ -1,0 +1,202 @@
+// SWIM's failure detector with Lifeguard: it probes members, suspects those that do not answer, and declares them dead.
+//
+// It is the only part that changes records in the member list. This file has what it finds out by itself, and
+// `FailureDetector+Claims.swift` what others claim.
+
+/// Decides who is alive.
+struct FailureDetector: Equatable, Sendable {
+  var probe: Probe
+  var suspicions: Suspicions
+  var sentinels = Sentinels()
+  var refutation: Refutation
+  private var relays = Relays()
+  private var forgetAt: Instant
+
+  /// How often we look for tombstones to forget; six seconds more or less do not matter here.
+  static let forgetInterval: Duration = .seconds(6)
+
+  init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
+    // A random phase; otherwise nodes that start together would probe together for ever.
+    probe = Probe(at: now + .microseconds(generator.below(Int(settings.period.microseconds))))
+    suspicions = Suspicions(at: now)
+    refutation = Refutation(at: now)
+    forgetAt = now + FailureDetector.forgetInterval
+  }
+
+  // MARK: Time
+
+  @inline(__always)
+  func deadline(_ settings: Settings) -> Instant {
+    min(
+      min(refutation.deadline, relays.deadline), min(sentinels.deadline, suspicions.deadline),
+      min(probe.deadline(settings), forgetAt))
+  }
+
+  /// Does what is due. Refuting comes first, because it changes how others see us.
+  mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
+    refute(&context, into: &outbox)
+    for silent in relays.advance(at: context.time, into: &outbox) { probe.prioritize(silent, context) }
+    if sentinels.deadline <= context.time { askSentinels(&context, using: &generator, into: &outbox) }
+    if suspicions.deadline <= context.time { judgeSuspects(&context, using: &generator, into: &outbox) }
+    if let failure = probe.advance(context, using: &generator, into: &outbox) {
+      accuse(after: failure, &context, using: &generator, into: &outbox)
+    }
+    guard forgetAt <= context.time else { return }
+    forgetAt = context.time + FailureDetector.forgetInterval
+    for member in context.retention.forgetExpired(in: &context.members, at: context.time) {
+      outbox.report(.memberForgotten(name: member.name, member.address))
+    }
+  }
+
+  /// Chooses the members to keep connections to, and accuses those that do not answer and whose port refuses.
+  private mutating func askSentinels(
+    _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    let decisions = sentinels.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
+    if !decisions.added.isEmpty { outbox.tell(.sentinelsChosen(decisions.added)) }
+    for address in decisions.silent { probe.prioritize(address, context) }
+    let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, hasEvidence: true)
+    for address in decisions.accused {
+      guard let record = context.record(of: address), record.state == .alive else { continue }
+      suspect(record, accusation, because: .connectionLost, &context, using: &generator, into: &outbox)
+    }
+  }
+
+  /// Pings suspects, and declares dead those whose suspicion has expired.
+  private mutating func judgeSuspects(
+    _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    let verdicts = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
+    // A suspect that misses enough of our pings to be declared dead counts as having failed our probe, only sooner.
+    // Without this, most suspicions run for twice the minimum because confirmations are missing.
+    for address in verdicts.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
+    for address in verdicts.expired {
+      guard var record = context.record(of: address), let suspicion = suspicions[address] else { continue }
+      assert(record.state == .suspect, "a suspicion ends when its member's state changes")
+      record.state = .dead
+      outbox.counters.count(.death)
+      change(to: record, because: suspicion.reasonForDeath, &context, using: &generator, into: &outbox)
+      spread(
+        Rumour(record, accuser: context.ourselves, hasEvidence: suspicion.evidence == .seen), context, into: &outbox)
+    }
+  }
+
+  /// Our own probe of a member failed.
+  private mutating func accuse(
+    after failure: Probe.Failure, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    guard let record = context.record(of: failure.target) else { return }
+    outbox.counters.count(.failedProbe)
+    guard record.state == .alive else { return confirm(record.address, by: context.ourselves, context, into: &outbox) }
+    let accusation = Suspicions.Accusation(accuser: context.ourselves, unanswered: failure.pings, isOurs: true)
+    suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)
+  }
+
+  // MARK: Pings and their answers
+
+  /// Takes a member's answer to one of our pings, or answers its own.
+  /// - Parameter owed: the records that the sender lacks.
+  mutating func receive(
+    _ incoming: Incoming, owing owed: [Record], _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    let message = incoming.message
+    if let request = incoming.answered {
+      answered(request, by: message, &context, using: &generator, into: &outbox)
+    } else if let answer = Outgoing(acknowledging: message, at: incoming.replyAddress, with: owed, context) {
+      outbox.send(answer)
+    } else if case .pingRequest(let target, let deadline) = message.body {
+      let refusal = relays.accept(
+        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, context, into: &outbox)
+      if let refusal { outbox.counters.drop(refusal) }
+    }
+  }
+
+  private mutating func answered(
+    _ request: PendingRequests.Request, by message: Message, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    let sender = message.sender.address
+    switch message.body {
+    case .ack:
+      outbox.counters.answered(after: context.time - request.asked)
+      if let index = context.members.index(of: sender) {
+        context.members.answered(at: index, after: context.time - request.asked, at: context.time)
+      }
+      suspicions.answered(sender)
+      sentinels.answered(sender)
+      probe.answered(by: sender, asked: request.asked, context.settings)
+      if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
+    case .indirectAck(let target, _):
+      probe.helperAnswered(sender)
+      suspicions.answered(target)
+      probe.answered(by: target, asked: nil, context.settings)
+    case .nack: probe.helperAnswered(sender)
+    case .misdirected where request.purpose == .probe:
+      guard let failure = probe.anotherAnswered(for: request.target, context) else { return }
+      accuse(after: failure, &context, using: &generator, into: &outbox)
+    default: break
+    }
+  }
+
+  // MARK: Evidence from connections
+
+  /// A member answered our notify, so its process is running.
+  mutating func notifyAnswered(by address: Address, _ context: inout Context) {
+    suspicions.answeredNotify(address)
+    guard let index = context.members.index(of: address) else { return }
+    context.members.observe(at: index) { [now = context.time] in $0.keepTombstone(at: now) }
+  }
+
+  /// The connection that we kept to a member has ended.
+  mutating func connectionEnded(to address: Address, _ context: Context) {
+    sentinels.lostConnection(to: address, context)
+    suspicions.heardOfEvidence(against: address, context)
+  }
+
+  /// A member's port accepted or refused the connection that we dialled.
+  mutating func portAnswered(at address: Address, isOpen: Bool, _ context: Context) {
+    sentinels.portAnswered(address, isOpen: isOpen)
+    suspicions.portAnswered(address, isOpen: isOpen, at: context.time)
+  }
+
+  // MARK: Ourselves
+
+  /// This process did not run for so long. We trust ourselves less for a while (Lifeguard's local health).
+  mutating func stalled(for stall: Duration, _ settings: Settings) {
+    probe.worsenHealth(by: 1, settings)
+    refutation.noteStall(of: stall)
+  }
+
+  /// Stops probing, and lists this node as left.
+  mutating func leave(_ context: inout Context, into outbox: inout Outbox) {
+    probe.stop()
+    sentinels.stop(into: &outbox)
+    var own = context.ownRecord
+    own.state = .left
+    context.members.update(at: context.ownIndex, to: own, since: context.time)
+    spread(Rumour(own, accuser: nil), context, into: &outbox)
+  }
+
+  /// Forgets all other members.
+  mutating func restart(_ context: inout Context) {
+    for index in (0..<context.members.count).reversed() where context.members[index].address != context.ourselves {
+      context.members.remove(at: index)
+    }
+    suspicions.removeAll()
+    relays.removeAll()
+    probe.cancel()
+  }
+
+  /// Lists this node, which knows nobody, as a new member at another address.
+  mutating func move(to identity: Identity, _ context: inout Context) {
+    assert(context.members.count == 1)
+    let incarnation = min(max(context.now.firstIncarnation, context.ownIncarnation + 1), Wire.maximumIncarnation)
+    context.members.remove(at: context.ownIndex)
+    (context.identity.address, context.identity.httpPort) = (identity.address, identity.httpPort)
+    let record = Record(context.identity, incarnation: incarnation)
+    _ = context.members.insert(MemberEntry(record: record, since: context.time))
+    refutation = Refutation(at: context.time)
+    sentinels.listChanged(context)
+  }
+}

@@ -1,0 +1,182 @@
+// The ways in which the stamp and the news of members travel, from the quickest to the surest: pushes, rumours on every
+// datagram, answers to senders that are behind, anti-entropy, and the original program's notifies.
+
+/// Tells other nodes what this one knows.
+struct Gossip: Equatable, Sendable {
+  private(set) var push: Push
+  var rumours = Rumours()
+  private(set) var antiEntropy: AntiEntropy
+  private(set) var ticker: NotifyTicker
+
+  init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
+    push = Push(at: now, settings)
+    antiEntropy = AntiEntropy(at: now, settings)
+    // A random phase; otherwise nodes that start together would notify together for ever.
+    let phase = generator.below(Int(max(settings.notifyInterval.microseconds, 1)))
+    ticker = NotifyTicker(at: now + .microseconds(phase))
+  }
+
+  // MARK: News
+
+  /// Pushes a claim at once to a few members, and puts it on every datagram for a while.
+  mutating func spread(_ rumour: Rumour, because cause: PushCause, _ context: Context) {
+    rumours.add(rumour, limit: 2 * context.settings.maximumMembers)
+    push.changed(cause, at: context.time, context.settings)
+  }
+
+  /// Pushes our stamp. A lone node has nobody to push to; a newcomer will cause a push anyway.
+  mutating func stampChanged(because cause: PushCause, _ context: Context) {
+    if context.members.count > 1 { push.changed(cause, at: context.time, context.settings) }
+  }
+
+  mutating func stampRepeated() { push.receivedDuplicate() }
+
+  /// A member became active, or is gone.
+  mutating func membersChanged(byArrival: Bool, _ context: Context) {
+    antiEntropy.listChanged(at: context.time, context.settings)
+    if byArrival { ticker.memberReturned() }
+  }
+
+  /// Takes the rumours for one datagram.
+  /// - Parameter address: the receiver, if it is accused: the datagram carries that accusation already.
+  mutating func takeRumours(room: Int, except address: Address?, _ suspicions: Suspicions, _ context: Context)
+    -> [Record]
+  {
+    var room = room
+    // How often a rumour is sent: the factor times log2(n + 1), rounded up.
+    let logarithm = Int.bitWidth - context.members.activeCount.leadingZeroBitCount
+    let records = rumours.take(transmissions: context.settings.rumourFactor * logarithm) { rumour in
+      guard var record = context.record(of: rumour.address), record.incarnation == rumour.incarnation,
+        record.state == rumour.state
+      else { return nil }
+      record.accuser = rumour.accuser
+      record.hasEvidence =
+        rumour.state == .suspect ? suspicions[rumour.address]?.hasEvidence ?? false : rumour.hasEvidence
+      return record
+    } fits: { record in
+      room -= Wire.size(of: record)
+      return room >= 0
+    }
+    return address == nil ? records : records.filter { $0.address != address }
+  }
+
+  // MARK: Datagrams
+
+  /// Compares a member's list with ours, and pulls it if need be.
+  mutating func compareLists(with incoming: Incoming, _ context: Context, into outbox: inout Outbox) {
+    guard let index = incoming.listedProcess(in: context), context.members[index].state == .alive else { return }
+    let isOnRequest = incoming.request?.purpose == .comparison
+    antiEntropy.compare(
+      incoming.message.digest, with: incoming.sender, isOnRequest: isOnRequest, context, into: &outbox)
+  }
+
+  /// Pulls from a node that has answered our `join`, and goes on with a pull whose page has come.
+  /// - Parameter learnt: whether the datagram has changed our list.
+  mutating func receive(
+    _ incoming: Incoming, learnt: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    switch (incoming.message.body, incoming.answered?.purpose) {
+    case (.ack, .join?) where context.isActive(incoming.sender):
+      antiEntropy.met(incoming.sender, context, into: &outbox)
+    case (.page(let more), .pull(let number)?):
+      // A page may begin with an accusation of us, which is not in address order.
+      let last = incoming.message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
+      antiEntropy.pageCame(
+        ofPull: number, more: more, last: last, learnt: learnt, context, using: &generator, into: &outbox)
+    default: break
+    }
+  }
+
+  /// Answers a member's pull. If the member gets no other answer now, sends it what it lacks: our stamp, or these records.
+  mutating func reply(
+    to incoming: Incoming, owing owed: [Record], stamp: Stamp, _ suspicions: Suspicions, _ context: Context,
+    into outbox: inout Outbox
+  ) {
+    let message = incoming.message
+    if let page = page(answering: message, at: incoming.replyAddress, limit: incoming.size, suspicions, context) {
+      return outbox.send(page)
+    }
+    let kind = message.body.kind
+    guard kind != .ping, kind != .join, kind != .pull else { return }
+    let records = message.sender.wantsIntroduction ? owed + [context.ownRecord] : owed
+    // A newer write may overtake direct mail, which then says nothing about what its sender holds now. If each receiver
+    // answered it, a stream of writes would cost half as many datagrams again. But a sender that is further behind must
+    // get our stamp at once.
+    let isOvertaken = message.body == .directMail && message.stamp.generation + 2 >= stamp.generation
+    guard message.stamp < stamp && !isOvertaken || !records.isEmpty, push.allowsReply(at: context.time) else { return }
+    // A sender that may be somebody else gets no more than it sent.
+    let limit = incoming.isOwnWord ? nil : incoming.size
+    outbox.send(
+      Outgoing(
+        body: .gossip, destination: incoming.replyAddress, recipient: incoming.sender, first: records, limit: limit))
+  }
+
+  /// The records of the buckets that differ, in address order; nil unless the message is a pull and our list is reliable.
+  func page(
+    answering message: Message, at destination: Address, limit: Int, _ suspicions: Suspicions, _ context: Context
+  ) -> Outgoing? {
+    guard case .pull(let after, let buckets) = message.body, !antiEntropy.isRestarting else { return nil }
+    let (recipient, limit) = (message.sender.address, min(limit, Wire.maximumPlainSize))
+    // Leave room for the longest header, and for an accusation of the requester, which goes first.
+    let accusation = suspicions.accusation(of: recipient, context).map { Wire.size(of: $0) } ?? 0
+    let page = AntiEntropy.makePage(
+      for: recipient, after: after, buckets, room: limit - AntiEntropy.pageOverhead - accusation, of: context.members,
+      prepare: suspicions.withAccuser)
+    return Outgoing(
+      body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
+      first: page.records, limit: limit, isStranger: true)
+  }
+
+  // MARK: Notifies
+
+  /// A member's HTTP port refused our notify.
+  /// - Returns: whether this is news, and so a sign that the member may be gone.
+  mutating func notifyRefused(by address: Address, _ context: Context) -> Bool { ticker.refused(by: address, context) }
+
+  /// Somebody answered our notify to a member.
+  /// - Returns: whether that was the member. Anybody may have a dead one's address by now, and ask for a token there.
+  mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context, into outbox: inout Outbox)
+    -> Bool
+  {
+    guard isTaken || context.isActive(address) else { return false }
+    ticker.delivered(to: address, context, into: &outbox)
+    return true
+  }
+
+  // MARK: Time
+
+  @inline(__always)
+  func deadline(_ settings: Settings) -> Instant { min(antiEntropy.deadline(settings), ticker.deadline, push.deadline) }
+
+  /// Does what is due.
+  /// - Parameters:
+  ///   - loss: the share of pings that got lost lately.
+  ///   - nextSentinel: the member whose connection the next notify should keep open.
+  mutating func advance(
+    _ held: Write, loss: Double, nextSentinel: (Instant) -> Address?, _ context: Context,
+    using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    antiEntropy.advance(context, using: &generator, into: &outbox)
+    if ticker.deadline <= context.time {
+      ticker.advance(
+        held.stamp, held.lineage, monitored: nextSentinel(context.time), context, using: &generator, into: &outbox)
+    }
+    let round = push.advance(held.stamp, loss: loss, context, using: &generator)
+    for receiver in round.receivers {
+      outbox.send(Outgoing(body: round.isDirectMail ? .directMail : .gossip, destination: receiver))
+    }
+  }
+
+  // MARK: Starting over, and leaving
+
+  /// Our list is out of date.
+  /// - Parameter canJoin: whether there is anybody to get a new one from.
+  mutating func restart(canJoin: Bool, _ context: Context) {
+    antiEntropy.restart(at: context.time, context.settings, canJoin: canJoin)
+  }
+
+  /// Drops the rumours, which may be about our former address.
+  mutating func moved() { rumours = Rumours() }
+
+  mutating func leave() { ticker.stop() }
+}

@@ -1,0 +1,98 @@
+// What others may ask a node. `status` copies every member, which is fine for an occasional request. The queries that a
+// checker makes after each step cost only a search.
+
+extension Node {
+  package var identity: Identity { context.identity }
+  package var settings: Settings { context.settings }
+  /// The stamp that this node holds.
+  package var stamp: Stamp { replica.register.stamp }
+  /// The answer to `/readyz`.
+  package var readinessState: ReadinessState { presence.readiness }
+
+  /// How often we look for tombstones to forget.
+  package static let forgetInterval = FailureDetector.forgetInterval
+
+  /// A copy of everything that people may ask about. It takes time in proportion to the number of members.
+  package func status(at real: Now) -> StatusSnapshot {
+    let register = replica.register
+    let views = Member.all(
+      in: context.members, ourselves: context.ourselves, stamp: register.stamp, since: register.changed,
+      at: real.monotonic - stalled)
+    let count = ConvergenceCount(of: views.compactMap(\.convergence))
+    let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
+    let clocksAhead = views.count {
+      !$0.isSelf && $0.incarnation > ceiling && ($0.status == .alive || $0.status == .suspect)
+    }
+    return StatusSnapshot(
+      stamp: register.stamp, readiness: presence.worth(context), addressProblem: presence.reachability.complaint?.why,
+      isLeaving: presence.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
+      overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
+      clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,
+      counters: outbox.counters)
+  }
+
+  /// Where members are, and where lost ones were. The first few include some of both.
+  package var lastSeen: [LastSeen] {
+    let active = context.members.active(except: context.ourselves).map { LastSeen(address: $0, lost: nil) }
+    let lost = presence.book.gone.map { entry in
+      let age = UInt64(clamping: (context.time - entry.since).microseconds)
+      return LastSeen(address: entry.address, lost: context.now.wall - min(age, context.now.wall))
+    }
+    return active.prefix(32) + lost + active.dropFirst(32)
+  }
+
+  /// How many members are listed, including dead ones and this node.
+  package var memberCount: Int { context.members.count }
+
+  /// How many members are active, and their digest. Equal digests mean equal lists, except for a chance of one in 2^64.
+  package var activeMembers: (count: Int, digest: UInt64) { (context.members.activeCount, context.members.digest) }
+
+  /// The claim held about the member at this position of the list, which is in address order.
+  package func claim(at index: Int) -> HeldClaim {
+    let record = context.members[index].record
+    return HeldClaim(address: record.address, incarnation: record.incarnation, state: record.state)
+  }
+
+  /// The claim held about this address; nil if the address is not listed in any state.
+  package func claim(about address: Address) -> HeldClaim? { context.members.index(of: address).map { claim(at: $0) } }
+
+  /// What we know of the stamp held by the member at this position of the list.
+  package func copy(at index: Int) -> ShownCopy {
+    ShownCopy(
+      address: context.members[index].address, incarnation: context.members[index].incarnation,
+      stamp: context.members[index].stamp,
+      convergence: Convergence(
+        of: context.members[index], against: replica.register.stamp, since: replica.register.changed))
+  }
+
+  /// What we know of the stamp held by the member at this address; nil if the address is not listed.
+  package func copy(of address: Address) -> ShownCopy? { context.members.index(of: address).map { copy(at: $0) } }
+
+  /// When the current probe fails if nobody answers it, by the caller's clock; nil between two probes.
+  package var probeEnd: Instant? { detector.probe.attempt.map { $0.time(of: context.settings.probeTimeout) + stalled } }
+
+  /// The cookie that marks this node's datagrams to that address.
+  package func cookie(for address: Address) -> UInt64 { admission.cookies.cookie(for: address) }
+
+  /// Whether a datagram with this cookie is the member's own word: the member gave it to us from its address.
+  package func recognizes(_ cookie: UInt64, of address: Address) -> Bool {
+    Admission.recognizes(cookie, of: address, context)
+  }
+
+  /// Takes over a member list, which must hold this node's own record. Only for a node that has met nobody yet.
+  ///
+  /// - Parameter cookies: the cookies that mark the members' datagrams to this node, in the order of the list.
+  package mutating func preload(_ list: Membership, cookies: [UInt64]) {
+    precondition(context.members.count == 1, "it has met somebody")
+    guard let index = list.index(of: context.ourselves), list[index].record == context.ownRecord
+    else {
+      preconditionFailure("the list says something else of this node than it does")
+    }
+    context.members = list
+    for (index, cookie) in cookies.enumerated() { context.members.observe(at: index) { $0.learn(cookie: cookie) } }
+    // The list is shared now and changes soon. If each node copied it without spare room at that point, the first
+    // newcomer would make all of them copy it again, and the freed copies would be too small to be reused.
+    context.members.makeRoom()
+    detector.sentinels.listChanged(context)
+  }
+}

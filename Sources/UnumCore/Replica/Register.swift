@@ -1,0 +1,107 @@
+// This node's copy of the value: the stamp, what led to it, and the account of the writes that this node accepted.
+//
+// The greater stamp wins, whatever its lineage says: the order must not depend on what a node happens to know. The
+// lineage only says what the winner replaced (see `OwnWrites`).
+
+/// This node's stamp and the account of its own writes.
+package struct Register: Equatable, Sendable {
+  /// The stamp, with what it was written on top of.
+  private(set) var held: Write
+  /// When this stamp became ours: a member that we have heard from since then and holds an older one is behind.
+  private(set) var changed: Instant
+  package private(set) var ownWrites = OwnWrites()
+  /// What led to `latest`.
+  private(set) var ancestry: Ancestry
+  /// How often this node gave up a stamp that no clock allows.
+  package private(set) var retractions: UInt64 = 0
+  /// The last generation for which two values were reported.
+  private var tiedGeneration: UInt64?
+  /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
+  private var hidden: Write?
+
+  /// - Parameter restored: what this node held when it last ran, or what every node holds before anyone has written.
+  init(_ restored: Write = .initial, at now: Instant) {
+    held = restored
+    ancestry = Ancestry(of: restored)
+    changed = now
+  }
+
+  package var stamp: Stamp { held.stamp }
+  /// What the stamp was written on top of.
+  var lineage: Lineage { held.lineage }
+  /// What the next write is made on top of.
+  package var latest: Write { hidden ?? held }
+
+  /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
+  mutating func write(_ value: Int64, ceiling: UInt64) -> Write? {
+    guard latest.generation < ceiling else { return nil }
+    let new = latest.next(value)
+    ancestry.follow(new)
+    hidden = new
+    return new
+  }
+
+  /// Accepts a write of ours, which the disk has if there is one. A greater stamp may have come meanwhile.
+  mutating func accept(_ write: Write, at now: Instant) {
+    ownWrites.accept(write.stamp)
+    if hidden?.stamp == write.stamp { hidden = nil }
+    if write.stamp > stamp { hold(write, at: now) }
+  }
+
+  /// Withdraws the writes that are not accepted yet, because the disk failed. They may appear after a restart.
+  mutating func withdraw() {
+    if hidden != nil { ancestry.follow(held) }
+    hidden = nil
+  }
+
+  /// Keeps the greater of our stamp and another's.
+  /// - Returns: whether that is the other one.
+  mutating func merge(_ other: Write, at now: Instant) -> Bool {
+    if other.stamp > latest.stamp {
+      ancestry.follow(other)
+      hidden = nil
+    }
+    guard other.stamp > stamp else {
+      // A notify of the original program may have brought the stamp before its writer's own datagram did.
+      if lineage == .unknown, other.stamp == stamp, other.lineage != .unknown {
+        held.lineage = other.lineage
+        if hidden == nil { ancestry.follow(held) }
+      }
+      return false
+    }
+    hold(other, at: now)
+    return true
+  }
+
+  /// What the changes since the last verdict did to our own writes.
+  mutating func judge() -> OwnWrites.Verdict { ownWrites.judge { ancestry.contains($0) } }
+
+  /// All members hold our stamp.
+  mutating func settle() {
+    assert(hidden == nil, "a write that waits is not on top of what members hold")
+    ownWrites.settle(stamp)
+  }
+
+  /// Holds this stamp in place of a greater one. Nobody can say what led to either.
+  mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Verdict {
+    hold(Write(other), at: now)
+    (ancestry, hidden) = (Ancestry(of: held), nil)
+    retractions += 1
+    defer { ownWrites.settle(.initial) }
+    return ownWrites.judge { _ in nil }
+  }
+
+  /// Whether this stamp shows a second value in our generation that was not reported yet.
+  mutating func isNewTie(_ other: Stamp) -> Bool {
+    guard other.generation == stamp.generation, other.value != stamp.value, other.generation != 0,
+      tiedGeneration != other.generation
+    else { return false }
+    tiedGeneration = other.generation
+    return true
+  }
+
+  private mutating func hold(_ write: Write, at now: Instant) {
+    held = write
+    changed = now
+  }
+}

@@ -1,0 +1,244 @@
+// This node's copy of the value: writes from clients, stamps from members and strangers, the disk, and clients that wait.
+//
+// A write's life, and who holds it meanwhile:
+//
+//   waits until the node knows what the cluster holds        PendingWrites
+//   gets its stamp, on top of the latest write here          Register
+//   waits for the disk, if there is one; nobody sees it yet  PendingWrites
+//   is accepted: shown, answered and pushed                  Register
+//   its client may wait until others hold it                 CopyWaits
+//   may be overwritten by a concurrent write                 OwnWrites
+//
+// Rejected: one object for each write that goes through all states. That is an allocation for each write, though the
+// newest one stands for all before it, on the disk and at members.
+
+/// The value, and everything that waits for it.
+package struct Replica: Equatable, Sendable {
+  package private(set) var register: Register
+  var copies = CopyWaits()
+  private var writes: PendingWrites
+  private var spreadTime = SpreadTime()
+  private var skew: SkewReports
+
+  init(_ restored: Write, at now: Instant, _ settings: Settings) {
+    register = Register(restored, at: now)
+    writes = PendingWrites(hasDisk: settings.hasDisk, stored: restored.stamp)
+    skew = SkewReports(at: now)
+  }
+
+  /// Why nothing can be stored any more.
+  var diskFailure: String? { writes.failure }
+
+  // MARK: Clients
+
+  /// Takes a client's write: at once if the node vouches for its stamp, and otherwise when it does.
+  mutating func set(
+    _ value: Int64, _ request: RequestID, readiness: ReadinessState, vouches: Bool, _ context: Context,
+    into outbox: inout Outbox
+  ) {
+    if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
+    if let failure = writes.failure { return outbox.emit(.answer(request, .notStored(failure))) }
+    guard writes.count < context.settings.maximumWaitingWrites else {
+      return outbox.emit(.answer(request, .overloaded))
+    }
+    if vouches { write(value, request, context, into: &outbox) } else { writes.add(value, request, at: context.time) }
+  }
+
+  /// Takes the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end soon.
+  @inline(__always)
+  mutating func releaseWrites(readiness: ReadinessState, vouches: Bool, _ context: Context, into outbox: inout Outbox) {
+    guard writes.awaitFirstStamp else { return }
+    if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
+    if vouches { for (value, request) in writes.takeEarly() { write(value, request, context, into: &outbox) } }
+  }
+
+  private mutating func refuseEarlyWrites(_ readiness: ReadinessState, into outbox: inout Outbox) {
+    for (_, request) in writes.takeEarly() { outbox.emit(.answer(request, .notReady(readiness))) }
+  }
+
+  private mutating func write(_ value: Int64, _ request: RequestID, _ context: Context, into outbox: inout Outbox) {
+    let ceiling = context.ceiling.forMembers
+    guard let write = register.write(value, ceiling: ceiling) else {
+      return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
+    }
+    guard !writes.hasDisk else {
+      writes.add(write, request)
+      return store(at: context.time, into: &outbox)
+    }
+    register.accept(write, at: context.time)
+    publishOwnWrite(at: context.time, into: &outbox)
+    outbox.emit(.answer(request, .accepted(write.stamp)))
+  }
+
+  private mutating func publishOwnWrite(at now: Instant, into outbox: inout Outbox) {
+    outbox.emit(.publish(register.stamp))
+    outbox.tell(.stampChanged(.write))
+    spreadTime.wrote(register.stamp, at: now)
+  }
+
+  /// A client wants to know when enough members hold its write.
+  mutating func waitForCopies(
+    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, _ request: RequestID, _ context: Context,
+    into outbox: inout Outbox
+  ) {
+    let limit = context.settings.maximumCopyWaits
+    if !copies.add(request, for: stamp, goal, within: time, at: context.time, limit: limit) {
+      outbox.emit(.answer(request, .overloaded))
+    }
+  }
+
+  // MARK: The disk
+
+  /// Hands the newest stamp to the disk, if there is one, it lacks that stamp, and it is not busy.
+  private mutating func store(at now: Instant, into outbox: inout Outbox) {
+    let latest = register.latest
+    if writes.beginStoring(latest.stamp, at: now) { outbox.emit(.store(latest.stamp, latest.lineage)) }
+  }
+
+  /// The disk has stored the stamp, so our writes up to that one are accepted.
+  mutating func stored(at now: Instant, into outbox: inout Outbox) {
+    let (stored, before) = (writes.finishedStoring(), register.stamp)
+    for (write, _) in stored {
+      register.accept(write, at: now)
+      report(register.judge(), into: &outbox)
+    }
+    if register.stamp != before { publishOwnWrite(at: now, into: &outbox) }
+    for (write, request) in stored { outbox.emit(.answer(request, .accepted(write.stamp))) }
+    store(at: now, into: &outbox)
+  }
+
+  /// The disk failed. Reading, gossip and everything else go on.
+  mutating func storeFailed(_ reason: String, into outbox: inout Outbox) {
+    guard writes.failure == nil else { return }
+    for request in writes.failedStoring(reason) { outbox.emit(.answer(request, .notStored(reason))) }
+    register.withdraw()
+    report(register.judge(), into: &outbox)
+    outbox.report(.storeFailed(reason))
+  }
+
+  /// Says in a datagram how we keep our stamp.
+  /// - Parameter isBrief: whether to leave out what only members that wait for copies need.
+  @inline(__always)
+  func describeDisk(in sender: inout Message.Sender, isBrief: Bool) {
+    sender.durability = writes.durability(of: register.stamp)
+    guard sender.durability == .storing, !isBrief else { return }
+    (sender.storedGeneration, sender.storedHash) = (writes.stored.generation, Lineage.hash(of: writes.stored))
+  }
+
+  // MARK: Other nodes
+
+  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for strangers, members still
+  /// post it, and that changes nothing.
+  mutating func notified(
+    of write: Write, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard write.generation <= context.ceiling.forStrangers || write.stamp <= register.stamp else {
+      outbox.counters.drop(.notify)
+      return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forStrangers)))
+    }
+    merge(write, from: notifier, because: .stamp, at: context.time, into: &outbox)
+    outbox.emit(.answer(request, .accepted(write.stamp)))
+  }
+
+  /// Merges the stamp of a datagram, and notes what its sender holds.
+  /// - Returns: false if the stamp is above the ceiling, and was ignored.
+  mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) -> Bool {
+    let (message, now, ceiling) = (incoming.message, context.time, context.ceiling)
+    let member = incoming.listedProcess(in: context)
+    let isTaken = message.stamp.generation <= ceiling.forMembers
+    if isTaken {
+      if let member { note(message.stamp, heldBy: member, &context, into: &outbox) }
+      // Only from a member: otherwise a stranger could keep us from passing the stamp on.
+      let cause: PushCause = message.body == .directMail && member != nil ? .directMail : .stamp
+      merge(
+        Write(message.stamp, message.lineage),
+        from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause, at: now,
+        into: &outbox)
+      if message.stamp == register.stamp { settle(context) }
+    } else {
+      outbox.counters.drop(.stamp)
+      if member != nil { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
+    }
+    if let member {
+      context.members.observe(at: member) {
+        $0.spoke(at: now, durability: message.sender.durability, isLossy: message.sender.isLossy)
+      }
+      copies.heard(message, at: now)
+    }
+    if message.sender.incarnation > ceiling.tolerated, incoming.member(in: context) != nil {
+      skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
+    }
+    if incoming.acknowledged == .copy { copies.answered(at: now) }
+    return isTaken
+  }
+
+  private mutating func note(_ stamp: Stamp, heldBy member: Int, _ context: inout Context, into outbox: inout Outbox) {
+    let before = context.members[member].stamp
+    if let time = spreadTime.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
+      outbox.counters.spread(in: time)
+    }
+    context.members.observe(at: member) { $0.showed(stamp) }
+    if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
+  }
+
+  private mutating func merge(
+    _ write: Write, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
+    into outbox: inout Outbox
+  ) {
+    let (held, stamp) = (register.stamp, write.stamp)
+    if register.isNewTie(stamp) { outbox.report(.concurrentWrites(kept: max(stamp, held), dropped: min(stamp, held))) }
+    guard register.merge(write, at: now) else { return }
+    report(register.judge(), into: &outbox)
+    outbox.emit(.publish(stamp))
+    outbox.report(.valueChanged(from: held, to: stamp, notifier: notifier()))
+    outbox.tell(.stampChanged(cause))
+    store(at: now, into: &outbox)
+  }
+
+  private func report(_ verdict: OwnWrites.Verdict, into outbox: inout Outbox) {
+    for write in verdict.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
+    if verdict.unknown > 0 { outbox.report(.writesUnknown(verdict.unknown, since: register.stamp)) }
+  }
+
+  /// Notes when all members hold our writes. One that waits for the disk is not among them yet.
+  private mutating func settle(_ context: Context) {
+    guard register.ownWrites.isUnsettled, writes.count == 0,
+      context.members.allHold(register.stamp, except: context.ownIndex)
+    else { return }
+    register.settle()
+  }
+
+  // MARK: Time
+
+  @inline(__always)
+  var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, copies.deadline) }
+
+  /// Gives up on writes that came too early and on a disk that hangs, and looks after the clients that wait for copies.
+  mutating func advance(
+    readiness: ReadinessState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
+    if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
+    if writes.diskDeadline <= context.time {
+      storeFailed("no answer for \(PendingWrites.diskTimeout.microseconds / 1_000_000) s", into: &outbox)
+    }
+    guard copies.deadline <= context.time else { return }
+    copies.advance(
+      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
+      using: &generator, into: &outbox)
+  }
+
+  /// Gives up a stamp that we accepted while our clock was wrong. No other node accepts that stamp, and nothing can be
+  /// written on top of it. The greatest stamp that members hold replaces it. If none is known, the value stays and its
+  /// generation starts over, so that it survives if all clocks were wrong.
+  mutating func checkCeiling(_ context: inout Context, into outbox: inout Outbox) {
+    let (ceiling, givenUp) = (context.ceiling.forMembers, register.stamp)
+    guard givenUp.generation > ceiling else { return }
+    let stamp = context.members.forgetStamps(above: ceiling) ?? Stamp(generation: 1, value: givenUp.value)
+    report(register.giveUp(for: stamp, at: context.time), into: &outbox)
+    for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
+    outbox.emit(.retract(stamp))
+    outbox.report(.stampGivenUp(givenUp, for: stamp))
+    outbox.tell(.stampChanged(.stamp))
+    store(at: context.time, into: &outbox)
+  }
+}

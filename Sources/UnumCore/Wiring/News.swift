@@ -1,0 +1,55 @@
+// What one part finds out, and others need to know.
+//
+// Parts never call each other. They put news into the outbox, and `Node.passOn` is the one table of who hears what.
+// Rejected: observers that parts register with (nobody would decide the order in which they run).
+
+/// A finding of one part.
+enum News: Equatable, Sendable {
+  /// A member's record was added (`from` is nil) or replaced.
+  case member(Address, from: Record.State?, to: Record.State)
+  /// The other members should hear this claim.
+  case rumour(Rumour, PushCause)
+  /// A member says that a node runs at an address that we do not list as active.
+  case hint(Record, by: Address)
+  /// Something about a listed member is in question, because of what another member says or by our own choice (nil).
+  case doubt(Address, by: Address?)
+  /// A helper reaches a node that does not answer us.
+  case reachedByHelper(Address, incarnation: UInt64, helper: Address)
+  /// We keep connections to these members from now on.
+  case sentinelsChosen([Address])
+  /// We hold another stamp.
+  case stampChanged(PushCause)
+  /// A member has sent us, for the first time, the stamp that we hold already.
+  case stampRepeated
+}
+
+/// What kind of change is pushed.
+enum PushCause: Sendable {
+  /// A write from one of our clients, which nobody else knows of yet.
+  case write
+  /// A newer stamp from anywhere else.
+  case stamp
+  /// A stamp that its writer sends to all members.
+  case directMail
+  case membership, newcomer
+}
+
+/// One claim about one member, to be passed on.
+struct Rumour: Equatable, Sendable {
+  var address: Address
+  var incarnation: UInt64
+  var state: Record.State
+  /// The accuser, when the state is suspect or dead.
+  var accuser: Address?
+  /// Whether the accuser found a member dead by evidence. For a suspect, its suspicion says so.
+  var hasEvidence = false
+}
+
+extension Rumour {
+  /// The claim that a record makes.
+  init(_ record: Record, accuser: Address?, hasEvidence: Bool = false) {
+    self.init(
+      address: record.address, incarnation: record.incarnation, state: record.state, accuser: accuser,
+      hasEvidence: hasEvidence)
+  }
+}

@@ -1,0 +1,287 @@
+// Clients that wait until other members hold their write: when they are answered, and what that costs.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct CopyWaitsTests {
+  private func stamp(_ generation: UInt64, _ value: Int64) -> Stamp { Stamp(generation: generation, value: value) }
+
+  private func receipts(_ effects: [Effect]) -> [Receipt] {
+    effects.answers.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
+  }
+
+  /// Writes, and waits for copies on a stage with four peers of which so many answer.
+  private func write(
+    _ goal: CopyGoal, answering: Int, for time: Duration = .seconds(2)
+  ) -> (receipts: [Receipt], stage: Stage) {
+    var stage = Stage.settled(4) { $0.size = 5 }
+    stage.answering = Array(stage.answering.prefix(answering))
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    var effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
+    effects += stage.pass(.milliseconds(100))
+    return (receipts(effects), stage)
+  }
+
+  @Test(arguments: [(CopyGoal.majority, 3), (.all, 5), (.count(2), 2), (.count(1), 1)])
+  func `a client learns when enough members hold its write`(goal: CopyGoal, needed: Int) throws {
+    let receipt = try #require(write(goal, answering: 4).receipts.first)
+    #expect(receipt.outcome == .copied && receipt.needed == needed && receipt.copies >= needed)
+    #expect(
+      receipt.stamp == stamp(1, 5) && receipt.isSuperseded == false && receipt.members == 5 && receipt.onDisk == 0)
+    #expect(receipt.waited < .milliseconds(20))
+  }
+
+  /// Two of four are no majority, or both sides of a partition would have one.
+  @Test(arguments: [(1, 1, 1), (2, 2, 2), (3, 3, 2), (4, 2, 3), (5, 2, 3), (3, 4, 3), (1, 6, 4)])
+  func `a majority is more than half of the size, or of the active members if they are more`(
+    size: Int, active: Int, needed: Int
+  ) throws {
+    var stage = active == 1 ? Stage { $0.size = size } : Stage.settled(active - 1) { $0.size = size }
+    stage.pass(.seconds(2))
+    stage.answering = []
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
+    effects += stage.pass(.milliseconds(20))
+    let receipt = try #require(receipts(effects).first)
+    #expect(receipt.members == max(size, active) && receipt.needed == needed)
+  }
+
+  @Test func `a node reports that the size is too small when it is exceeded`() {
+    var stage = Stage { $0.size = 3 }
+    #expect(
+      (1...4).map { stage.join([Peer($0)]).reports.contains(.sizeTooSmall(size: 3)) } == [false, false, true, false])
+  }
+
+  @Test func `without a size no majority is reached`() throws {
+    var stage = Stage.settled(2)
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    _ = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
+    let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 3)
+  }
+
+  /// The next round would come 8 ms later, and unanswered pings have a limit.
+  @Test func `a client that writes one value after another hardly waits, however many`() throws {
+    var stage = Stage.settled(4) { $0.size = 5 }
+    var slowest = Duration.zero
+    for number in 1...200 as ClosedRange<UInt64> {
+      _ = stage.handle(.setRequested(5, RequestID(number)))
+      var effects = stage.handle(.copiesWanted(stamp(number, 5), .all, within: .seconds(2), RequestID(number)))
+      while receipts(effects).isEmpty, effects.count < 10_000 { effects += stage.pass(.milliseconds(1)) }
+      slowest = max(slowest, try #require(receipts(effects).first).waited)
+    }
+    #expect(slowest <= .milliseconds(4))
+  }
+
+  @Test func `members that died or left count neither as copies nor towards a majority`() throws {
+    var stage = Stage.settled(4) { $0.size = 3 }
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    stage.pass(.seconds(2))
+    stage.answering.removeLast(3)
+    stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    stage.pass(.seconds(30))
+    for goal in [CopyGoal.majority, .all] {
+      let effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
+      let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
+      #expect(receipt.copies == 2 && receipt.needed == 2 && receipt.members == 3 && receipt.behind == [], "\(receipt)")
+    }
+  }
+
+  @Test func `a node that restarts at a new address does not count twice`() throws {
+    var (_, stage) = write(.majority, answering: 1, for: .milliseconds(300))
+    stage.answering = []
+    var effects = stage.join([Peer(9)])
+    effects += stage.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
+    let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
+    #expect(stage.member(Peer(1))?.convergence == .current && stage.member(Peer(9))?.convergence == .current)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2)
+  }
+
+  @Test func `a client that times out learns how many members hold its write`() throws {
+    var (receipts, stage) = write(.majority, answering: 1, for: .milliseconds(500))
+    #expect(receipts.isEmpty)
+    receipts = self.receipts(stage.pass(.milliseconds(500)))
+    let receipt = try #require(receipts.first)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.needed == 3 && receipt.behind.count == 3)
+    #expect(receipt.waited == .milliseconds(500))
+  }
+
+  @Test func `a client that waits in vain holds up no other`() throws {
+    var (_, stage) = write(.count(9), answering: 4, for: .seconds(300))
+    stage.pass(.seconds(1))
+    _ = stage.handle(.setRequested(6, RequestID(3)))
+    var effects = stage.handle(.copiesWanted(stamp(2, 6), .all, within: .seconds(2), RequestID(4)))
+    effects += stage.pass(.milliseconds(50))
+    #expect(try #require(receipts(effects).first).outcome == .copied)
+  }
+
+  @Test func `a client that is gone is forgotten`() {
+    var (receipts, stage) = write(.all, answering: 1, for: .seconds(300))
+    #expect(receipts.isEmpty)
+    receipts = self.receipts(stage.handle(.copiesUnwanted(RequestID(2))))
+    #expect(receipts.count == 1 && stage.node.replica.copies.isEmpty)
+    #expect(stage.handle(.copiesUnwanted(RequestID(2))).answers.isEmpty)
+  }
+
+  @Test func `a node that is cut off is no majority, even after it declares the others dead`() throws {
+    var stage = Stage.settled(4) { $0.size = 5 }
+    stage.answering = []
+    stage.pass(.seconds(20))
+    #expect(stage.status.members.count { $0.status == .dead } == 4)
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    let effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
+    #expect(receipts(effects).isEmpty)
+    let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 1 && receipt.needed == 3)
+  }
+
+  @Test func `a thousand clients cost as many pings as one`() {
+    func pings(_ clients: Int) -> Int {
+      var stage = Stage.settled(4) { $0.size = 5 }
+      stage.answering = []
+      _ = stage.handle(.setRequested(5, RequestID(1)))
+      var effects: [Effect] = []
+      for client in 0..<clients {
+        effects += stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(UInt64(client + 2))))
+      }
+      effects += stage.pass(.milliseconds(300))
+      return effects.sent.count { $0.message.body.kind == .ping }
+    }
+    let one = pings(1)
+    #expect(one >= 4 && one < 200 && pings(1000) == one)
+  }
+
+  @Test func `the number of waiting clients is limited`() {
+    var stage = Stage.settled(1) { $0.maximumCopyWaits = 1 }
+    stage.answering = []
+    #expect(stage.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).answers.isEmpty)
+    #expect(stage.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
+  }
+
+  /// A node with one peer, which is silent, and a client that waits for it.
+  private func waiting(_ goal: CopyGoal, within time: Duration = .seconds(60)) -> Stage {
+    var stage = Stage.settled(1)
+    stage.answering = []
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    _ = stage.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
+    return stage
+  }
+
+  @Test func `a member's copy counts once it is on its disk`() throws {
+    var stage = waiting(.all)
+    var peer = Peer(1)
+    peer.stamp = stamp(1, 5)
+    var message = peer.message(.gossip)
+    message.sender.durability = .storing
+    let early = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+    #expect(receipts(early).isEmpty)
+    message.sender.durability = .stored
+    let late = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+    #expect(try #require(receipts(late).first).onDisk == 1)
+  }
+
+  @Test func `a disk that returns at a new address does not count twice`() throws {
+    var stage = waiting(.count(3), within: .milliseconds(100))
+    var effects: [Effect] = []
+    for var peer in [Peer(1), Peer(9)] {
+      if stage.member(peer) == nil { effects += stage.join([peer], answering: false) }
+      peer.stamp = stamp(1, 5)
+      var message = peer.message(.gossip)
+      message.sender.durability = .stored
+      effects += stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+      effects += stage.pass(.milliseconds(50))
+    }
+    let receipt = try #require(receipts(effects).first)
+    #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.onDisk == 1)
+  }
+
+  /// A client may wait for five minutes.
+  @Test func `a member whose disk does not work is asked ten times a second, not a thousand times`() {
+    var stage = waiting(.all)
+    var peer = Peer(1)
+    peer.stamp = stamp(1, 5)
+    var pings = 0
+    for _ in 0..<10_000 {
+      for ping in stage.pass(.milliseconds(1)).sent(.ping, to: peer.address) {
+        pings += 1
+        var message = peer.message(.ack, nonce: ping.message.nonce)
+        message.sender.durability = .storing
+        _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+      }
+    }
+    // And the usual probes.
+    #expect((100...160).contains(pings))
+  }
+
+  @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() throws {
+    var stage = waiting(.all)
+    var peer = Peer(1)
+    for request in 2...9 as ClosedRange<UInt64> { _ = stage.handle(.setRequested(5, RequestID(request + 1))) }
+    peer.stamp = stamp(9, 5)
+    var message = peer.message(.gossip)
+    message.sender.durability = .storing
+    for (generation, isEnough) in [(1, false), (2, true)] as [(UInt64, Bool)] {
+      message.sender.storedGeneration = generation
+      message.sender.storedHash = Lineage.hash(of: stamp(generation, 5))
+      let effects = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+      #expect(receipts(effects).isEmpty != isEnough, "\(generation)")
+    }
+  }
+
+  /// It has another disk, or the same with less on it.
+  @Test func `what was on the disk of a member's former process does not count for the next`() throws {
+    var stage = waiting(.count(9), within: .seconds(2))
+    for (incarnation, generation) in [(0, 1), (1000, 0)] as [(UInt64, UInt64)] {
+      var peer = Peer(1)
+      peer.incarnation += incarnation
+      peer.stamp = generation == 0 ? .initial : stamp(1, 5)
+      var message = peer.message(.gossip, rumours: [peer.record()])
+      message.sender.durability = .stored
+      _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+    }
+    let receipt = try #require(receipts(stage.pass(.seconds(3))).first)
+    #expect(receipt.copies == 1 && receipt.onDisk == 0)
+  }
+
+  // MARK: Without a node
+
+  private var generator = Generator(seed: 1)
+
+  /// The receipts of clients that wait for a stamp, when this many of five peers hold it.
+  private mutating func receipts(_ holders: Int, _ goals: [CopyGoal], after time: Duration = .zero) -> [Receipt] {
+    var waits = CopyWaits()
+    let stamp = Stamp(generation: 3, value: 7)
+    for (index, goal) in goals.enumerated() {
+      let hasRoom = waits.add(RequestID(UInt64(index)), for: stamp, goal, within: .seconds(2), at: start, limit: 10)
+      #expect(hasRoom)
+    }
+    var context = Context.withPeers(5, at: time) { $0.size = 6 }
+    for number in 1..<(holders + 1) {
+      guard let index = context.members.index(of: Peer(number).address) else { continue }
+      context.members.observe(at: index) {
+        $0.spoke(at: start + time, durability: .inMemory)
+        $0.showed(stamp)
+      }
+    }
+    var outbox = Outbox()
+    waits.advance(Ancestry(of: Write(stamp)), of: stamp, onOwnDisk: nil, context, using: &generator, into: &outbox)
+    // One round of pings for all clients, to those that are behind.
+    #expect(outbox.sent.count == (waits.isEmpty ? 0 : 5 - holders))
+    return outbox.effects.compactMap { effect in
+      if case .answer(_, .copied(let receipt)) = effect { receipt } else { nil }
+    }
+  }
+
+  @Test mutating func `clients that wait for copies are answered as soon as enough members hold the stamp`() {
+    // The node itself holds it, too.
+    let (one, three, five) = (
+      receipts(1, [.majority, .all, .count(2)]), receipts(3, [.majority, .all]), receipts(5, [.majority, .all])
+    )
+    #expect(one.map(\.copies) == [2])
+    #expect(three.map(\.needed) == [4])
+    #expect(five.map(\.needed) == [4, 6])
+    let late = receipts(1, [.all], after: .seconds(2))
+    #expect(late.map(\.copies) == [2] && late.first?.behind == ["p2", "p3", "p4", "p5"])
+  }
+}

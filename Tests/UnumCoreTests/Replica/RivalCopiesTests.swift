@@ -1,0 +1,144 @@
+// A copy is a client's write, or one written on top of it. A greater stamp alone is none.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct RivalCopiesTests {
+  private static let ours = Write.initial.next(5)
+  private static let rival = Write.initial.next(9)
+
+  /// A node with one silent peer, and a client that waits until the peer holds its write.
+  private static func waiting(hasDisk: Bool = false) -> Stage {
+    var stage = Stage.settled(1) { $0.hasDisk = hasDisk }
+    stage.answering = []
+    stage.write(1)
+    _ = stage.handle(.copiesWanted(ours.stamp, .all, within: .milliseconds(100), RequestID(0)))
+    return stage
+  }
+
+  @Test(arguments: [Durability.inMemory, .stored])
+  func `a member that holds a greater rival is no copy, until it takes our later write`(durability: Durability) {
+    var stage = Self.waiting()
+    stage.write(1)
+    #expect(stage.hear(Self.rival, durability).outcomes == [])
+    var late = stage
+    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
+    #expect(stage.hear(Self.ours.next(5), durability).outcomes == [.copied])
+  }
+
+  @Test(arguments: [0, 1, 8]) func `a client learns at once that a rival took its write's place`(later: Int) {
+    var stage = Self.waiting()
+    let effects = stage.hear(Self.rival.followed(by: later))
+    #expect(effects.outcomes == [.overwritten] && effects.receipts.map(\.copies) == [0])
+  }
+
+  @Test func `another member's write on top of ours is a copy`() {
+    var stage = Self.waiting()
+    #expect(stage.hear(Self.ours.followed(by: 8)).outcomes == [.copied])
+  }
+
+  @Test(arguments: [Self.ours, Self.rival])
+  func `a client learns at once if no lineage can tell what became of its write`(base: Write) {
+    var stage = Self.waiting()
+    let effects = stage.hear(base.followed(by: 9))
+    #expect(effects.outcomes == [.unknown] && effects.receipts.map(\.copies) == [0])
+  }
+
+  @Test(arguments: [(Self.ours, Receipt.Outcome.copied), (Self.rival, .overwritten)], [1, 8])
+  func `after a notify without a lineage, the datagram with that stamp decides`(
+    fate: (base: Write, outcome: Receipt.Outcome), later: Int
+  ) {
+    var stage = Self.waiting()
+    let write = fate.base.followed(by: later)
+    #expect(stage.handle(.notified(write.stamp, by: "it", RequestID(1))).outcomes == [])
+    #expect(stage.pass(.milliseconds(50)).outcomes == [])
+    var late = stage
+    #expect(late.pass(.milliseconds(50)).outcomes == [.unknown])
+    #expect(stage.hear(write).outcomes == [fate.outcome])
+  }
+
+  @Test(arguments: [false, true], [3_000, 2 * Ancestry.reach + 1_000])
+  func `a node's own later writes neither overwrite a write nor hide its copies`(hasDisk: Bool, later: Int) {
+    var stage = Self.waiting(hasDisk: hasDisk)
+    var shown = Self.ours
+    for _ in 0..<later / 1_000 {
+      shown = stage.node.replica.register.latest
+      stage.write(1_000)
+      #expect(stage.pass(.milliseconds(1)).outcomes == [])
+    }
+    var late = stage
+    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
+    let effects = stage.hear(shown, hasDisk ? .stored : .inMemory)
+    #expect(effects.outcomes == [.copied] && effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
+  }
+
+  @Test func `our own disk is no copy while it holds a greater rival`() {
+    var stage = Stage.settled(1) { $0.hasDisk = true }
+    stage.write(1)
+    stage.hear(Self.rival)
+    _ = stage.handle(.stored)
+    stage.hear(Self.ours.next(5))
+    #expect(stage.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).outcomes == [])
+    #expect((stage.handle(.stored) + stage.pass(.milliseconds(100))).outcomes == [.copied])
+  }
+
+  /// What a node with a disk says while it stores the second write, when the disk has the first.
+  private static func says(stored: Write, storing: Write) throws -> Message {
+    var stage = Stage.settled(1) { $0.hasDisk = true }
+    stage.hear(stored)
+    _ = stage.handle(.stored)
+    stage.hear(storing)
+    let ack = try #require(stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack).first)
+    #expect(ack.message.sender.durability == .storing)
+    return ack.message
+  }
+
+  /// In a stream, a member is always storing, and with many clients its stamp jumps further than a lineage reaches.
+  @Test(arguments: [Self.ours, Self.rival], [1, 20])
+  func `the disk of a member that is storing counts if it holds a later write, but not a rival`(base: Write, jump: Int)
+    throws
+  {
+    var stage = Self.waiting()
+    stage.write(1 + jump)
+    var message = try Self.says(stored: base.followed(by: 1), storing: stage.node.replica.register.latest)
+    let peer = Peer(1).message(.gossip)
+    (message.body, message.rumours) = (.gossip, [])
+    (message.sender.address, message.sender.incarnation) = (peer.sender.address, peer.sender.incarnation)
+    message.sender.cookie = peer.sender.cookie
+    let effects = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
+    #expect(effects.outcomes == (base == Self.ours ? [.copied] : []))
+  }
+}
+
+extension Write {
+  /// So many more writes on top of this one, of the same value.
+  fileprivate func followed(by count: Int) -> Write { (0..<count).reduce(self) { write, _ in write.next(stamp.value) } }
+}
+
+extension [Effect] {
+  fileprivate var receipts: [Receipt] {
+    answers.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
+  }
+  fileprivate var outcomes: [Receipt.Outcome] { receipts.map(\.outcome) }
+}
+
+extension Stage {
+  /// Clients write 5 so many times, and the disk, if there is one, stores that.
+  fileprivate mutating func write(_ count: Int) {
+    for _ in 0..<count {
+      _ = handle(.setRequested(5, RequestID(1)))
+      if node.settings.hasDisk { _ = handle(.stored) }
+    }
+  }
+
+  /// The first peer shows that it holds this write.
+  @discardableResult
+  fileprivate mutating func hear(_ write: Write, _ durability: Durability = .inMemory) -> [Effect] {
+    var peer = Peer(1)
+    (peer.stamp, peer.lineage) = (write.stamp, write.lineage)
+    var message = peer.message(.gossip)
+    message.sender.durability = durability
+    return handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+  }
+}

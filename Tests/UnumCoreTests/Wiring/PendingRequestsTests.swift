@@ -1,0 +1,85 @@
+import Testing
+
+@testable import UnumCore
+
+@Suite struct PendingRequestsTests {
+  private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
+
+  @Test func `a request is answered once`() {
+    var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
+    let nonce = pending.ask(Peer(1).address, for: .probe, at: at(0))
+    #expect(pending.find(nonce)?.target == Peer(1).address)
+    #expect(pending.answered(nonce) == true)
+    #expect(pending.answered(nonce) == false)
+    pending.reopen(nonce)
+    #expect(pending.answered(nonce) == true)
+    #expect(pending.answered(nonce &+ 1) == false)
+  }
+
+  /// There are thousands a second while clients wait, and probes need the room.
+  @Test func `an answered ping for a copy takes no room`() {
+    var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
+    let probe = pending.ask(Peer(1).address, for: .probe, at: at(0))
+    for number in 0..<10_000 as Range<Int64> {
+      let nonce = pending.ask(Peer(2).address, for: .copy, at: Instant(microseconds: 250 * number))
+      // The network may bring the answer twice.
+      let counted = (0..<2).map { _ in pending.answered(nonce) }
+      #expect(counted == [true, false] && pending.find(nonce) != nil)
+    }
+    #expect(pending.find(probe) != nil)
+  }
+
+  @Test func `an answer after five seconds matches no request`() {
+    var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
+    let old = pending.ask(Peer(1).address, for: .probe, at: at(0))
+    let young = pending.ask(Peer(1).address, for: .probe, at: at(5))
+    #expect(pending.find(old) != nil)
+    _ = pending.ask(Peer(1).address, for: .probe, at: at(6))
+    #expect(pending.find(old) == nil)
+    #expect(pending.find(young) != nil)
+  }
+
+  @Test func `a flood of requests evicts the oldest, so the list stays short`() {
+    var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
+    let nonces = (0..<5_000).map { _ in
+      pending.ask(Peer(1).address, for: .probe, at: at(0))
+    }
+    #expect(nonces.count { pending.find($0) != nil } == 4_096)
+    #expect(pending.find(nonces[4_999]) != nil)
+  }
+
+  @Test func `no nonce is zero, which means that no answer is wanted, and none repeats`() {
+    var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
+    let nonces = (0..<1_000).map { _ in
+      pending.ask(Peer(1).address, for: .probe, at: at(0))
+    }
+    #expect(Set(nonces).count == 1_000)
+    #expect(!nonces.contains(0))
+  }
+
+  @Test func `an answer with a guessed nonce, or from the wrong sender, is refused`() throws {
+    var stage = Stage()
+    stage.join([Peer(1), Peer(2)], answering: false)
+    let before = stage.node.outbox.counters.dropped(.unsolicited)
+    let ping = try #require(stage.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
+    let trip = stage.member(Peer(1))?.roundTrip
+    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1)
+    stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
+    stage.receive(.page(more: false), from: Peer(1), nonce: ping.message.nonce)
+    #expect(stage.node.outbox.counters.dropped(.unsolicited) == before + 3)
+    #expect(stage.member(Peer(1))?.roundTrip == trip)
+    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
+    #expect(stage.node.outbox.counters.dropped(.unsolicited) == before + 3)
+    #expect(stage.member(Peer(1))?.roundTrip != trip)
+  }
+
+  @Test func `a foreign answer is matched to its join by hash, and a bare header by its source`() {
+    var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
+    let (contact, header) = ([1, 2, 3] as [UInt8], Header(cluster: 7))
+    pending.sent(contact, nonce: pending.ask(Peer(1).address, for: .join, at: at(0)))
+    #expect(pending.join(answeredBy: header.answer(to: contact), from: Peer(2).address) == Peer(1).address)
+    #expect(pending.join(answeredBy: header.answer(to: [1, 2]), from: Peer(1).address) == nil)
+    #expect(pending.join(answeredBy: header.bytes, from: Peer(2).address) == Peer(2).address)
+    #expect(pending.join(answeredBy: header.bytes + [0], from: Peer(2).address) == nil)
+  }
+}
