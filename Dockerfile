@@ -48,7 +48,7 @@ RUN ldd /image/usr/bin/unum | grep -o '/lib[^ ]*' | xargs -I{} cp -L --parents {
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt && \
     install -d -o 10001 -g 10001 /image/data
 
-# Copy everything, because the tests also check documents, scripts and manifests.
+# The tests of `swift test`. Some of them read files outside of Sources and Tests.
 FROM swift:6.3-bookworm AS test
 WORKDIR /src
 # hadolint ignore=DL3008
@@ -58,12 +58,9 @@ RUN apt-get update && \
 COPY . .
 # The package manager's download cache.
 ENV XDG_CACHE_HOME=/var/cache
-# The check of `.ci/run` to run; by default, all tests.
-ARG CHECK=tests
 RUN --mount=type=cache,id=unum-debug,target=/src/.build,sharing=locked \
-    --mount=type=cache,id=unum-asan,target=/src/.build-asan,sharing=locked \
     --mount=type=cache,id=unum-test-packages,target=/var/cache/org.swift.swiftpm,sharing=locked \
-    .ci/run "$CHECK"
+    .ci/run tests
 
 FROM scratch
 # The program's own version; a test compares them.

@@ -4,7 +4,7 @@
 FROM build AS counted
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-packages,target=/var/cache/swiftpm,sharing=locked \
-    UNUM_COUNTERS=1 deploy/build --product operations --cache-path /var/cache/swiftpm && \
+    deploy/build --product operations --cache-path /var/cache/swiftpm && \
     cp .build/release/operations /operations
 
 FROM scratch AS programs

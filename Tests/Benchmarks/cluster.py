@@ -105,8 +105,6 @@ class Node(Host):
     # One kept connection per node. A new one for each request would dominate the measurement.
 
     socket = None
-    # Where a gateway publishes the node's port, if it is not the same, as in ":17946".
-    published = ""
 
     # Further settings, and a header for requests.
     settings = {}
@@ -115,7 +113,7 @@ class Node(Host):
     def start(self, seeds):
         self.log = tempfile.TemporaryFile("w+")
         self.spawn([os.environ["UNUM_BIN"]],
-                   {"ADVERTISE_ADDR": address(self.index) + self.published, "CLUSTER_ADDR": seeds, "NODE_NAME": self.name,
+                   {"ADVERTISE_ADDR": address(self.index), "CLUSTER_ADDR": seeds, "NODE_NAME": self.name,
                     **self.settings},
                    log=self.log)
 

@@ -4,6 +4,7 @@ Only the core is compiled anew. Everything else comes from the debug build, beca
 no declaration that others have seen.
 """
 
+import os
 import pathlib
 import re
 import subprocess
@@ -104,7 +105,7 @@ def run(command, folder=ROOT):
 
 def debug_build(*options):
     """Brings the debug build up to date, and returns its folder."""
-    run(["swift", "build", *options])
+    run(["swift", "build", *os.environ.get("UNUM_BUILD_FLAGS", "").split(), *options])
     return (ROOT / ".build" / "debug").resolve()
 
 

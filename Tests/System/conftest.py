@@ -1,6 +1,6 @@
 """Real nodes on a private network, for what only a kernel can show: routes, firewalls, addresses that come and go.
 
-    UNUM_BIN=.build/debug/unum python3 -B -m pytest Tests/System
+    UNUM_BIN=.build/debug/unum .build-system/bin/pytest Tests/System
 
     def test_two_nodes_meet(network):
         one = network.host("10.0.0.1/24").start()
@@ -17,17 +17,27 @@ import collections
 import concurrent.futures
 import ctypes
 import http.client
+import json
 import os
 import socket
 import subprocess
+import sys
 
 import pytest
 
-from loopback import ENVIRONMENT, PROGRAM, Nodes, until
+from loopback import ENVIRONMENT, PROGRAM, ROOT, Nodes, parse_metrics, run, tool, until
+
+# `.ci/run install` puts programs such as nginx and kubectl beside this Python.
+os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 Answer = collections.namedtuple("Answer", "status text")
+
+
+def enter(namespace):
+    """Moves this thread into a network namespace, which is an open file. New threads and processes follow it."""
+    assert LIBC.setns(namespace.fileno(), 0) == 0, os.strerror(ctypes.get_errno())
 
 
 class Host:
@@ -75,20 +85,16 @@ class Host:
         self.run(f"ip link set {interface} up" + "".join(f"; ip address add {address} dev {interface}" for address in addresses))
         until(lambda: "state UP" in self.run(f"ip link show {interface}"))
 
-    def start(self, *options, wait=True, port=8080, **variables):
+    def start(self, *options, wait=True, port=8080, program=(PROGRAM,), **variables):
         """Starts a node, and waits until it answers on 127.0.0.1 at `port`. It is named after the host, unless options differ."""
-        node = Node(self, options, port, variables)
-        if wait:
-            until(lambda: node.process.poll() is not None or node.ask("/livez").status == 200)
-            assert node.process.poll() is None, node.log()
-        return node
+        return Node(self, options, port, variables).start(program, wait)
 
     def socket(self, family=socket.AF_INET, kind=socket.SOCK_STREAM):
         """A socket of this host. A thread enters the namespace to make it, and ends there."""
 
         def make():
             with open(f"/proc/{self.holder.pid}/ns/net") as namespace:
-                assert LIBC.setns(namespace.fileno(), 0) == 0, os.strerror(ctypes.get_errno())
+                enter(namespace)
             return socket.socket(family, kind)
 
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
@@ -99,12 +105,23 @@ class Node:
     """A process of the program. Its log is shown if the test fails."""
 
     def __init__(self, host, options, port, variables):
-        self.host, self.port = host, port
+        self.host, self.options, self.port, self.variables = host, options, port, variables
         self.file = host.network.directory / f"{host.name}-{len(host.network.nodes)}.log"
-        with self.file.open("w") as log:
-            self.process = host.network.spawn(
-                [*host.enter, PROGRAM, *map(str, options)], {"NODE_NAME": host.name, **variables}, stdout=log, stderr=log)
+        self.process = None
         host.network.nodes.append(self)
+
+    def start(self, program=(PROGRAM,), wait=True, **changes):
+        """Starts a new process with a new log, in place of one that may still run. `changes` are variables for this one only."""
+        if self.process:
+            self.kill()
+        command = [*self.host.enter, *program, *map(str, self.options)]
+        with self.file.open("w") as log:
+            self.process = self.host.network.spawn(
+                command, {"NODE_NAME": self.host.name, **self.variables, **changes}, stdout=log, stderr=log)
+        if wait:
+            until(lambda: self.process.poll() is not None or self.ask("/livez").status == 200)
+            assert self.process.poll() is None, self.log()
+        return self
 
     def ask(self, path, method="GET", headers=None, within=10):
         """Asks over the host's loopback. The status is 0 if there is no answer."""
@@ -121,6 +138,20 @@ class Node:
 
     def value(self):
         return self.ask("/get").text
+
+    def stamp(self, path="/get", method="GET"):
+        """The generation and the value in an answer; None if the node refuses or does not answer."""
+        status, text = self.ask(f"{path}?format=json", method)
+        return (json.loads(text)["generation"], json.loads(text)["value"]) if status == 200 else None
+
+    def write(self, value):
+        return self.stamp(f"/set/{value}", "POST")
+
+    def members(self):
+        return json.loads(self.ask("/members?format=json").text)["members"]
+
+    def metrics(self):
+        return parse_metrics(self.ask("/metrics").text)
 
     def is_ready(self):
         return self.ask("/readyz").status == 200
@@ -161,11 +192,51 @@ class Network:
         self.hosts[-1].plug(*addresses, bridge=bridge)
         return self.hosts[-1]
 
+    def join(self, *addresses):
+        """A new host on which the test itself runs from now on, so that any library reaches the other hosts."""
+        host = self.host(*addresses)
+        with open(f"/proc/{host.holder.pid}/ns/net") as namespace:
+            enter(namespace)
+        return host
+
+    def cluster(self, size, *options, disks=False):
+        """Nodes on 10.0.0.1 and up, once they are one cluster. The first three are the seeds."""
+        addresses = [f"10.0.0.{number}" for number in range(1, size + 1)]
+        hosts = [self.host(f"{address}/24") for address in addresses]
+        nodes = [
+            host.start("--join", ",".join(addresses[:3]), *options, DATA_DIR=str(self.directory / host.name) * disks)
+            for host in hosts]
+        until(lambda: is_whole(nodes))
+        return nodes
+
     def spawn(self, command, variables=None, **streams):
         """Starts a process that ends with the test, or with the thread that starts it."""
         self.processes.append(subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", *command], env=ENVIRONMENT | (variables or {}), stdin=subprocess.DEVNULL, **streams))
         return self.processes[-1]
+
+
+def is_whole(nodes):
+    """Whether each node is ready, and lists as many members as alive as there are nodes."""
+    return all(node.is_ready() and len(node.alive()) == len(nodes) for node in nodes)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Tests with containers share names, ports and the default bridge, so one worker runs them all."""
+    for item in items:
+        if "image" in item.fixturenames:
+            for marker in pytest.mark.containers, pytest.mark.slow, pytest.mark.xdist_group("containers"):
+                item.add_marker(marker)
+
+
+@pytest.fixture(scope="session")
+def image():
+    """Builds the image `unum`."""
+    base = (ROOT / "Dockerfile").read_text().partition("\nFROM ")[2].split()[0]
+    if subprocess.run([tool("docker"), "image", "inspect", base], capture_output=True).returncode != 0:
+        pytest.skip(f"there is no container engine that has {base}; .ci/engine brings one")
+    run("docker build --tag unum .", within=None)
 
 
 @pytest.fixture
@@ -174,12 +245,14 @@ def network(tmp_path):
         pytest.skip("network namespaces and firewall rules need root")
     assert os.access(PROGRAM, os.X_OK), f"there is no program at {PROGRAM}: build it, or name one with UNUM_BIN"
     made = Network(tmp_path)
-    yield made
+    with open("/proc/thread-self/ns/net") as home:
+        yield made
+        enter(home)
     for process in made.processes:
         process.kill()
         process.wait()
     for node in made.nodes:
-        print(f"--- {node.file.name}\n{node.log()}")
+        print(f"--- {node.file.name}\n{node.log()[-8000:]}")
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@
 Rejected: an HTTP library as the client. It would mend bad requests, add fields of its own, and hide when a connection ends.
 """
 
+import concurrent.futures
 import contextlib
 import dataclasses
 import json
@@ -14,12 +15,18 @@ import os
 import pathlib
 import re
 import resource
+import shutil
 import signal
 import socket
 import subprocess
+import threading
 import time
 
+import pytest
+
 ROOT = pathlib.Path(__file__).parents[2]
+# Planted bugs, and the next version of the wire format.
+CHANGES = ROOT / "Tests/System/changes"
 PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or ROOT / ".build/debug/unum")
 # Nodes must not inherit settings such as CLUSTER_ADDR.
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
@@ -38,6 +45,58 @@ def until(condition, within=PATIENCE):
         assert time.monotonic() < deadline, f"this did not happen within {within} s"
         time.sleep(0.05)
     return result
+
+
+@contextlib.contextmanager
+def meanwhile(*actions, pause=0):
+    """Repeats each action in a thread of its own for as long as the context lasts, and fails if one of them does."""
+    ends = threading.Event()
+
+    def repeat(action):
+        while not ends.wait(pause):
+            action()
+
+    with concurrent.futures.ThreadPoolExecutor(len(actions)) as pool:
+        threads = [pool.submit(repeat, action) for action in actions]
+        try:
+            yield
+        finally:
+            ends.set()
+    for thread in threads:
+        thread.result()
+
+
+def run(command, within=300, **options):
+    """What a command prints; it must succeed. It is a list of words or a line for the shell, and runs in the project's root."""
+    __tracebackhide__ = True
+    words = ["bash", "-eo", "pipefail", "-c", command] if isinstance(command, str) else command
+    done = subprocess.run(words, capture_output=True, text=True, timeout=within, **{"cwd": ROOT} | options)
+    assert done.returncode == 0, f"{command}\n{done.stdout[-12000:]}\n{done.stderr[-6000:]}"
+    return done.stdout.strip()
+
+
+def tool(name):
+    """The path of a program. Without it the test is skipped."""
+    __tracebackhide__ = True
+    return shutil.which(name) or pytest.skip(f"{name} is not installed")
+
+
+def patched(change, directory):
+    """Builds the program with a changed core, and returns its path."""
+    tool("swift")
+    run(["nice", ROOT / "Tests/Mutation/patched", change, directory / "changed"], within=None)
+    return directory / "changed"
+
+
+def write_secret(file, text):
+    """Nodes refuse tokens and keys that everybody may read."""
+    file.touch(0o600)
+    file.write_text(text)
+    return file
+
+
+def parse_metrics(text):
+    return {name: float(value) for name, value in re.findall(r"^([^#].*) (\S+)$", text, re.M)}
 
 
 def request(line, *fields, body="", host="localhost", version="1.1"):
@@ -155,9 +214,7 @@ class Node:
         command = [PROGRAM, "serve", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", name, *options]
         for option, file, text in ("--token-file", "tokens", tokens), ("--key-file", "keys", keys):
             if text:
-                (directory / file).touch(0o600)
-                (directory / file).write_text(text)
-                command += [option, directory / file]
+                command += [option, write_secret(directory / file, text)]
         command += ["--data", directory / "data"] * disk
         limit = ["prlimit", f"--nofile={files}"] * bool(files)
         with open(directory / "log", "w") as log:
@@ -192,8 +249,7 @@ class Node:
         return self.ask("GET /get", *fields).stamp
 
     def metrics(self, *fields):
-        lines = self.ask("GET /metrics", *fields).text.splitlines()
-        return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in lines if not line.startswith("#"))}
+        return parse_metrics(self.ask("GET /metrics", *fields).text)
 
     def await_watchers(self, count, *fields):
         until(lambda: self.metrics(*fields)["unum_http_watchers"] == count)

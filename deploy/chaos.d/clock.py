@@ -7,7 +7,7 @@ wrong. Rejected: an option in the program itself, which has no place in a databa
 """
 
 import glob
-import os
+import pathlib
 import re
 import time
 from datetime import datetime, timezone
@@ -29,10 +29,9 @@ def copy_library(path):
     libfaketime takes every deadline of a timer for a time of the wall clock, and moves it. Swift's `Task.sleep` gives times since
     boot, so with a clock that is an hour behind, each sleep would last an hour. No variable turns that off.
     """
-    if not os.path.exists(path):
-        with open(library(), "rb") as original, open(path, "wb") as copy:
-            copy.write(original.read().replace(b"timerfd_settime\0", b"timerfd_unused_\0"))
-    return path
+    if not path.exists():
+        path.write_bytes(pathlib.Path(library()).read_bytes().replace(b"timerfd_settime\0", b"timerfd_unused_\0"))
+    return str(path)
 
 
 def variables(**how):

@@ -2,15 +2,12 @@
 
 import ipaddress
 import json
-import os
 import socket
 import uuid
 
 import clock
-from engine import HTTP_PORT, KEYS, Engine, EngineError, command
+from engine import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
 
-# Docker's default. A node drains for DRAIN_SECONDS, and then takes at most five seconds to leave.
-STOP_SECONDS = 10
 # Networks of other runs may be in the way, so we try this many subnets.
 SUBNETS = 32
 # Seconds until the library rereads the time offset. A clock that starts wrong stays wrong.
@@ -37,16 +34,15 @@ class DockerEngine(Engine):
         command("docker", "network", "create", "--label", self.label, f"{self.label}-client")
         self.ports = _free_ports(self.count)
         for node in range(self.count):
-            variables = [word for pair in self.environment(node).items() for word in ("--env", "=".join(pair))]
             # A volume without a name lasts as long as its container, whose process may end and start again.
             volumes = ["--volume", self.data(node)] if self.keeps else []
             # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
-            volumes += ["--volume", f"{self.key_directory(node)}:/keys:ro"] if self.seals else []
+            volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.seals else []
             command(
                 "docker", "create", "--name", self.name(node), "--label", self.label, "--hostname", f"n{node + 1}",
                 "--network", f"{self.label}-client", "--publish", f"127.0.0.1:{self.ports[node]}:{HTTP_PORT}",
-                "--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", *self._clock(node), *variables,
-                *volumes, self.image)
+                "--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", *self._clock(node),
+                *_options(self.environment(node)), *volumes, self.image)
             self.connect(node)
         command("docker", "start", *(self.name(node) for node in range(self.count)))
 
@@ -58,14 +54,12 @@ class DockerEngine(Engine):
         """
         if not clock.library():
             return []
-        directory = self._clock_files(node)
-        os.makedirs(directory, exist_ok=True)
-        clock.copy_library(os.path.join(directory, "libfaketime.so"))
+        directory = self.path(node, "clock")
+        directory.mkdir(exist_ok=True)
+        clock.copy_library(directory / "libfaketime.so")
         self._set_clock(node)
         variables = clock.variables(FAKETIME_TIMESTAMP_FILE="/clock/offset", FAKETIME_CACHE_DURATION=str(FOR_EVER))
-        return [
-            "--volume", f"{directory}:/clock:ro", "--volume", f"{directory}/preload:/etc/ld.so.preload:ro",
-            *(word for pair in variables.items() for word in ("--env", "=".join(pair)))]
+        return ["--volume", f"{directory}:/clock:ro", "--volume", f"{directory}/preload:/etc/ld.so.preload:ro", *_options(variables)]
 
     def cannot(self):
         reasons = super().cannot()
@@ -84,15 +78,11 @@ class DockerEngine(Engine):
                 reasons["skew"] = f"the image's C library does not load this machine's libfaketime: {first}"
         return reasons
 
-    def _clock_files(self, node):
-        return os.path.join(self.directory, f"n{node + 1}.clock")
-
     def _set_clock(self, node):
         seconds = self.skews.get(node)
         for name, text in (("preload", "/clock/libfaketime.so" if seconds else ""), ("offset", f"{seconds or 0:+d}s")):
             # Write in place, because the container has mounted this exact file.
-            with open(os.path.join(self._clock_files(node), name), "w", encoding="utf-8") as file:
-                file.write(text + "\n")
+            (self.path(node, "clock") / name).write_text(text + "\n")
 
     def _make_network(self):
         for third in range(SUBNETS):
@@ -110,11 +100,11 @@ class DockerEngine(Engine):
     def down(self):
         for node in list(self.delays):
             self.end_delay(node)
-        for kind, removal in (("container", ["rm", "--force", "--volumes"]), ("network", ["rm"])):
-            everything = ["--all"] if kind == "container" else []
-            found = command("docker", kind, "ls", *everything, "--quiet", "--filter", f"label={self.label}").split()
-            if found:
-                command("docker", kind, *removal, *found)
+        ours = "--quiet", "--filter", f"label={self.label}"
+        if containers := command("docker", "ps", "--all", *ours).split():
+            command("docker", "rm", "--force", "--volumes", *containers)
+        if networks := command("docker", "network", "ls", *ours).split():
+            command("docker", "network", "rm", *networks)
 
     def start(self, node):
         if clock.library():
@@ -172,11 +162,15 @@ class DockerEngine(Engine):
     def data(self, node):
         return "/data"
 
-    def key_file(self, node):
-        return f"/keys/{KEYS}"
+    def key_directory(self, node):
+        return "/keys"
 
     def inside(self, node):
         return ["nsenter", "--target", str(self._state(node)["Pid"]), "--net"]
+
+
+def _options(variables):
+    return [f"--env={name}={value}" for name, value in variables.items()]
 
 
 def _free_ports(count):

@@ -24,6 +24,8 @@ QUEUE = 7
 LOSE = "-j NFQUEUE --queue-num 8"
 # How long a node that is asked to stop still serves, in whole seconds: the least that lets clients write to it meanwhile.
 DRAIN_SECONDS = 1
+# Docker's default. A node drains, and then takes at most five seconds to leave.
+STOP_SECONDS = 10
 # Every command is local. A minute is long even on the busiest machine.
 COMMAND_TIMEOUT = 60
 
@@ -32,10 +34,10 @@ class EngineError(Exception):
     """The engine did not do what it was told. The nodes are not to blame."""
 
 
-def command(*words, check=True, stdin=None, timeout=COMMAND_TIMEOUT):
+def command(*words, check=True, stdin=None):
     """Runs a command and returns what it printed."""
     try:
-        done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
+        done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=COMMAND_TIMEOUT)
     except (OSError, subprocess.TimeoutExpired) as error:
         raise EngineError(f"{' '.join(words)}: {error}") from error
     if check and done.returncode != 0:
@@ -44,7 +46,23 @@ def command(*words, check=True, stdin=None, timeout=COMMAND_TIMEOUT):
 
 
 class Engine:
-    """Runs nodes and breaks them. Nodes are numbered from 0, and their names start at n1."""
+    """Runs nodes and breaks them. Nodes are numbered from 0, and their names start at n1.
+
+    Each engine adds in its own way:
+
+        up(), down()            makes networks and hosts and starts all nodes; removes all that, at any time and more than once
+        start(node)             starts a node whose process has ended
+        kill(*nodes)            ends the processes, all at the same moment
+        stop(node)              asks the process to end, and waits for it
+        pause, resume           freezes the process, and lets it run again
+        hang_up(node)           sends SIGHUP, so that it reloads its keys; it may have ended meanwhile
+        disconnect, connect     takes the gossip network away, and gives it back
+        client_address(node)    where this script reaches the node's HTTP port
+        ended(node)             the exit status, negative for a signal; None while the process runs
+        logs(node)              all that the node's processes printed
+        data, key_directory     the directories of the value and of the keys, as the node sees them
+        inside(node)            the prefix that runs a command in the node's network namespace
+    """
 
     # The user who must be able to read a node's keys, if it is not ours.
     user = None
@@ -61,73 +79,9 @@ class Engine:
         # The clock error, in seconds, of each node that starts from now on.
         self.skews = {}
 
-    # What each engine does in its own way.
-
-    def up(self):
-        """Makes the networks and hosts, and starts all nodes."""
-        raise NotImplementedError
-
-    def down(self):
-        """Removes everything that `up` made. It may be called at any time, and more than once."""
-        raise NotImplementedError
-
-    def start(self, node):
-        """Starts a node whose process has ended."""
-        raise NotImplementedError
-
-    def kill(self, *nodes):
-        """Ends the processes at once, all at the same moment."""
-        raise NotImplementedError
-
-    def stop(self, node):
-        """Asks the process to end and waits for it."""
-        raise NotImplementedError
-
-    def pause(self, node):
-        """Freezes the process."""
-        raise NotImplementedError
-
-    def resume(self, node):
-        """Lets the process run again."""
-        raise NotImplementedError
-
-    def hang_up(self, node):
-        """Sends SIGHUP, which makes a node reload its keys. It is not an error if the process has ended meanwhile."""
-        raise NotImplementedError
-
-    def disconnect(self, node):
-        """Takes the gossip network away."""
-        raise NotImplementedError
-
-    def connect(self, node):
-        """Gives the gossip network back."""
-        raise NotImplementedError
-
-    def client_address(self, node):
-        """The address at which this script reaches the node's HTTP port."""
-        raise NotImplementedError
-
-    def ended(self, node):
-        """The exit status of a process that has ended, negative for a signal; None while it runs."""
-        raise NotImplementedError
-
-    def logs(self, node):
-        """Everything that the node's processes printed."""
-        raise NotImplementedError
-
-    def data(self, node):
-        """The directory in which the node keeps the value, as the node sees it."""
-        raise NotImplementedError
-
-    def key_file(self, node):
-        """The file of keys, as the node sees it."""
-        return os.path.join(self.key_directory(node), KEYS)
-
-    def inside(self, node):
-        """The prefix that runs a command in the node's network namespace."""
-        raise NotImplementedError
-
-    # What the engines share.
+    def path(self, node, suffix):
+        """A file or directory of this run that belongs to the node."""
+        return self.directory / f"n{node + 1}.{suffix}"
 
     def gossip_address(self, node):
         return str(self.gossip[node + 2])
@@ -136,8 +90,8 @@ class Engine:
         """The settings of a node. It gets a fixed address, because one that returns must be found where it was."""
         seeds = range(min(SEEDS, self.count))
         return {
-            **({"DATA_DIR": self.data(node)} if self.keeps else {}),
-            **({"KEY_FILE": self.key_file(node)} if self.seals else {}),
+            **({"DATA_DIR": str(self.data(node))} if self.keeps else {}),
+            **({"KEY_FILE": f"{self.key_directory(node)}/{KEYS}"} if self.seals else {}),
             "NODE_NAME": f"n{node + 1}",
             "ADVERTISE_ADDR": self.gossip_address(node),
             "CLUSTER_ADDR": ",".join(self.gossip_address(seed) for seed in seeds),
@@ -149,25 +103,21 @@ class Engine:
             "DRAIN_SECONDS": str(DRAIN_SECONDS),
         }
 
-    def key_directory(self, node):
-        """Where this script writes the node's keys."""
-        return os.path.join(self.directory, f"n{node + 1}.keys")
-
     def give_keys(self, node, keys):
         """Replaces the key file atomically, because the node may start at any moment and must not read half of it."""
-        directory = self.key_directory(node)
-        os.makedirs(directory, exist_ok=True)
-        path = os.path.join(directory, "new")
+        directory = self.path(node, "keys")
+        directory.mkdir(exist_ok=True)
+        path = directory / "new"
         # A node refuses a file that everybody may read.
-        with open(path, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-            file.writelines(f"{key}\n" for key in keys)
+        path.touch(0o600)
+        path.write_text("".join(f"{key}\n" for key in keys))
         if self.user is not None:
             try:
                 for mine in (directory, path):
                     os.chown(mine, self.user, self.user)
             except PermissionError as error:
                 raise EngineError("the containers' user must own their keys, and only root can see to that") from error
-        os.replace(path, os.path.join(directory, KEYS))
+        path.replace(directory / KEYS)
 
     # Faults of the network and the clock: the same for all engines, made with the tools of Linux.
 

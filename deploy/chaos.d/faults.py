@@ -9,7 +9,6 @@ import time
 import clock
 from truth import CHANGING, DOWN, PAUSED, TOGETHER, UP
 
-
 # The actions that ask a node to stop. Stopping takes a second or more, and the faults of other nodes do not wait for it.
 SLOW = {"stop", "restart", "skew", "sync"}
 

@@ -9,13 +9,11 @@ import os
 import signal
 import subprocess
 import sys
-import time
 
 import clock
-from engine import HTTP_PORT, Engine, EngineError, command
+from engine import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
 
 INSIDE = "UNUM_CHAOS_INSIDE"
-STOP_SECONDS = 10
 
 
 def enter(arguments):
@@ -54,18 +52,12 @@ class NetnsEngine(Engine):
 
     def _make_host(self, node):
         # The namespace lives as long as this process, whatever the node does.
-        host = subprocess.Popen(["unshare", "--net", "cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
+        host = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.hosts.append(host)
-        ours = os.stat("/proc/self/ns/net").st_ino
-        deadline = time.monotonic() + 10
-        while os.stat(f"/proc/{host.pid}/ns/net").st_ino == ours:
-            if time.monotonic() > deadline:
-                raise EngineError("a network namespace was not made within 10 s")
-            time.sleep(0.005)
+        if not host.stdout.readline():
+            raise EngineError("a network namespace cannot be made")
         for network in ("gossip", "client"):
-            command("ip", "link", "add", f"{network}{node}", "type", "veth", "peer", "name", network, "netns",
-                    str(host.pid))
-            command("ip", "link", "set", f"{network}{node}", "master", network, "up")
+            command(*f"ip link add {network}{node} up master {network} type veth peer name {network} netns {host.pid}".split())
         command(*self.inside(node), "ip", "-batch", "-", stdin=f"""
             link set lo up
             addr add {self.gossip_address(node)}/24 dev gossip
@@ -75,22 +67,14 @@ class NetnsEngine(Engine):
         """)
 
     def down(self):
-        for node in list(self.delays):
-            self.end_delay(node)
-        for process in [*self.processes, *self.hosts]:
-            if process and process.poll() is None:
-                process.kill()
-                process.wait()
-
-    def log_path(self, node):
-        return os.path.join(self.directory, f"n{node + 1}.log")
+        """The kernel removes everything when this script ends."""
 
     def start(self, node):
         environment = {**self.environment(node), "PATH": os.environ.get("PATH", "")}
         if seconds := self.skews.get(node):
-            library = clock.copy_library(os.path.join(self.directory, "libfaketime.so"))
+            library = clock.copy_library(self.directory / "libfaketime.so")
             environment |= clock.variables(LD_PRELOAD=library, FAKETIME=f"{seconds:+d}s")
-        with open(self.log_path(node), "ab") as log:
+        with self.path(node, "log").open("ab") as log:
             self.processes[node] = subprocess.Popen(
                 [*self.inside(node), self.binary], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 env=environment)
@@ -135,11 +119,13 @@ class NetnsEngine(Engine):
         return self.processes[node].poll()
 
     def logs(self, node):
-        with open(self.log_path(node), encoding="utf-8", errors="replace") as log:
-            return log.read()
+        return self.path(node, "log").read_text(errors="replace")
 
     def data(self, node):
-        return os.path.join(self.directory, f"n{node + 1}.data")
+        return self.path(node, "data")
+
+    def key_directory(self, node):
+        return self.path(node, "keys")
 
     def inside(self, node):
         return ["nsenter", "--target", str(self.hosts[node].pid), "--net"]

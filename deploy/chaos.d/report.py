@@ -12,7 +12,7 @@ import threading
 import time
 import traceback
 
-# Every kind of violation, and what it means. deploy/README.md has the same table for users.
+# Every kind of violation, and what it means.
 KINDS = {
     "invented": "a node holds, lists or confirms a value that nobody wrote",
     "lost": "a node holds less than it must",
@@ -65,7 +65,7 @@ class Report:
         def guarded():
             try:
                 work(*arguments)
-            except BaseException as error:  # pylint: disable=broad-except
+            except BaseException as error:
                 self.failure(f"the thread {name} died: {error!r} at {traceback.extract_tb(error.__traceback__)[-1]}")
 
         return threading.Thread(target=guarded, name=name, daemon=True)

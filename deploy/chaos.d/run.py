@@ -1,7 +1,6 @@
 """One run: start the nodes, follow the plan while clients write and everything is watched, heal, judge, restart all."""
 
 import operator
-import os
 import random
 import re
 import shutil
@@ -30,7 +29,7 @@ class Run:
     def __init__(self, engine, seed, seconds, bounds, directory, steps=None, pace=1.0):
         """`steps` replaces the plan of the seed, and `pace` says how much more often than usual the nodes are asked."""
         self.engine, self.seed, self.seconds, self.bounds, self.directory = engine, seed, seconds, bounds, directory
-        self.report = Report(open(os.path.join(directory, "events.log"), "w", encoding="utf-8"))
+        self.report = Report((directory / "events.log").open("w"))
         self.truth = Truth(engine.count, bounds.spread, bounds.last_write, engine.keeps)
         addresses = [engine.gossip_address(node) for node in range(engine.count)]
         self.judge = Judge(self.truth, bounds, addresses, self.report.violation)
@@ -56,7 +55,7 @@ class Run:
             self.go()
         except EngineError as error:
             self.report.failure(str(error))
-        except Exception as error:  # pylint: disable=broad-except
+        except Exception as error:
             traceback.print_exc()
             self.report.failure(f"an error in the script itself: {error!r}")
 
@@ -255,24 +254,18 @@ class Run:
     def keep_evidence(self):
         """Leaves each node's log and trace in the directory."""
         for node in range(self.engine.count):
-            with open(os.path.join(self.directory, f"n{node + 1}.log"), "a+", encoding="utf-8") as file:
-                file.seek(0)
-                if not file.read(1):
-                    file.write(self.engine.logs(node))
+            if not (path := self.engine.path(node, "log")).exists():
+                path.write_text(self.engine.logs(node))
         self._keep_traces()
 
     def _keep_traces(self):
         """What each node did lately, by its own replay."""
         for node in range(self.engine.count):
-            path = os.path.join(self.directory, f"n{node + 1}.trace")
-            if not os.path.exists(path):
-                try:
-                    text = client.trace(self.engine.client_address(node))
-                except client.Unanswered as error:
-                    self.report.say(f"no trace of n{node + 1}: {error}")
-                else:
-                    with open(path, "w", encoding="utf-8") as file:
-                        file.write(text)
+            try:
+                if not (path := self.engine.path(node, "trace")).exists():
+                    path.write_text(client.trace(self.engine.client_address(node)))
+            except client.Unanswered as error:
+                self.report.say(f"no trace of n{node + 1}: {error}")
 
     def close(self, keep):
         self.report.file.close()

@@ -36,7 +36,8 @@ def _figures(run):
         f"{len(run.watch.hops)} watchers hopped {sum(run.watch.hops)} times, never saw the value go back, and had the last "
         f"one within {run.watchers_after:.1f} s; {sum(judge.looks)} "
         f"checks of value, members, readyz and livez; longest time until noticed: a return {noticed['alive']}, an "
-        f"ended process {noticed['ended']}, another loss {noticed['gone']}, a loss on a node alone {noticed['alone']}; {judge.false_alarms} false alarms, and no node was "
+        f"ended process {noticed['ended']}, another loss {noticed['gone']}, a loss on a node alone {noticed['alone']}; "
+        f"{judge.false_alarms} false alarms, and no node was "
         f"wrong about another in more than {100 * judge.most_mistaken:.0f} % of its member lists; no process ended on its own")
 
 

@@ -2,19 +2,15 @@
 
 They live in this process, and their engine only notes who can reach whom. An honest write is on all nodes within reach
 before it is confirmed, so an honest cluster breaks no bound, however small, and a whole run takes two seconds. Rejected:
-real nodes with planted bugs. Those take minutes to build, and show a bug only now and then (`Tests/Deploy/run planted`).
+real nodes with planted bugs. Those take minutes to build, and show a bug only now and then (test_chaos.py).
 """
 
 import contextlib
 import http.server
 import json
-import os
 import select
-import sys
 import threading
 import time
-
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "..", "deploy", "chaos.d"))
 
 import keys
 from engine import UDP_PORT, Engine
@@ -356,8 +352,8 @@ class Server(http.server.ThreadingHTTPServer):
 class FakeEngine(Engine):
     """Runs honest nodes and one that may lie: the first."""
 
-    def __init__(self, kind=Node, count=3, keeps=False, seals=False):
-        super().__init__(count, None, keeps, seals)
+    def __init__(self, kind, directory, count=3, keeps=False, seals=False):
+        super().__init__(count, directory, keeps, seals)
         self.nodes = [(kind if number == 0 else Node)(self, number) for number in range(count)]
         self.sides = [0] * count
         self.servers = []

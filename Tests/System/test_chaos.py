@@ -1,0 +1,33 @@
+"""deploy/chaos breaks real clusters: sound ones, which must hold, and some with a planted bug, which must not."""
+
+import re
+
+import pytest
+
+from loopback import CHANGES, PROGRAM, ROOT, patched, run
+
+
+@pytest.fixture
+def chaos(network, tmp_path, monkeypatch):
+    """Returns the verdict of a run that succeeds."""
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    return lambda *options: run([ROOT / "deploy/chaos", *options], within=600).splitlines()[-1]
+
+
+def test_containers_with_disks_and_keys_hold(image, chaos):
+    assert chaos("--data", "--sealed").startswith("OK ")
+
+
+@pytest.mark.slow
+def test_processes_without_disks_and_keys_hold(chaos):
+    assert chaos("--engine", "netns", "--binary", PROGRAM).startswith("OK ")
+
+
+@pytest.mark.builds
+@pytest.mark.parametrize("bug", sorted(CHANGES.glob("*.swift")), ids=lambda path: path.stem)
+def test_a_planted_bug_is_found(chaos, bug, tmp_path):
+    # Any other violation, such as a program that ends at once, would not show that the check for this bug works.
+    kind = re.search(r"// Violation: (\w+)", bug.read_text())[1]
+    # This seed has every kind of fault that the bugs need early, so half the time is enough.
+    options = "--engine", "netns", "--seconds", "30", "--seed", "1"
+    assert chaos(*options, "--expect", kind, "--binary", patched(bug, tmp_path)).startswith("FOUND ")

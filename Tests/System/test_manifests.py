@@ -1,0 +1,207 @@
+"""The Kubernetes manifests and the compose file, without Kubernetes: rules that no schema can check, and pods as processes."""
+
+import base64
+import ipaddress
+import re
+import shutil
+import time
+
+import pytest
+import yaml
+
+from conftest import is_whole
+from loopback import PROGRAM, ROOT, run, tool, until
+
+DEPLOY = ROOT / "deploy"
+SEALED = (DEPLOY / "kubernetes-sealed/kustomization.yaml").read_text()
+# How long a node takes to leave once it has drained.
+LEAVING_SECONDS = 5
+
+
+class Objects(dict):
+    """What `kubectl apply -k` would send, by kind and name."""
+
+    def __init__(self, text):
+        super().__init__({(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(text)})
+        self.text, self.set = text, self["StatefulSet", "unum"]["spec"]
+        self.pod = self.set["template"]["spec"]
+        (self.container,) = self.pod["containers"]
+        self.mounts = {mount["name"]: mount for mount in self.container["volumeMounts"]}
+        # Each variable's text, or the path of the field if only Kubernetes knows the value.
+        self.variables = {one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in self.container["env"]}
+
+
+@pytest.fixture
+def build(tmp_path):
+    """Builds an overlay, beside a copy of the base."""
+    shutil.copytree(DEPLOY / "kubernetes", tmp_path / "kubernetes")
+    (overlay := tmp_path / "overlay").mkdir()
+
+    def build_overlay(text="resources: [../kubernetes]", keys="a key\n"):
+        (overlay / "kustomization.yaml").write_text(text)
+        (overlay / "keys").write_text(keys)
+        return Objects(run([tool("kubectl"), "kustomize", overlay]))
+
+    return build_overlay
+
+
+@pytest.fixture
+def base(build):
+    return build()
+
+
+@pytest.mark.parametrize("version", ["1.27", "1.32"])
+def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(build, tmp_path, version):
+    (tmp_path / "all.yaml").write_text(f"{build().text}\n---\n{build(SEALED).text}")
+    # Strict, because otherwise a misspelt field passes.
+    run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
+
+
+def test_the_base_has_every_manifest_and_the_image_of_this_version(base):
+    assert len(base) == len(list(DEPLOY.glob("kubernetes/*.yaml"))) - 1
+    assert base.container["image"] == f"unum:{run([PROGRAM, '--version'])}"
+
+
+def test_what_is_selected_by_labels_and_ports_exists(base):
+    policy, services = base["NetworkPolicy", "unum"]["spec"], [base["Service", name]["spec"] for name in ("unum", "unum-peers")]
+    selectors = [base.set["selector"], base["PodDisruptionBudget", "unum"]["spec"]["selector"], policy["podSelector"]]
+    selectors += [one["labelSelector"] for one in base.pod["topologySpreadConstraints"]]
+    for labels in [one["matchLabels"] for one in selectors] + [one["selector"] for one in services]:
+        assert labels.items() <= base.set["template"]["metadata"]["labels"].items()
+    named = {(port["name"], port["protocol"]) for port in base.container["ports"]}
+    assert {(port["targetPort"], port["protocol"]) for service in services for port in service["ports"]} <= named
+    # Not every network that enforces policies knows the names of ports.
+    numbered = {(port["containerPort"], port["protocol"]) for port in base.container["ports"]}
+    assert {(port["port"], port["protocol"]) for rule in policy["ingress"] for port in rule["ports"]} <= numbered
+    assert ("Service", base.variables["CLUSTER_ADDR"]) in base
+
+
+def test_each_node_has_a_disk_to_which_it_can_write_and_nothing_else(base):
+    (claim,), security = base.set["volumeClaimTemplates"], base.pod["securityContext"]
+    # A volume of the pod itself would end with it.
+    assert (list(base.mounts), base.pod.get("volumes")) == ([claim["metadata"]["name"]], None)
+    assert base.mounts[claim["metadata"]["name"]]["mountPath"] == base.variables["DATA_DIR"]
+    assert security["fsGroup"] == security["runAsGroup"] and base.container["securityContext"]["readOnlyRootFilesystem"]
+
+
+def test_a_new_cluster_can_meet_its_majority(base):
+    assert base.variables["CLUSTER_SIZE"] == str(base.set["replicas"])
+    assert base.set["podManagementPolicy"] == "Parallel"
+    assert base["Service", base.set["serviceName"]]["spec"]["publishNotReadyAddresses"]
+
+
+def test_updates_and_drains_of_machines_neither_hurry_nor_hang(base):
+    assert base.set["minReadySeconds"] > 0
+    # The services need a moment to forget a pod that stops.
+    assert 3 <= int(base.variables["DRAIN_SECONDS"]) < base.pod["terminationGracePeriodSeconds"] - LEAVING_SECONDS
+    assert base["PodDisruptionBudget", "unum"]["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
+
+
+def test_the_policy_lets_pods_reach_any_name_server_and_monitoring_reach_pods(base):
+    policy = base["NetworkPolicy", "unum"]["spec"]
+
+    def lets_out(address, port, protocol):
+        # No pod has the address, so a rule that names pods or namespaces does not help.
+        return any({"port": port, "protocol": protocol} in rule["ports"] and ("to" not in rule or any(
+            ipaddress.ip_address(address) in ipaddress.ip_network(peer["ipBlock"]["cidr"]) for peer in rule["to"] if "ipBlock" in peer)
+        ) for rule in policy["egress"])
+
+    # A cache in the machine's own network, and servers outside of the cluster. The other ports are OpenShift's and Gardener's.
+    for address in ("169.254.20.10", "10.96.0.10", "fd00::a"):
+        assert all(lets_out(address, port, protocol) for port in (53, 5353, 8053) for protocol in ("UDP", "TCP"))
+    assert not lets_out("10.96.0.10", 80, "TCP")
+    peers = [peer for rule in policy["ingress"] if rule["ports"][0]["port"] == 8080 for peer in rule["from"]]
+    assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in [peer.get("namespaceSelector") for peer in peers]
+
+
+def test_sealed_pods_may_read_their_keys_and_restart_for_new_ones(build):
+    one, other = (build(SEALED, keys).pod["volumes"][0]["secret"] for keys in ("one\n", "one\nother\n"))
+    assert one["secretName"] != other["secretName"]
+    # The file belongs to root and the pod's group. The node refuses it if everybody may read it.
+    assert one["defaultMode"] == 0o440
+
+
+def test_the_overlay_of_the_document_works(build, base):
+    example = re.search(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.S)[1]
+    overlay, built = yaml.safe_load(example), build(example)
+    assert {one["metadata"]["namespace"] for one in built.values()} == {overlay["namespace"]}
+    assert built.container["image"] == base.container["image"].replace("unum", overlay["images"][0]["newName"])
+    assert built.set["replicas"] == overlay["replicas"][0]["count"]
+    # The patch adds a variable, keeps the size true, and takes none away.
+    assert built.variables == base.variables | {"LOG_FORMAT": "json", "CLUSTER_SIZE": str(built.set["replicas"])}
+
+
+def start_pod(host, address, objects):
+    """Does what the kubelet does: mounts the disk and the secrets, fills in the variables, and starts the program."""
+    root = host.network.directory / host.name
+    for volume in objects.pod.get("volumes", []):
+        (place := root / objects.mounts[volume["name"]]["mountPath"][1:] / "..data").mkdir(parents=True)
+        for name, content in objects["Secret", volume["secret"]["secretName"]]["data"].items():
+            (place / name).write_bytes(base64.b64decode(content))
+            (place / name).chmod(volume["secret"]["defaultMode"])
+            (place.parent / name).symlink_to(f"..data/{name}")
+    (root / objects.mounts["data"]["mountPath"][1:]).mkdir(parents=True)
+    fields = {"metadata.name": host.name, "metadata.namespace": "a-namespace", "status.podIP": address}
+    own = {name: f"{root}{value}" if value[0] == "/" else fields.get(value, value) for name, value in objects.variables.items()}
+    # A value may name the variables before it.
+    own = {name: re.sub(r"\$\((\w+)\)", lambda match: own[match[1]], value) for name, value in own.items()}
+    # As in an overlay with two replicas: two of five would never be ready.
+    return host.start(**own | {"CLUSTER_SIZE": "2"})
+
+
+@pytest.mark.parametrize("prefix, sealed", [("10.0.0.{}/24", False), ("fd77::{}/64", True)], ids=["IPv4", "IPv6 and sealed"])
+def test_two_pods_meet_keep_their_value_and_drain(network, build, prefix, sealed):
+    objects = build(SEALED, run([PROGRAM, "keygen"])) if sealed else build()
+    hosts = {prefix.format(number).partition("/")[0]: network.host(prefix.format(number)) for number in (1, 2)}
+    for host in hosts.values():
+        host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
+    one, other = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
+    until(lambda: is_whole(pods))
+    assert one.ask("/set/5?wait=2", "POST").status == 200
+    assert [("key" in member) for member in one.members()] == [sealed] * 2
+    assert "cluster a-namespace," in one.log()
+    run([*one.host.enter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})
+
+    other.kill()
+    for pod in pods:
+        pod.start()
+    until(lambda: is_whole(pods))
+    assert one.value() == other.value() == "5"
+
+    # While the services forget a pod, it says that it is not ready, and still answers.
+    begun = time.monotonic()
+    other.process.terminate()
+    until(lambda: (other.ask("/readyz").status, other.value()) == (503, "5"))
+    until(lambda: other.ask("/get").status != 200)
+    assert time.monotonic() - begun >= int(objects.variables["DRAIN_SECONDS"]) - 0.5
+    assert other.process.wait(LEAVING_SECONDS + 1) == 0
+
+
+@pytest.fixture
+def services():
+    return yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"]
+
+
+def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_its_own_or_none(services):
+    nodes = {name: service for name, service in services.items() if service["image"] == "unum"}
+    size = sum(node.get("scale", 1) for node in nodes.values())
+    for node in nodes.values():
+        assert node["environment"]["CLUSTER_SIZE"] == f"${{CLUSTER_SIZE:-{size}}}" and "depends_on" not in node
+        # All containers of a service share its volumes, so one that may have several has none.
+        directory = node["environment"]["DATA_DIR"]
+        assert bool(directory) == ("scale" not in node)
+        assert [volume.split(":")[1] for volume in node.get("volumes", [])] == [directory] * bool(directory)
+    volumes = [volume for node in nodes.values() for volume in node.get("volumes", [])]
+    assert len(set(volumes)) == len(volumes)
+    assert yaml.safe_load((DEPLOY / "compose.sealed.yaml").read_text())["services"].keys() == nodes.keys()
+
+
+def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_limits(services):
+    for service in services.values():
+        assert all(port.startswith("127.0.0.1:") for port in service.get("ports", []))
+        assert all(service.get(limit) for limit in ("pids_limit", "mem_limit", "logging", "read_only", "cap_drop"))
+
+
+@pytest.mark.parametrize("path", ["deploy/keys", "deploy/kubernetes-sealed/keys"])
+def test_keys_are_neither_committed_nor_sent_to_the_builder_of_images(path):
+    assert path in (ROOT / ".dockerignore").read_text().split() and f"/{path}" in (ROOT / ".gitignore").read_text().split()

@@ -1,0 +1,173 @@
+"""The alerts and the dashboard of deploy/monitoring: with promtool, and with a real Prometheus that watches real faults."""
+
+import contextlib
+import itertools
+import json
+import re
+import resource
+import socket
+
+import httpx
+import pytest
+import yaml
+
+import clock
+from loopback import ROOT, meanwhile, run, tool, until
+
+MONITORING = ROOT / "deploy/monitoring"
+ALERTS = {rule["alert"]: rule["expr"] for group in yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
+          for rule in group["rules"]}
+GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
+
+
+def test_each_alert_fires_and_clears_in_its_own_tests():
+    run([tool("promtool"), "check", "config", "prometheus.yaml"], cwd=MONITORING)
+    run(["promtool", "test", "rules", "alerts_test.yaml"], cwd=MONITORING)
+
+
+def test_a_nodes_metrics_follow_the_rules_of_prometheus_and_have_all_that_the_alerts_use(start):
+    metrics = start(disk=True).writable().ask("GET /metrics").text
+    run([tool("promtool"), "check", "metrics"], input=metrics)
+    assert set(re.findall(r"unum_\w+", " ".join(ALERTS.values()))) <= set(re.findall(r"unum_\w+", metrics))
+
+
+def test_the_documents_query_counts_lost_writes(tmp_path):
+    pages = [ROOT / "README.md", ROOT / "deploy/README.md", *ROOT.glob("Sources/**/*.md")]
+    blocks = [block for page in pages for block in re.findall(r"```promql\n(.*?)```", page.read_text(), re.S)]
+    # Two nodes accept ten writes a minute each, while the generation rises by eighteen.
+    series = [{"series": f'{name}{{instance="{node}"}}', "values": f"0+{step}x60"}
+              for name, step in (("unum_sets_total", 10), ("unum_generation", 18)) for node in "ab"]
+    tests = [{"expr": block, "eval_time": "1h", "exp_samples": [{"labels": "{}", "value": 120}]}
+             for block in blocks if "unum_sets_total" in block]
+    assert tests
+    (tmp_path / "test.yaml").write_text(yaml.dump({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": tests}]}))
+    run([tool("promtool"), "test", "rules", tmp_path / "test.yaml"])
+
+
+def faster(text):
+    """Divides each time by twenty. That leaves all in proportion, and a scrape still has a quarter of a second."""
+    seconds = {"s": 1, "m": 60, "h": 3600}
+    return re.sub(r"(for: |interval: |\[)(\d+)([smh])\b", lambda it: f"{it[1]}{int(it[2]) * seconds[it[3]] * 50}ms", text)
+
+
+class Prometheus:
+    """It has the project's own files. Only the targets differ, and the times."""
+
+    def __init__(self, network, count):
+        targets = json.dumps([f"10.0.0.{number}:8080" for number in range(1, count + 1)])
+        for name in "prometheus.yaml", "alerts.yaml":
+            text = re.sub(r"targets: \[.*\]", f"targets: {targets}", (MONITORING / name).read_text())
+            (network.directory / name).write_text(faster(text))
+        network.spawn([tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series", "--log.level=error"],
+                      cwd=network.directory)
+        self.client = httpx.Client(base_url="http://127.0.0.1:9090/api/v1", timeout=20, trust_env=False)
+        # Suspicions are as many as ever, and come in a twentieth of the time, so any fault may raise the alert for them.
+        self.expected = {"UnumSuspicions"}
+        until(lambda: self.serves() and len(self.query("unum_ready == 1")) == count, within=60)
+
+    def serves(self):
+        with contextlib.suppress(httpx.ConnectError):
+            return self.client.get("alerts").is_success
+
+    def query(self, expression):
+        """The labels of each series that a graph would show."""
+        # Grafana fills in `$__rate_interval` and the like.
+        answer = self.client.get("query", params={"query": re.sub(r"\$\{?__\w+\}?", "1m", expression)}).raise_for_status()
+        return [series["metric"] for series in answer.json()["data"]["result"] if series["value"][1] != "NaN"]
+
+    def shows(self, graph):
+        series, legend = self.query(graph["expr"]), set(re.findall(r"\{\{(\w+)\}\}", graph["legendFormat"]))
+        return series and all(legend <= labels.keys() for labels in series)
+
+    def firing(self):
+        """The alerts that fire now. A fault so far must explain each, and its text must be for people."""
+        alerts = [alert for alert in self.client.get("alerts").json()["data"]["alerts"] if alert["state"] == "firing"]
+        for alert in alerts:
+            assert alert["labels"]["alertname"] in self.expected
+            assert not re.search(r"<no value>|<error|\d\.\d{4}", alert["annotations"]["summary"])
+        return {alert["labels"]["alertname"] for alert in alerts}
+
+    def expect(self, *names):
+        """Waits until each of these has fired. The slowest waits for 15 s, and then looks 15 s back."""
+        self.expected.update(names)
+        missing = set(names)
+        try:
+            until(lambda: missing.difference_update(self.firing()) or not missing, within=90)
+        finally:
+            print(f"of {names}, these did not fire: {missing}")
+
+
+@contextlib.contextmanager
+def sick_disk(node, how):
+    """Lets the node's syncs fail or take long."""
+    tracer = node.host.network.spawn([tool("strace"), *f"-f -qq -o /dev/null -e trace=fdatasync -e inject=fdatasync:{how}".split(),
+                                      "-p", str(node.process.pid)])
+    yield
+    # It lets go of the node when it is asked to end, not when it is killed.
+    tracer.terminate()
+    tracer.wait()
+
+
+def break_one_after_the_other(prometheus, nodes, directory):
+    nodes[4].kill()
+    for number, node in enumerate(nodes[:4]):
+        node.host.drop("ip saddr 10.0.0.3-10.0.0.4" if number < 2 else "ip saddr 10.0.0.1-10.0.0.2")
+    prometheus.expect("UnumDown", "UnumMembersDiffer")
+    # Each half takes a write, and then they meet again.
+    assert nodes[0].write(1) and nodes[2].write(2)
+    for node in nodes:
+        node.host.drop()
+    prometheus.expect("UnumWritesLost")
+    nodes[4].start(ADVERTISE_ADDR="10.0.0.99")
+    prometheus.expect("UnumAddressRefused", "UnumNotReady")
+    # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.
+    nodes[4].start(**clock.variables(LD_PRELOAD=clock.copy_library(directory / "faketime.so"), FAKETIME=f"+{2 * 86_400 + 15}s"))
+    prometheus.expect("UnumClocksDiffer")
+
+
+@contextlib.contextmanager
+def broken_all_at_once(nodes):
+    """The alerts that wait longest wait together."""
+    seconds = itertools.cycle(range(8))
+
+    def be_unheard_at_times():
+        # For six of eight seconds. After four or more the node declares the others dead. Until then it sees that they are behind.
+        if (second := next(seconds)) in (0, 6):
+            for node in nodes[:4]:
+                node.host.drop(*["ip saddr 10.0.0.5"] * (second == 0))
+        if second == 0:
+            nodes[4].write(3)
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with contextlib.ExitStack() as faults:
+        stranger = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        faults.enter_context(meanwhile(lambda: stranger.sendto(b"hello", ("10.0.0.1", 7946)), pause=0.1))
+        # Nineteen of every twenty that a node may have.
+        for _ in range(1024 * 19 // 20):
+            faults.enter_context(socket.create_connection(("10.0.0.2", 8080)))
+        faults.enter_context(sick_disk(nodes[2], "delay_enter=100000"))
+        faults.enter_context(sick_disk(nodes[3], "error=EIO"))
+        faults.enter_context(meanwhile(lambda: nodes[3].write(4), be_unheard_at_times, pause=1))
+        yield
+    for node in nodes:
+        node.host.drop()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")
+def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has_data(network, tmp_path):
+    nodes = network.cluster(5, "--size", 5, disks=True)
+    network.join("10.0.0.100/24")
+    prometheus = Prometheus(network, len(nodes))
+    break_one_after_the_other(prometheus, nodes, tmp_path)
+    with broken_all_at_once(nodes):
+        prometheus.expect("UnumDatagramsRefused", "UnumConnectionsNearLimit", "UnumDiskSlow", "UnumDiskFailed", "UnumNotReady",
+                          "UnumSuspicions", "UnumCopiesBehind")
+        for graph in GRAPHS:
+            print(graph["expr"])
+            until(lambda: prometheus.shows(graph), within=60)
+    # A disk that failed is used again only after a restart.
+    nodes[3].start()
+    until(lambda: not prometheus.firing(), within=90)
+    # Only a bug in the program can raise this one.
+    assert ALERTS.keys() - prometheus.expected == {"UnumReplayDiffers"}

@@ -1,0 +1,180 @@
+"""The page in a real browser, and the HTTP interface as a program uses it that knows nothing but `/openapi.json`.
+
+The first test leaves `page.png` in its temporary directory: that is the picture of the README.
+"""
+
+import contextlib
+import functools
+import http.server
+import re
+import subprocess
+import sys
+
+import pytest
+from selenium import webdriver
+from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
+
+from loopback import ENVIRONMENT, PROGRAM, meanwhile, run, tool, until
+
+
+@pytest.fixture
+def local():
+    """The pages and the gossip addresses of `unum local`: five nodes in one process."""
+    command = ["setpriv", "--pdeathsig", "KILL", PROGRAM, "local", "--http-port", "0"]
+    with subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True) as process:
+        found = filter(None, (re.search(r"node\d+ +(http://\S+) +gossip on (\S+)", line) for line in process.stdout))
+        yield list(zip(*(next(found).groups() for _ in range(5))))
+        process.kill()
+
+
+class Browser(webdriver.Chrome):
+    def __init__(self):
+        options = webdriver.ChromeOptions()
+        for option in "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=1100,1250":
+            options.add_argument(option)
+        options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+        super().__init__(options=options, service=webdriver.ChromeService(tool("chromedriver")))
+
+    def __getitem__(self, name):
+        return self.find_element(By.ID, name)
+
+    def all(self, selector):
+        return self.find_elements(By.CSS_SELECTOR, selector)
+
+
+@pytest.fixture
+def browse():
+    """Opens an address in a new browser, after these commands of Chrome's protocol for emulation."""
+    with contextlib.ExitStack() as browsers:
+
+        def open_page(address, **emulation):
+            browser = browsers.enter_context(Browser())
+            for command, arguments in emulation.items():
+                browser.execute_cdp_cmd(f"Emulation.{command}", arguments)
+            browser.get(address)
+            return browser
+
+        yield open_page
+
+
+def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, browse, tmp_path):
+    pages, addresses = local
+    victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
+    first, last = browse(pages[0]), browse(pages[4])
+    until(lambda: "6 of 6 active members" in last["copies"].text)
+    # By keyboard alone: the first stop is the field.
+    first.switch_to.active_element.send_keys(Keys.TAB)
+    first.switch_to.active_element.send_keys("-12", Keys.ENTER)
+    until(lambda: first["number"].text == last["number"].text == "-12")
+    until(lambda: re.search(r"on 6 of 6 after .*predicts", first["receipt"].text))
+    colours = "return [...document.querySelectorAll('#ring path')].map(shape => shape.getAttribute('fill'))"
+    until(lambda: len(set(last.execute_script(colours))) == 1)
+    last.save_screenshot(tmp_path / "page.png")
+
+    victim.kill()
+    until(lambda: last.all("td.dead") and "its port refuses connections" in last["tape"].text)
+    until(lambda: "5 of 5 active members" in last["copies"].text)
+    until(lambda: "–" not in last["datagrams"].text + last["unanswered"].text)
+    first["new"].send_keys("99999999999999999999", Keys.ENTER)
+    until(lambda: "is not" in first["receipt"].text)
+    # The browser itself notes that a request was answered with 400.
+    console = first.get_log("browser") + last.get_log("browser")
+    assert [entry for entry in console if "status of 400" not in entry["message"]] == []
+
+
+def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
+    phone = browse(
+        local[0][0], setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},
+        setEmulatedMedia={"features": [{"name": "prefers-color-scheme", "value": "dark"}]})
+    until(lambda: "5 of 5 active members" in phone["copies"].text)
+    assert phone.execute_script("return document.documentElement.scrollWidth") <= 390
+    assert phone.execute_script("return getComputedStyle(document.body).backgroundColor") == "rgb(20, 25, 30)"
+
+
+def test_without_javascript_the_page_has_the_value_and_the_members(start, browse):
+    page = browse(start(name="lonely").writable().url, setScriptExecutionDisabled={"value": True})
+    assert page["number"].text == "42" and "lonely" in page["rows"].text
+
+
+def test_the_page_says_when_its_node_is_gone_and_is_live_again_when_it_returns(network, browse):
+    node = network.join("10.0.0.1/24").start()
+    page = browse("http://127.0.0.1:8080")
+    for _ in range(2):
+        until(lambda: page["link"].text == "Live" and page["number"].text == "42" and not page.all("body.stale"))
+        node.stop()
+        until(lambda: "this page is out of date" in page["link"].text and page.all("body.stale"))
+        node.start()
+
+
+def test_the_page_asks_for_the_token_that_it_needs(start, browse):
+    read, write = "0123456789abcdefghijkl", "zyxwvutsrqponmlkjihgfe"
+    page = browse(start(tokens=f"read {read}\nwrite {write}\n").writable(f"Authorization: Bearer {write}").url)
+    until(page["token"].is_displayed)
+    assert (page["number"].text, page["rows"].text) == ("?", "")
+    page["token"].send_keys(read, Keys.ENTER)
+    until(lambda: page["number"].text == "42" and page["link"].text == "Live")
+    page["new"].send_keys("7", Keys.ENTER)
+    until(lambda: "needs a token with the scope write" in page["receipt"].text)
+    page["token"].send_keys(write, Keys.ENTER)
+    page["new"].clear()
+    page["new"].send_keys("8", Keys.ENTER)
+    until(lambda: page["number"].text == "8" and not page["token"].is_displayed())
+
+
+STRANGER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
+<form id=f method=post action="NODE/set/668" target=frame></form><iframe name=frame></iframe>
+<script>
+  const tries = [];
+  for (const path of ["/set/669", "/notify/670/99", "/get?seen=99.671", "/trace"])
+    for (const method of ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
+      for (const mode of ["cors", "no-cors"])
+        tries.push(fetch("NODE" + path, { method, mode }).then(a => a.type === "opaque" ? "" : "read", () => ""));
+  tries.push(fetch("NODE/get").then(a => a.text(), () => ""));
+  document.getElementById("f").submit();
+  Promise.all(tries).then(all => document.title = "tried " + all.join(""));
+</script>"""
+
+
+def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path):
+    node = start().writable()
+    (tmp_path / "index.html").write_text(STRANGER.replace("NODE", node.url))
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
+        site.timeout = 0.1
+        with meanwhile(site.handle_request):
+            page = browse(f"http://localhost:{site.server_port}/")
+            until(lambda: page.title.startswith("tried"))
+    assert (page.title, node.stamp()) == ("tried", "1.42")
+
+
+# What a description cannot say: two parameters only make sense with another one, `cluster` has one right value, and stamps and
+# times have upper limits. And 503 and 504 say that a node does what it should: there are too many clients, or too few copies.
+SCHEMATHESIS = """
+[parameters]
+"query.cluster" = "local"
+"query.seen" = "0.42"
+"query.timeout" = "2s"
+"query.last" = "1s"
+[checks]
+not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
+[[operations]]
+include-path-regex = "^/set"
+parameters = { "query.wait" = "majority" }
+[[operations]]
+include-path = "/get"
+parameters = { "query.after" = "0.42", "query.wait" = "10ms" }
+"""
+
+
+@pytest.mark.parametrize("choice", [
+    # A stream has no end; test_waiting.py reads it.
+    "--exclude-path /watch --exclude-path /notify/{value}/{generation}",
+    # How high a generation may be depends on the clock, which no description can say.
+    "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
+], ids=["most", "notify"])
+def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
+    url = start("--cluster", "local", "--size", "1").writable().url
+    (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS)
+    run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,
+         *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split()], cwd=tmp_path)
