@@ -164,6 +164,10 @@ parameters = { "query.wait" = "majority" }
 [[operations]]
 include-path = "/get"
 parameters = { "query.after" = "0.42", "query.wait" = "10ms" }
+# Other programs send notifies too, so a node overlooks parameters that it does not need there.
+[[operations]]
+include-path-regex = "^/notify"
+parameters = { "query.format" = "json" }
 """
 
 
