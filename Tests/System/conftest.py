@@ -223,11 +223,23 @@ def is_whole(nodes):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Tests with containers share names, ports and the default bridge, so one worker runs them all."""
-    for item in items:
-        if "image" in item.fixturenames:
-            for marker in pytest.mark.containers, pytest.mark.slow, pytest.mark.xdist_group("containers"):
+    """Marks tests by their fixtures. One worker runs all that share the engine's ports, and one all that share the debug build."""
+    for fixture, markers in ("image", ["containers", "slow"]), ("patched", ["builds"]):
+        for item in (item for item in items if fixture in item.fixturenames):
+            for marker in *markers, pytest.mark.xdist_group(fixture):
                 item.add_marker(marker)
+
+
+@pytest.fixture
+def patched(tmp_path):
+    """Builds the program with a changed core, and returns its path."""
+    tool("swift")
+
+    def build(change):
+        run(["nice", ROOT / "Tests/Mutation/patched", change, tmp_path / "changed"], within=None)
+        return tmp_path / "changed"
+
+    return build
 
 
 @pytest.fixture(scope="session")

@@ -81,13 +81,6 @@ def tool(name):
     return shutil.which(name) or pytest.skip(f"{name} is not installed")
 
 
-def patched(change, directory):
-    """Builds the program with a changed core, and returns its path."""
-    tool("swift")
-    run(["nice", ROOT / "Tests/Mutation/patched", change, directory / "changed"], within=None)
-    return directory / "changed"
-
-
 def write_secret(file, text):
     """Nodes refuse tokens and keys that everybody may read."""
     file.touch(0o600)

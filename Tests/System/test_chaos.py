@@ -1,15 +1,18 @@
 """deploy/chaos breaks real clusters: sound ones, which must hold, and some with a planted bug, which must not."""
 
+import os
 import re
 
 import pytest
 
-from loopback import CHANGES, PROGRAM, ROOT, patched, run
+from loopback import CHANGES, PROGRAM, ROOT, run
 
 
 @pytest.fixture
-def chaos(network, tmp_path, monkeypatch):
+def chaos(tmp_path, monkeypatch):
     """Returns the verdict of a run that succeeds."""
+    if os.geteuid() != 0:
+        pytest.skip("most faults need root")
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     return lambda *options: run([ROOT / "deploy/chaos", *options], within=600).splitlines()[-1]
 
@@ -23,11 +26,10 @@ def test_processes_without_disks_and_keys_hold(chaos):
     assert chaos("--engine", "netns", "--binary", PROGRAM).startswith("OK ")
 
 
-@pytest.mark.builds
 @pytest.mark.parametrize("bug", sorted(CHANGES.glob("*.swift")), ids=lambda path: path.stem)
-def test_a_planted_bug_is_found(chaos, bug, tmp_path):
+def test_a_planted_bug_is_found(chaos, patched, bug):
     # Any other violation, such as a program that ends at once, would not show that the check for this bug works.
     kind = re.search(r"// Violation: (\w+)", bug.read_text())[1]
     # This seed has every kind of fault that the bugs need early, so half the time is enough.
     options = "--engine", "netns", "--seconds", "30", "--seed", "1"
-    assert chaos(*options, "--expect", kind, "--binary", patched(bug, tmp_path)).startswith("FOUND ")
+    assert chaos(*options, "--expect", kind, "--binary", patched(bug)).startswith("FOUND ")

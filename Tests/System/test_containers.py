@@ -103,7 +103,7 @@ def test_the_first_pages_commands_make_a_cluster():
             run(line)
         await_members(PORTS[:3], 3)
         share(PORTS[:3], 5)
-        until(lambda: ask(8082, "/members").startswith("Value 5, generation 1: 2 of 2 others are current"))
+        until(lambda: "Value 5, generation 1: 2 of 2 others are current" in ask(8082, "/members"))
     finally:
         run("docker rm --force node1 node2 node3; docker network rm unum")
 

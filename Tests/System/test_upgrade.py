@@ -3,10 +3,8 @@
 import random
 import socket
 
-import pytest
-
 from conftest import is_whole
-from loopback import CHANGES, PROGRAM, meanwhile, patched, until
+from loopback import CHANGES, PROGRAM, meanwhile, until
 
 # Where a datagram says the highest version that its sender understands.
 HIGHEST_VERSION = 10
@@ -24,9 +22,8 @@ def highest_version(network, program):
     return version
 
 
-@pytest.mark.builds
-def test_a_cluster_is_upgraded_and_taken_back_one_node_at_a_time_and_loses_no_write(network, tmp_path):
-    later = patched(CHANGES / "version_3.patch", tmp_path)
+def test_a_cluster_is_upgraded_and_taken_back_one_node_at_a_time_and_loses_no_write(network, patched):
+    later = patched(CHANGES / "version_3.patch")
     assert (highest_version(network, PROGRAM), highest_version(network, later)) == (2, 3)
     nodes, written = network.cluster(5, "--size", 5), [(0, 42)]
 
