@@ -67,7 +67,6 @@ import Testing
     }
   }
 
-  /// As the agent's page does it: `unum trace --about n3 --last 4s`.
   @Test func `a node says what it did, and why`() async throws {
     let node = try await RunningNode("n3")
     _ = try await node.get("/set/5")

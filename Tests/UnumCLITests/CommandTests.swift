@@ -43,11 +43,11 @@ import Unum
   }
 
   /// An option that got lost on its way would be accepted whatever its value.
-  @Test(arguments: Setting.allCases.filter { !$0.placeholder.isEmpty })
-  func `the value of every option is read`(setting: Setting) async throws {
-    let outcome = try await Running.run([setting.flag, "\u{1}"])
+  @Test(arguments: Setting.all.filter { $0.value != .flag }.map(\.flag))
+  func `the value of every option is read`(flag: String) async throws {
+    let outcome = try await Running.run([flag, "\u{1}"])
     #expect(outcome.status == 64)
-    #expect(outcome.standardError.hasPrefix("unum: \(setting.flag) "), "\(outcome.standardError)")
+    #expect(outcome.standardError.hasPrefix("unum: \(flag) "), "\(outcome.standardError)")
   }
 
   @Test func aWrongVariableIsNamedWithItsValue() async throws {
@@ -69,11 +69,11 @@ import Unum
     let outcome = try await Running.run(arguments, environment: ["COLUMNS": "80"])
     #expect(outcome.status == 0)
     #expect(outcome.standardError == "")
-    for setting in Setting.allCases {
+    for setting in Setting.all {
       #expect(outcome.standardOutput.contains("  \(setting.usage)  "))
       #expect(outcome.standardOutput.contains(setting.variable))
       // A narrow terminal must not break it into two lines.
-      #expect(outcome.standardOutput.contains("      \(setting.summary)\n"))
+      #expect(outcome.standardOutput.contains("      \(setting.help)\n"))
     }
   }
 
@@ -127,20 +127,28 @@ import Unum
   @Test func serveHelpNamesEveryOptionItself() async throws {
     let outcome = try await Running.run(["serve", "--help"])
     #expect(outcome.status == 0)
-    for setting in Setting.allCases {
+    for setting in Setting.all {
       #expect(outcome.standardOutput.contains(setting.flag))
       #expect(outcome.standardOutput.contains(setting.variable))
     }
   }
 
-  @Test(arguments: [("serve", "info", "warning"), ("local", "warning", "info")])
-  func helpNamesOneDefaultOfTheLogLevelWhichIsTheSubcommandsOwn(
-    command: String, level: String, other: String
-  ) async throws {
+  /// The page is generated from what `--experimental-dump-help` prints.
+  @Test func `the manual page has every command and option in the present words`() async throws {
+    let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized
+    let page = try String(contentsOf: root.appendingPathComponent("deploy/unum.1"), encoding: .utf8)
+    let help = try await Running.run(["--experimental-dump-help"]).standardOutput
+    let texts = try help.matches(of: /"abstract" : (".*")/).map {
+      try JSONDecoder().decode(String.self, from: Data($0.output.1.utf8))
+    }
+    #expect(texts.count > 50)
+    for text in texts { #expect(page.contains(text), "run deploy/manual") }
+  }
+
+  @Test(arguments: [("serve", "info"), ("local", "warning")])
+  func `the help names the subcommand's own log level`(command: String, level: String) async throws {
     let outcome = try await Running.run([command, "--help"])
-    #expect(outcome.standardOutput.contains("log level is \(level) unless"))
-    #expect(!outcome.standardOutput.contains("default: \(other)"))
-    #expect(!outcome.standardOutput.contains("log level is \(other)"))
+    #expect(outcome.standardOutput.contains(try Regex("LOG_LEVEL;\\s+default:\\s+\(level)\\]")))
   }
 
   @Test(arguments: [(["--bind"], ["--http", "127.0.0.1:0"]), (["--http"], ["--bind", "127.0.0.1:0"])])

@@ -55,7 +55,7 @@ import Unum
   /// What the sink writes when `body` logs.
   private func written(_ format: LogFormat, wall: UInt64 = 1_795_235_872_123_456, _ body: (Logger) -> Void) -> String {
     let pipe = Pipe()
-    let writer = LogWriter(descriptor: Descriptor(pipe.writer))
+    let writer = LogWriter(descriptor: .init(rawValue: pipe.writer))
     defer { writer.close() }
     body(logger(format, writer, wall: wall))
     #expect(writer.flush(within: .seconds(20)))
@@ -89,7 +89,7 @@ import Unum
     let pipe = Pipe()
     let file = try SystemPackage.FileDescriptor(rawValue: pipe.writer).stat()
     let writer = LogWriter(
-      descriptor: Descriptor(pipe.writer), journal: "\(file.deviceID.rawValue):\(file.inode.rawValue)")
+      descriptor: .init(rawValue: pipe.writer), journal: "\(file.deviceID.rawValue):\(file.inode.rawValue)")
     defer { writer.close() }
     var log = logger(.text, writer)
     log.logLevel = .trace
@@ -112,7 +112,7 @@ import Unum
   @Test func aBlockedReaderHoldsNobodyUpAndLosesOnlyWhatDoesNotFit() async throws {
     let pipe = Pipe()
     let capacity = 1 << 20
-    let writer = LogWriter(descriptor: Descriptor(pipe.writer), capacity: capacity)
+    let writer = LogWriter(descriptor: .init(rawValue: pipe.writer), capacity: capacity)
     let log = logger(.text, writer)
     // Many times what the pipe (64 KiB) and the queue hold. If any of these waited, the test would never end.
     let message = String(repeating: "x", count: 1000)
@@ -141,7 +141,7 @@ import Unum
   @Test func `what cannot be written takes no room`() {
     // Opened for reading, so that every write fails.
     let number = unsafe open("/dev/null", O_RDONLY)
-    let writer = LogWriter(descriptor: Descriptor(number), capacity: 10)
+    let writer = LogWriter(descriptor: .init(rawValue: number), capacity: 10)
     for _ in 0..<3 {
       writer.write("eight...")
       #expect(writer.flush(within: .seconds(20)))
@@ -155,7 +155,7 @@ import Unum
   @Test(.enabled(if: TestMachine.isLinux, "needs /dev/full"))
   func `lines lost to a full disk are counted, and reported once there is room`() {
     let number = unsafe open("/dev/full", O_WRONLY)
-    let writer = LogWriter(descriptor: Descriptor(number))
+    let writer = LogWriter(descriptor: .init(rawValue: number))
     let log = logger(.text, writer)
     for _ in 0..<3 {
       log.info("lost")
@@ -183,7 +183,7 @@ import Unum
     let broken = Pipe()
     let number = dup(broken.writer)
     _ = close(broken.writer)
-    let writer = LogWriter(descriptor: Descriptor(number))
+    let writer = LogWriter(descriptor: .init(rawValue: number))
     writer.write("whole\n")
     #expect(writer.flush(within: .seconds(20)))
     writer.write(String(repeating: "x", count: 100_000) + "\n")
@@ -213,7 +213,7 @@ import Unum
     _ = signal(SIGPIPE, SIG_IGN)
     let pipe = Pipe()
     _ = close(pipe.reader)
-    let writer = LogWriter(descriptor: Descriptor(pipe.writer))
+    let writer = LogWriter(descriptor: .init(rawValue: pipe.writer))
     logger(.text, writer).info("into the void")
     #expect(writer.flush(within: .seconds(20)))
     writer.close()

@@ -8,13 +8,15 @@ import UnumHTTP
 
 @testable import UnumCLI
 
-private func configuration(
-  _ flags: [Setting: String] = [:], _ environment: [String: String] = [:]
-) throws(ConfigurationError) -> ServeConfiguration {
-  try resolve(flags: flags, environment: environment)
+private func configuration(_ flags: [String: String] = [:], _ environment: [String: String] = [:]) throws
+  -> ServeConfiguration
+{
+  try GivenOptions(flags: flags, environment: environment).resolve()
 }
 
-private func agent(_ flags: [Setting: String]) throws -> AgentConfiguration {
+private func variable(_ name: String) -> String { Setting.named(name).variable }
+
+private func agent(_ flags: [String: String]) throws -> AgentConfiguration {
   try AgentConfiguration(configuration(flags).node)
 }
 
@@ -38,25 +40,33 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   @Test(arguments: [
-    (Setting.advertise, "10.0.0.1", "10.0.0.2"), (.join, "a", "b"), (.bind, "10.0.0.1:1", "10.0.0.1:2"),
-    (.http, "10.0.0.1:1", "10.0.0.1:2"), (.name, "a", "b"), (.cluster, "a", "b"), (.notify, "a", "b"),
-    (.logLevel, "trace", "error"), (.logFormat, "json", "text"), (.reportInterval, "1", "2"),
-    (.alone, "yes", "no"), (.drain, "1", "2"), (.allowedHost, "a", "b"), (.connectionsPerClient, "1", "2"),
-    (.watchers, "1", "2"),
-    (.size, "1", "10000"),
+    ("advertise", "10.0.0.1", "10.0.0.2"), ("join", "a", "b"), ("bind", "10.0.0.1:1", "10.0.0.1:2"),
+    ("http", "10.0.0.1:1", "10.0.0.1:2"), ("name", "a", "b"), ("cluster", "a", "b"), ("notify", "a", "b"),
+    ("log-level", "trace", "error"), ("log-format", "json", "text"), ("report-interval", "1", "2"),
+    ("alone", "yes", "no"), ("drain", "1", "2"), ("allowed-host", "a", "b"), ("connections-per-client", "1", "2"),
+    ("watchers", "1", "2"),
+    ("size", "1", "10000"),
   ])
   func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
-    setting: Setting, one: String, other: String
+    setting: String, one: String, other: String
   ) throws {
     let byFlag = try words(configuration([setting: one]))
-    #expect(try byFlag == words(configuration([:], [setting.variable: one])))
-    #expect(try byFlag == words(configuration([setting: one], [setting.variable: other])))
-    #expect(try byFlag != words(configuration([:], [setting.variable: other])))
+    #expect(try byFlag == words(configuration([:], [variable(setting): one])))
+    #expect(try byFlag == words(configuration([setting: one], [variable(setting): other])))
+    #expect(try byFlag != words(configuration([:], [variable(setting): other])))
     #expect(try byFlag != words(configuration()))
   }
 
+  /// The others describe their default in words, or may be given only together with another option.
+  @Test(arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "seal", "connections-per-client"]).sorted())
+  func `the default that the help names is the one that applies`(name: String) throws {
+    let text = Setting.named(name).defaultText
+    guard text != "none" else { return }
+    #expect(try words(configuration([name: text])) == words(configuration()))
+  }
+
   @Test func anEmptyVariableCountsAsUnset() throws {
-    let empty = Dictionary(uniqueKeysWithValues: Setting.allCases.map { ($0.variable, "") })
+    let empty = Dictionary(uniqueKeysWithValues: Setting.all.map { ($0.variable, "") })
     #expect(try words(configuration([:], empty)) == words(configuration()))
   }
 
@@ -66,9 +76,9 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("127.0.0.1:0", "127.0.0.1:0"), ("[::ffff:10.0.0.1]:80", "10.0.0.1:80"), ("0.0.0.0:65535", "0.0.0.0:65535"),
   ])
   func anAddressToBindIsAnAddressWithOrWithoutItsPort(text: String, address: String) throws {
-    #expect(try agent([.bind: text]).bind.description == address)
+    #expect(try agent(["bind": text]).bind.description == address)
     let http = address.hasSuffix(":7946") ? String(address.dropLast(4)) + "8080" : address
-    #expect(try configuration([.http: text]).server.bindAddress().description == http)
+    #expect(try configuration(["http": text]).server.bindAddress().description == http)
   }
 
   @Test(arguments: [
@@ -77,9 +87,9 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     "255.255.255.255", "[ff02::1]:80", "10.0.0.1 :80", "http://10.0.0.1:80", "10.0.0.1\n:80",
   ])
   func aWrongAddressToBindIsRefusedForBothSockets(text: String) {
-    for setting in [Setting.bind, .http] {
+    for setting in ["bind", "http"] {
       let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
-      #expect(error?.given.hasPrefix(setting.flag) == true)
+      #expect(error?.given.hasPrefix("--\(setting)") == true)
     }
   }
 
@@ -92,10 +102,10 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("a.long.name.example.com", "::", "a.long.name.example.com 0"),
   ])
   func anAdvertisedAddressMayLackItsPort(text: String, bind: String, address: String) throws {
-    switch try #require(try agent([.advertise: text, .bind: bind]).advertise) {
+    switch try #require(try agent(["advertise": text, "bind": bind]).advertise) {
     case .literal(let literal): #expect("\(literal)" == address)
     case .network(let network, let port): #expect("\(network) \(port)" == address)
-    case .name(let name): #expect("\(name.host) \(name.port)" == address)
+    case "name"(let name): #expect("\(name.host) \(name.port)" == address)
     }
   }
 
@@ -107,7 +117,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("fd00::1", "0.0.0.0"), ("10.0.0.1", "fd00::1"), ("fd00::/8", "0.0.0.0"),
   ])
   func anAdvertisedAddressThatNobodyCanReachIsRefused(text: String, bind: String) {
-    let error = #expect(throws: ConfigurationError.self) { try configuration([.advertise: text, .bind: bind]) }
+    let error = #expect(throws: ConfigurationError.self) { try configuration(["advertise": text, "bind": bind]) }
     #expect(error?.given.hasPrefix("--advertise") == true)
   }
 
@@ -118,8 +128,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("node-1.example.org.,x_y", ["node-1.example.org.", "x_y"]),
   ])
   func aListOfHostsIsTrimmedAndKeepsItsOrder(text: String, hosts: [String]) throws {
-    #expect(try agent([.join: text]).seeds == hosts)
-    #expect(try agent([.notify: text]).notify == hosts)
+    #expect(try agent(["join": text]).seeds == hosts)
+    #expect(try agent(["notify": text]).notify == hosts)
   }
 
   @Test(arguments: [
@@ -128,37 +138,37 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ",", " , ,", String(repeating: "a", count: 254), (0...64).map { "h\($0)" }.joined(separator: ","),
   ])
   func aHostThatNobodyCanReachIsRefused(text: String) {
-    for setting in [Setting.join, .notify] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration([:], [setting.variable: text]) }
-      #expect(error?.given.hasPrefix("\(setting.variable)=") == true)
+    for setting in ["join", "notify"] {
+      let error = #expect(throws: ConfigurationError.self) { try configuration([:], [variable(setting): text]) }
+      #expect(error?.given.hasPrefix("\(variable(setting))=") == true)
     }
   }
 
   /// `--join "$SEEDS"` with a variable that nobody set would start a cluster of one.
   @Test(arguments: ["", " ", "\t"])
   func `an option without a host is a mistake, and a variable without one is not`(text: String) throws {
-    for setting in [Setting.join, .notify] {
+    for setting in ["join", "notify"] {
       let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
       #expect(error?.remedy.hasSuffix("or the word none") == true)
-      #expect(try words(configuration([:], [setting.variable: text])) == words(configuration()))
-      let none = try configuration([setting: "none"], [setting.variable: "a"]).node
-      #expect(none.seeds + none.notifyPeers == [] && none.forgetsMembers == (setting == .join))
+      #expect(try words(configuration([:], [variable(setting): text])) == words(configuration()))
+      let none = try configuration([setting: "none"], [variable(setting): "a"]).node
+      #expect(none.seeds + none.notifyPeers == [] && none.forgetsMembers == (setting == "join"))
     }
   }
 
   @Test func `a size is a whole number from 1 to 10000, and there is none by default`() throws {
     #expect(try agent([:]).settings.size == nil)
-    #expect(try agent([.size: "5"]).settings.size == 5)
+    #expect(try agent(["size": "5"]).settings.size == 5)
     for text in ["0", "-1", "10001", "2.5", "five", ""] {
-      #expect(throws: ConfigurationError.self) { try configuration([.size: text]) }
+      #expect(throws: ConfigurationError.self) { try configuration(["size": text]) }
     }
   }
 
   @Test(arguments: [
-    (Setting.http, ":99999", "99999"), (.bind, "10.0.0.1:65536", "65536"), (.http, "[::]:70000", "70000"),
-    (.join, "a,node1:79460", "79460"),
+    ("http", ":99999", "99999"), ("bind", "10.0.0.1:65536", "65536"), ("http", "[::]:70000", "70000"),
+    ("join", "a,node1:79460", "79460"),
   ])
-  func `an impossible port is named with the possible ones`(setting: Setting, text: String, port: String) {
+  func `an impossible port is named with the possible ones`(setting: String, text: String, port: String) {
     let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
     #expect(error?.problem == "there is no port \(port)")
     #expect(error?.remedy.contains("from 1 to 65535") == true)
@@ -166,35 +176,35 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
 
   @Test(arguments: [String(repeating: "n", count: 64), String(repeating: "é", count: 32), "a b", "名"])
   func aNameMayHaveSixtyFourBytes(name: String) throws {
-    #expect(try agent([.name: name]).name == name)
-    #expect(try agent([.cluster: name]).cluster == name)
+    #expect(try agent(["name": name]).name == name)
+    #expect(try agent(["cluster": name]).cluster == name)
   }
 
   @Test(arguments: [
     String(repeating: "n", count: 65), String(repeating: "é", count: 33), "", "  ", "a\nb", "a\u{1B}[2J", "a\u{2028}b",
   ])
   func aNameThatIsBlankTooLongOrForgesLinesIsRefused(name: String) {
-    #expect(throws: ConfigurationError.self) { try configuration([.name: name]) }
-    #expect(throws: ConfigurationError.self) { try configuration([.cluster: name]) }
+    #expect(throws: ConfigurationError.self) { try configuration(["name": name]) }
+    #expect(throws: ConfigurationError.self) { try configuration(["cluster": name]) }
   }
 
   @Test(arguments: [("TRACE", Logger.Level.trace), ("critical", .critical), ("Warning", .warning)])
   func aLogLevelMayBeInCapitals(text: String, level: Logger.Level) throws {
-    #expect(try configuration([.logLevel: text]).log.level == level)
+    #expect(try configuration(["log-level": text]).log.level == level)
   }
 
   @Test(arguments: [
-    (Setting.logLevel, "loud"), (.logLevel, ""), (.logFormat, "xml"), (.reportInterval, "-1"), (.reportInterval, "0.5"),
-    (.reportInterval, "86401"), (.reportInterval, "5s"), (.reportInterval, "9223372036854775808"),
-    (.alone, "maybe"), (.alone, ""), (.drain, "-1"), (.drain, "1m"), (.connectionsPerClient, "0"),
-    (.connectionsPerClient, "6%"), (.watchers, "0"), (.allowedHost, "unum.example:8080"),
+    ("log-level", "loud"), ("log-level", ""), ("log-format", "xml"), ("report-interval", "-1"), ("report-interval", "0.5"),
+    ("report-interval", "86401"), ("report-interval", "5s"), ("report-interval", "9223372036854775808"),
+    ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "1m"), ("connections-per-client", "0"),
+    ("connections-per-client", "6%"), ("watchers", "0"), ("allowed-host", "unum.example:8080"),
   ])
-  func aWrongChoiceOrNumberIsRefused(setting: Setting, text: String) {
+  func aWrongChoiceOrNumberIsRefused(setting: String, text: String) {
     #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
   }
 
   @Test func reportsMayBeTurnedOff() throws {
-    #expect(try agent([.reportInterval: "0"]).settings.reportInterval == .zero)
+    #expect(try agent(["report-interval": "0"]).settings.reportInterval == .zero)
   }
 
   @Test func anErrorNamesTheOptionTheValueAndTheRemedy() {
@@ -204,7 +214,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
         == "BIND_ADDR=10.0.0.300: not an IP address and port; "
         + "give ip, ip:port or [ipv6]:port, such as 0.0.0.0:7946 or [::]:7946")
     let long = #expect(throws: ConfigurationError.self) {
-      try configuration([.bind: String(repeating: "9", count: 5000)])
+      try configuration(["bind": String(repeating: "9", count: 5000)])
     }
     #expect((long?.description.count ?? .max) < 300)
   }
@@ -212,12 +222,12 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   /// As `KEY_FILE=$(unum keygen)` does. The error goes to a log.
   @Test func `a secret in place of the name of its file is not repeated`() throws {
     for secret in ["OZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8=", "/ZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8="] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration([.seal: secret]) }
+      let error = #expect(throws: ConfigurationError.self) { try configuration(["seal": secret]) }
       #expect(error?.description.hasPrefix("--seal …: ") == true)
       #expect(try configuration([:], ["KEY_FILE": secret]).secrets.keys?.given == "KEY_FILE=…")
     }
-    let lonely = #expect(throws: ConfigurationError.self) { try configuration([.seal: "require"]) }
+    let lonely = #expect(throws: ConfigurationError.self) { try configuration(["seal": "require"]) }
     #expect(lonely?.problem == "there are no keys")
-    #expect(try configuration([.keyFile: "/run/secrets/keys"]).secrets.keys?.given == "--key-file /run/secrets/keys")
+    #expect(try configuration(["key-file": "/run/secrets/keys"]).secrets.keys?.given == "--key-file /run/secrets/keys")
   }
 }

@@ -1,4 +1,4 @@
-// Nodes with keys as processes, as the documents describe them: the first key, a rotation, a wrong key.
+// Nodes with keys as processes: the first key, a rotation, a wrong key.
 
 import Foundation
 import Testing
@@ -99,6 +99,7 @@ import Testing
     #expect(names[0] == names[2] && names[2] != names[3] && names[3] == names[4])
     for node in nodes {
       #expect(try await node.refused() == 0)
+      #expect(try await node.get("/metrics")?.contains(/\nunum_members_keys{key="[0-9a-f]{16}"} 2\n/) == true)
       #expect(!node.process.standardError.contains(first.prefix(12)))
       // A busy machine may make somebody suspect for a moment, but nobody may die of a change of keys.
       #expect(!node.process.standardError.contains(" is dead"))
@@ -106,39 +107,6 @@ import Testing
     // Somebody without a key cannot tell a node anything.
     let answer = try await Running.curl(["-o", "/dev/null", "-w", "%{http_code}"], "http://\(one.http)/notify/1/99")
     #expect(answer.standardOutput == "401")
-  }
-
-  /// The blocks whose commands the next test runs. `DocumentCommandsTests` relies on it to run every one of them.
-  static func example() throws -> (setup: Document.Block, console: Document.Block) {
-    try Document("Sources/Unum/README.md").example(in: "### Keys")
-  }
-
-  @Test(.enabled(if: TestMachine.isLinux, "needs GNU stat"))
-  func `the commands of the documents make a key, and show who uses it`() async throws {
-    let (setup, console) = try SealedNodeTests.example()
-    try #require(setup.commands.count == 2)
-    let folder = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keygen-\(UUID().uuidString)")
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: false)
-    defer { try? FileManager.default.removeItem(at: folder) }
-    let path = "cd '\(folder.path)' && PATH=$PATH:'\(Running.products.path)'"
-    let command = "\(path) && \(setup.commands[0]) && stat -c %a keys && cat keys"
-    let made = try await Running.run(["-c", command], program: "/bin/bash").standardOutput.split(separator: "\n")
-    try #require(made.count == 2 && setup.commands[1] == "unum --key-file keys" && console.commands == ["unum keys"])
-    #expect(made[0] == "600")
-    let one = try await Node("a", [String(made[1])])
-    let two = try await Node("b", [String(made[1])], join: [one.gossip])
-    // The addresses and the key differ.
-    func shape(_ text: String) -> [Substring] {
-      text.replacing(/[0-9a-f]{16}/, with: "KEY").replacing(/[0-9.]+:[0-9]+ +/, with: "ADDRESS ").split(separator: "\n")
-    }
-    let shown = shape(console.lines.dropFirst().joined(separator: "\n"))
-    _ = try await eventually("what the documents show") {
-      let said = shape(try await Running.run(["keys", two.http]).standardOutput)
-      // Members are in the order of their ports.
-      return said.count == 4 && Set(said.dropFirst()) == Set(shown.dropFirst()) ? true : nil
-    }
-    let metrics = try await two.get("/metrics") ?? ""
-    #expect(metrics.contains(/\nunum_members_keys{key="[0-9a-f]{16}"} 2\n/))
   }
 
   @Test func `the start says what keys and tokens do not cover`() async throws {

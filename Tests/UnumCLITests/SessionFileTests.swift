@@ -2,6 +2,7 @@
 
 import Foundation
 import Testing
+import Unum
 import UnumClient
 import UnumCore
 
@@ -19,7 +20,7 @@ import UnumCore
   @Test func `it begins empty, and keeps the greatest stamp unless it is reset`() throws {
     #expect(
       try [nil, nil, older, newer, older, nil].map { try file.merge($0) } == [nil, nil, older, newer, newer, newer])
-    #expect(try String(contentsOfFile: file.path, encoding: .utf8) == newer.json() + "\n")
+    #expect(try String(contentsOfFile: file.path, encoding: .utf8) == JSON.text(newer) + "\n")
     try file.merge(older, isReset: true)
     #expect(try file.merge(nil) == older)
   }

@@ -98,26 +98,6 @@ import Testing
     }
   }
 
-  @Test func `settings change what is predicted`() async throws {
-    let usual = try await json(["--vanish", "2"])
-    let slow = try await json([
-      "--vanish", "2", "--suspicion-minimum", "4s", "--suspicion-maximum", "5s", "--pushes", "none", "--fanout", "1",
-    ])
-    func detection(_ found: [String: Any]) throws -> Double {
-      let killed = try #require(found["vanished"] as? [[String: Any]])
-      let times = try killed.compactMap { try number($0, "all_ms") }
-      #expect(times.count == 2)
-      return try #require(times.min())
-    }
-    #expect(try detection(slow) > 4000)
-    #expect(try detection(usual) < 4000)
-    let medians = try [usual, slow].compactMap { try number($0, "write.median_ms") }
-    try #require(medians.count == 2)
-    #expect(medians[1] > 5 * medians[0], "\(medians)")
-    let scenario = try #require(slow["scenario"] as? [String: Any])
-    #expect((scenario["settings"] as? [String: String])?["suspicion-minimum"] == "4s")
-  }
-
   @Test func `delay and loss show in the figures`() async throws {
     let near = try await json(["--delay", "1ms"])
     let far = try await json(["--delay", "40ms..60ms", "--loss", "20%"])

@@ -61,16 +61,6 @@ import UnumSimulation
     #expect(second["hash"] as? String == String(hash, radix: 16))
   }
 
-  /// Trials are exact, so the document shows the exact output, except for the time.
-  @Test func `the trials of the simulation's page come to what it shows`() async throws {
-    let command = "simulate --trials 16 --seconds 10"
-    let exchanges = try Document("Sources/UnumSimulation/README.md").blocks.flatMap(\.exchanges)
-    let shown = try #require(exchanges.first { $0.command == "unum " + command }).output
-    let outcome = try await Running(command.split(separator: " ").map(String.init)).outcome(within: .seconds(120))
-    let timeless = { (lines: [String]) in lines.filter { !$0.isEmpty && !$0.hasPrefix("Speed") } }
-    #expect(timeless(outcome.standardOutput.components(separatedBy: "\n")) == timeless(shown))
-  }
-
   @Test func `the text says what held, in eighty columns`() async throws {
     let outcome = try await Running(SimulateTrialsTests.few + ["--nodes", "4"]).outcome(within: .seconds(120))
     #expect(outcome.status == 0)
@@ -130,7 +120,7 @@ import UnumSimulation
     ["--trials", "2", "--seed", "18446744073709551615"], ["--trace"], ["--trace", "--trials", "2"],
     ["--trace", "--trials", "1", "--json"], ["--loss", "5%", "--trials", "2"], ["--delay", "1ms", "--trials", "2"],
     ["--kill", "1", "--trials", "2"], ["--writes", "5", "--trials", "2"], ["--svg", "x.svg", "--trials", "2"],
-    ["--period", "1s", "--trials", "2"], ["--write-rate", "5", "--trials", "2"],
+    ["--write-rate", "5", "--trials", "2"],
   ])
   func `what does not go together is one line and status 64`(arguments: [String]) async throws {
     let outcome = try await Running.run(["simulate"] + arguments)
@@ -148,7 +138,7 @@ import UnumSimulation
     let help = try await Running.run(["simulate", "--help"]).standardOutput
     let options = Set(help.matches(of: /--[a-z-]+/).map { String($0.output) })
     let usable: Set = ["--trials", "--nodes", "--seconds", "--seed", "--json", "--trace", "--help", "--version"]
-    #expect(options.isSuperset(of: usable) && options.count > 20)
+    #expect(options.isSuperset(of: usable) && options.count > usable.count)
     for option in options.subtracting(usable) {
       let outcome = try await Running.run(["simulate", option, "1", "--trials", "2"])
       #expect(outcome.status == 64 && outcome.standardError.contains("\(option) 1"), "\(outcome.standardError)")

@@ -1,10 +1,10 @@
-// A node that wants tokens, as its page in the documents describes it.
+// A node that wants tokens.
 
 import Foundation
 import Testing
 
 @Suite(.ownThreads) struct TokenTests {
-  /// Where the documents' commands run, with the program in their path.
+  /// Where commands run, with the program in their path.
   private final class Shell {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("unum-tokens-\(UUID().uuidString)")
 
@@ -38,25 +38,11 @@ import Testing
     return (node, String(http))
   }
 
-  /// The blocks whose commands the next test runs. `DocumentCommandsTests` relies on it to run every one of them.
-  static func example() throws -> (setup: Document.Block, console: Document.Block) {
-    try Document("Sources/Unum/README.md").example(in: "### Tokens")
-  }
-
-  @Test func `the commands of the documents work, and a change of tokens counts at once`() async throws {
-    let (setup, console) = try TokenTests.example()
-    try #require(setup.commands.count == 2)
+  @Test func `commands send their token, and a change of tokens counts at once`() async throws {
     let shell = try Shell()
-    #expect(try await shell.run(setup.commands[0]).status == 0)
-    #expect(setup.commands[1] == "unum --token-file tokens")
+    #expect(try await shell.run("(umask 077; echo write abcdefghijklmnopqrstuvwxyz > tokens)").status == 0)
     let (node, http) = try await start(shell)
-    let exchanges = console.exchanges
-    #expect(exchanges.count == 3 && console.commands.count == 3)
-    for (command, output) in exchanges {
-      let said = try await shell.run(command.replacing("localhost:8080", with: http), at: http)
-      let shown = output.joined(separator: "\n")
-      #expect(said.standardOutput.trimmingCharacters(in: .newlines) == shown, "\(command): \(said.standardError)")
-    }
+    #expect(try await shell.run("UNUM_TOKEN_FILE=tokens unum set 6", at: http).standardOutput == "6\n")
     #expect(try await shell.run("unum set 7", at: http).status == 1)
     #expect(try await shell.run("unum get", at: http).standardOutput == "6\n")
 

@@ -12,12 +12,6 @@ import UnumClient
 import UnumCore
 import UnumHTTP
 
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
-
 /// The options of `get`, `set`, `watch` and `members`.
 struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON, as the node sends it.") var json = false
@@ -54,16 +48,7 @@ struct ClientOptions: ParsableArguments {
   }
 
   /// The value, or with `--json` all that the node said about it.
-  func line(_ stamp: Stamp, _ answer: some Encodable) throws -> String { json ? try answer.json() : "\(stamp.value)" }
-}
-
-extension Encodable {
-  /// JSON as a node writes it.
-  func json() throws -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: try encoder.encode(self), as: UTF8.self)
-  }
+  func line(_ stamp: Stamp, _ answer: some Encodable) -> String { json ? JSON.text(answer) : "\(stamp.value)" }
 }
 
 extension ClusterClient {
@@ -88,7 +73,7 @@ extension ClusterClient {
     } catch let error as NodeFailure {
       Terminal.complain(error.description)
       throw ExitCode(2)
-    } catch let error as TooFewFiles {
+    } catch let error as OpenFiles.TooFew {
       Terminal.complain("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
       throw ExitCode(2)
     } catch let error as SessionFile.Mismatch {
@@ -113,7 +98,7 @@ extension ClusterClient {
 extension HTTPClient {
   /// The process's one client. It is never shut down: the end of the process does that more quickly.
   static let ofProcess = Result {
-    try System.prepareToAsk()
+    try OpenFiles.raiseToAsk()
     var configuration = Configuration()
     configuration.connectionPool.retryConnectionEstablishment = false
     if let path = CurrentProcess.variable("UNUM_CA_FILE"), !path.isEmpty {

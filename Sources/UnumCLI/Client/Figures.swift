@@ -60,12 +60,8 @@ struct Figures: Sendable {
   }
 
   private static func line(_ name: String, _ figure: String, _ second: String, _ other: String) -> String {
-    let left = padded(name, 20) + figure
-    return second.isEmpty ? left : padded(left, 48) + padded(second, 14) + other
-  }
-
-  private static func padded(_ text: String, _ width: Int) -> String {
-    text + String(repeating: " ", count: max(width - text.count, 1))
+    let left = name.padded(to: 20) + figure
+    return second.isEmpty ? left : left.padded(to: 48) + second.padded(to: 14) + other
   }
 
   private var unanswered: String {

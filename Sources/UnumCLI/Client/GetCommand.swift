@@ -16,7 +16,7 @@ struct GetCommand: AsyncParsableCommand {
     try await options.withClient(addresses) { client in
       let stamp = try await client.get()
       try options.sessionFile?.merge(client.session)
-      try Terminal.answer(try options.line(stamp, stamp))
+      try Terminal.answer(options.line(stamp, stamp))
     }
   }
 }

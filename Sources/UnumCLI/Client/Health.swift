@@ -9,6 +9,7 @@ import AsyncHTTPClient
 import Unum
 import UnumClient
 import UnumCore
+import UnumHTTP
 
 /// Asks the local node's `/readyz`.
 struct Health: AsyncParsableCommand {
@@ -20,11 +21,11 @@ struct Health: AsyncParsableCommand {
   /// Named like the node's own option, so that one environment serves both.
   @Option(
     help: ArgumentHelp(
-      "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.http.defaultText)]", valueName: "ip:port"))
+      "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.named("http").defaultText)]", valueName: "ip:port"))
   var http: String?
 
   func run() async throws {
-    let target = try Health.target(flag: http, environment: System.environment)
+    let target = try Health.target(.ofProcess(["http": http]))
     do {
       let client = try ClusterClient(
         addresses: ["\(target)"], timeout: Health.timeLimit, httpClient: HTTPClient.ofProcess.get())
@@ -43,13 +44,13 @@ struct Health: AsyncParsableCommand {
   /// An answer takes a millisecond. Docker's check allows three seconds, and our own message beats being killed by it.
   private static let timeLimit: Duration = .seconds(2)
 
-  /// The address at which its own machine reaches a node with this setting.
-  package static func target(flag: String?, environment: [String: String]) throws(ConfigurationError) -> Address {
-    let options = GivenOptions(flags: flag.map { [.http: $0] } ?? [:], environment: environment)
-    let bound = try options.httpAddress()
+  /// The address at which its own machine reaches a node with these options.
+  static func target(_ options: GivenOptions) throws -> Address {
+    let http = Setting.named("http")
+    let bound = try options.resolve([http]).server.bindAddress()
     guard bound.port != 0 else {
       throw ConfigurationError(
-        given: options.given(.http)?.description ?? "", problem: "with port 0 the node takes any free port",
+        given: options.given(http)?.description ?? "", problem: "with port 0 the node takes any free port",
         remedy: "give the port that its first log line names with --http")
     }
     // A socket bound to all addresses also listens on loopback, and one bound to `::` also takes IPv4.

@@ -44,7 +44,7 @@ struct SessionFile {
       guard let session else { return held }
       if let held, held.cluster != session.cluster { throw belongs(to: held.cluster) }
       if let held, held.stamp >= session.stamp, !isReset { return held }
-      let line = Array(try (session.json() + "\n").utf8)
+      let line = Array((JSON.text(session) + "\n").utf8)
       // Empty lines cover the rest of a longer session, in case this process ends before it shortens the file.
       try file.writeAll(toAbsoluteOffset: 0, line + repeatElement(UInt8(ascii: "\n"), count: max(size - line.count, 0)))
       try file.resize(to: Int64(line.count))

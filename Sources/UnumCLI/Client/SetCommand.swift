@@ -67,10 +67,10 @@ struct SetCommand: AsyncParsableCommand {
   ) async throws -> String {
     guard let goal else {
       let stamp = try await client.set(value)
-      return try options.line(stamp, stamp)
+      return options.line(stamp, stamp)
     }
     let receipt = try await client.set(value, waitFor: goal, timeout: time)
-    return try options.line(receipt.stamp, receipt)
+    return options.line(receipt.stamp, receipt)
   }
 
   private func keepSession(of client: ClusterClient) throws {

@@ -27,7 +27,7 @@ struct WatchCommand: AsyncParsableCommand {
         case .value(let stamp), .reset(let stamp):
           try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
           // A reader that went away, as `head` does, has seen enough.
-          guard try Terminal.answer(try options.line(stamp, stamp)) else { return }
+          guard try Terminal.answer(options.line(stamp, stamp)) else { return }
         case .warning(.behind(let stamp)) where !followReset:
           Terminal.complain("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
         case .warning(let warning): Terminal.complain(warning.description)

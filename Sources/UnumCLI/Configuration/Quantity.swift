@@ -1,6 +1,6 @@
 // Quantities as people type and read them: `400ms`, `5%`, `1ms..20ms`.
 //
-// A time needs its unit: somebody who types `--period 400` means something, and guessing wrong by a factor of a
+// A time needs its unit: somebody who types `--delay 400` means something, and guessing wrong by a factor of a
 // thousand gives figures that look right. Digits are read and written as integers, so 0.7 s is exactly 700,000 µs and
 // prints as 0.7 s.
 
@@ -8,16 +8,16 @@ import UnumCore
 
 /// Reads and writes quantities. Readers return nil for invalid text, except `count`, which throws and says what is
 /// wrong.
-package enum Quantity {
+enum Quantity {
   /// The units of times and their microseconds. Longer names come first, or the `s` of `ms` would match alone.
   private static let units: [(name: String, microseconds: Int64)] = [
     ("ms", 1000), ("us", 1), ("µs", 1), ("μs", 1), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000),
   ]
-  /// Longer times are mistakes: only a tombstone lasts an hour, and this command does not show that.
+  /// Longer times are mistakes: no option takes more.
   private static let longest: Int64 = 3_600_000_000
 
   /// `400ms`, `1.5s`, `300us`, `1m`; and `0`, which needs no unit. An hour at most.
-  package static func time(_ text: String) -> Duration? {
+  static func time(_ text: String) -> Duration? {
     if text == "0" { return .zero }
     guard let unit = units.first(where: { text.hasSuffix($0.name) }) else { return nil }
     guard let millionths = millionths(text.dropLast(unit.name.count)) else { return nil }
@@ -27,7 +27,7 @@ package enum Quantity {
   }
 
   /// `1ms..20ms`, or one time for both ends.
-  package static func times(from text: String) -> ClosedRange<Duration>? {
+  static func times(from text: String) -> ClosedRange<Duration>? {
     guard let dots = text.firstRange(of: "..") else { return time(text).map { $0...$0 } }
     guard let low = time(String(text[..<dots.lowerBound])), let high = time(String(text[dots.upperBound...])),
       low <= high
@@ -36,7 +36,7 @@ package enum Quantity {
   }
 
   /// `5%`, `0.5%` or `0.05`: 0 to 1.
-  package static func share(_ text: String) -> Double? {
+  static func share(_ text: String) -> Double? {
     let isPercent = text.hasSuffix("%")
     guard let millionths = millionths(isPercent ? text.dropLast() : text[...]) else { return nil }
     let share = Double(millionths) / (isPercent ? 100_000_000 : 1_000_000)
@@ -44,7 +44,7 @@ package enum Quantity {
   }
 
   /// A whole number within the range, for a flag. The error names both.
-  package static func count(
+  static func count(
     _ flag: String, _ text: String, _ range: ClosedRange<Int>
   ) throws(ConfigurationError) -> Int {
     guard let number = Int(text), range.contains(number) else {
@@ -70,8 +70,8 @@ package enum Quantity {
 
   private static func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
 
-  /// `400ms`, `1.4s`, `300us`: the form that `time` reads.
-  package static func text(_ duration: Duration) -> String {
+  /// `400ms`, `1.4s`, `300us`: as `time` reads it.
+  static func text(_ duration: Duration) -> String {
     let microseconds = duration.microseconds
     if microseconds == 0 { return "0" }
     if microseconds < 1000 { return "\(microseconds)us" }
@@ -80,10 +80,10 @@ package enum Quantity {
   }
 
   /// `5%`.
-  package static func percent(_ share: Double) -> String { decimal(share * 100, places: 4, isTrimmed: true) + "%" }
+  static func percent(_ share: Double) -> String { decimal(share * 100, places: 4, isTrimmed: true) + "%" }
 
   /// A number rounded to this many decimal places; without trailing zeros, if asked.
-  package static func decimal(_ value: Double, places: Int, isTrimmed: Bool = false) -> String {
+  static func decimal(_ value: Double, places: Int, isTrimmed: Bool = false) -> String {
     var scale = 1.0
     for _ in 0..<places { scale *= 10 }
     let scaled = Int64((abs(value) * scale).rounded())
@@ -98,7 +98,7 @@ package enum Quantity {
   }
 
   /// A number with three significant digits, for people: `1234`, `12.3`, `1.23`, `0.123`.
-  package static func short(_ value: Double) -> String {
+  static func short(_ value: Double) -> String {
     switch abs(value) {
     case 99.95...: decimal(value, places: 0)
     case 9.995...: decimal(value, places: 1)

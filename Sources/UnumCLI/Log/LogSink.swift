@@ -7,7 +7,7 @@
 // handler, which writes on the caller's thread, and a non-blocking descriptor, because every other process at the same
 // terminal shares that flag.
 
-package import Logging
+import Logging
 import SystemPackage
 import Unum
 import UnumCore
@@ -19,17 +19,17 @@ import UnumCore
 #endif
 
 /// Writes the events of all loggers that share its `writer`.
-package struct LogSink: LogHandler {
-  package var logLevel: Logger.Level = .info
-  package var metadata: Logger.Metadata = [:]
-  package var metadataProvider: Logger.MetadataProvider?
+struct LogSink: LogHandler {
+  var logLevel: Logger.Level = .info
+  var metadata: Logger.Metadata = [:]
+  var metadataProvider: Logger.MetadataProvider?
   private let format: LogFormat
   private let writer: LogWriter
   private let now: @Sendable () -> UInt64
 
   /// - Parameters:
   ///   - now: the wall clock, microseconds since 1970.
-  package init(
+  init(
     format: LogFormat, writer: LogWriter = .standardError,
     now: @escaping @Sendable () -> UInt64 = { Now.timeOfDay }
   ) {
@@ -38,12 +38,12 @@ package struct LogSink: LogHandler {
     self.now = now
   }
 
-  package subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+  subscript(metadataKey key: String) -> Logger.Metadata.Value? {
     get { metadata[key] }
     set { metadata[key] = newValue }
   }
 
-  package func log(event: LogEvent) {
+  func log(event: LogEvent) {
     var all = metadata
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
     if let given = event.metadata { all.merge(given) { $1 } }
@@ -108,7 +108,7 @@ package struct LogSink: LogHandler {
 extension LogWriter {
   /// The prefix of a text line: its priority for the journal, which strips it (`man sd-daemon`), and nothing otherwise.
   /// Without it the journal would file every line as info, and nobody would find the warnings.
-  package func mark(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
+  func mark(_ level: Logger.Level) -> String { isJournal ? "<\(level.priority)>" : "" }
 }
 
 extension Logger.Level {

@@ -11,7 +11,7 @@ import Unum
 import UnumCore
 
 /// Writes lines to a descriptor in order, from its own thread, and drops what does not fit.
-package final class LogWriter: Sendable {
+final class LogWriter: Sendable {
   /// Lines that are missing from the log, for one reason.
   struct Loss: Equatable {
     var lines: UInt64
@@ -62,7 +62,7 @@ package final class LogWriter: Sendable {
     }
   }
 
-  private let descriptor: Descriptor
+  private let descriptor: FileDescriptor
   private let capacity: Int
   /// Whether systemd's journal reads the lines.
   let isJournal: Bool
@@ -74,14 +74,14 @@ package final class LogWriter: Sendable {
   private static let standardCapacity = 1 << 20
 
   /// Standard error, for the whole program.
-  package static let standardError = LogWriter(descriptor: .standardError)
+  static let standardError = LogWriter(descriptor: .standardError)
 
   /// - Parameters:
   ///   - descriptor: the caller keeps it open and closes it.
   ///   - capacity: bytes that may wait; a megabyte by default.
   ///   - journal: the stream that leads to systemd's journal, if this process has one.
-  package init(
-    descriptor: Descriptor, capacity: Int? = nil, journal: String? = CurrentProcess.variable("JOURNAL_STREAM")
+  init(
+    descriptor: FileDescriptor, capacity: Int? = nil, journal: String? = CurrentProcess.variable("JOURNAL_STREAM")
   ) {
     self.descriptor = descriptor
     isJournal = journal.map { descriptor.isStream($0) } ?? false
@@ -90,10 +90,10 @@ package final class LogWriter: Sendable {
   }
 
   /// Lines dropped since the start.
-  package var dropped: UInt64 { state.withLockedValue { $0.dropped } }
+  var dropped: UInt64 { state.withLockedValue { $0.dropped } }
 
   /// Queues a line with its newline. It never waits.
-  package func write(_ line: String) { write(line, telling: nil) }
+  func write(_ line: String) { write(line, telling: nil) }
 
   /// The same for a line that reports lost ones.
   func write(_ text: String, telling told: Loss?) {
@@ -127,7 +127,7 @@ package final class LogWriter: Sendable {
   /// keep the program from exiting.
   /// - Returns: whether everything was written.
   @discardableResult
-  package func flush(within limit: Duration) -> Bool {
+  func flush(within limit: Duration) -> Bool {
     // The thread runs its jobs in order, so this one comes after everything in the queue.
     let isOut = ConditionLock(value: false)
     thread.submit { _ in
@@ -140,7 +140,7 @@ package final class LogWriter: Sendable {
   }
 
   /// Ends the thread after its current write, for writers that do not live as long as the program.
-  package func close() { thread.shutdownGracefully { _ in } }
+  func close() { thread.shutdownGracefully { _ in } }
 
   /// Writes out the queue. Runs on the writing thread.
   private func drain() {

@@ -1,29 +1,30 @@
 // Files that the user names for results.
 
 import SystemPackage
-import Unum
 
 /// A file that is opened before it is needed, and keeps its old content until it is written.
 struct OutputFile: ~Copyable {
-  private let descriptor: Descriptor
+  private let descriptor: FileDescriptor
   private let path: String
   private let option: String
 
   init(_ path: String, option: String) throws(OutputFailure) {
     self.path = path
     self.option = option
-    do throws(Errno) {
-      descriptor = try Descriptor.opened(path)
+    do {
+      descriptor = try .open(
+        FilePath(path), .writeOnly, options: [.create, .closeOnExec], permissions: FilePermissions(rawValue: 0o666))
     } catch {
-      throw OutputFailure(output: "\(option) \(path)", error: error)
+      throw OutputFailure(output: "\(option) \(path)", error: error as? Errno ?? .ioError)
     }
   }
 
-  deinit { descriptor.shut() }
+  deinit { try? descriptor.close() }
 
   /// Replaces the content of the file.
   func write(_ text: String) throws(OutputFailure) {
-    descriptor.truncate()
+    // This fails for a pipe or a terminal, which have no length to cut.
+    try? descriptor.resize(to: 0)
     do throws(Errno) {
       try descriptor.put(text)
     } catch {

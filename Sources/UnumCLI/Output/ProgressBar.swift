@@ -1,7 +1,7 @@
 // Progress of long work, for people who wait at a terminal.
 
 /// A line on a terminal that shows progress. It appears only after a second, and leaves nothing behind.
-package struct ProgressBar {
+struct ProgressBar {
   private let isShown: Bool
   private let start: ContinuousClock.Instant
   private var isVisible = false
@@ -12,13 +12,13 @@ package struct ProgressBar {
   /// Cells of the bar. With the percentage it takes half of a narrow terminal.
   private static let width = 30
 
-  package init(isShown: Bool, startedAt start: ContinuousClock.Instant) {
+  init(isShown: Bool, startedAt start: ContinuousClock.Instant) {
     self.isShown = isShown
     self.start = start
   }
 
   /// What to write when this share is done; empty if the bar is hidden or has not changed.
-  package mutating func update(to share: Double, at now: ContinuousClock.Instant) -> String {
+  mutating func update(to share: Double, at now: ContinuousClock.Instant) -> String {
     guard isShown, now - start >= ProgressBar.delay else { return "" }
     let percent = Int(min(max(share, 0), 1) * 100)
     guard percent != shownPercent else { return "" }
@@ -30,5 +30,5 @@ package struct ProgressBar {
   }
 
   /// What to write at the end to remove the bar: erase the line (ECMA-48, EL).
-  package mutating func end() -> String { isVisible ? "\r\u{1B}[K" : "" }
+  mutating func end() -> String { isVisible ? "\r\u{1B}[K" : "" }
 }

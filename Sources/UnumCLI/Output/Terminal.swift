@@ -7,7 +7,7 @@ import Unum
 /// The two output streams that people read.
 enum Terminal {
   /// Writes to standard output. If the reader went away, there is nobody to complain to.
-  static func say(_ text: String) { try? Descriptor.standardOutput.put(text + "\n") }
+  static func say(_ text: String) { try? FileDescriptor.standardOutput.put(text + "\n") }
 
   /// Writes a result to standard output. A full disk must not look like success, but a reader that went away has seen
   /// enough.
@@ -15,7 +15,7 @@ enum Terminal {
   @discardableResult
   static func answer(_ text: String) throws(OutputFailure) -> Bool {
     do throws(Errno) {
-      try Descriptor.standardOutput.put(text + "\n")
+      try FileDescriptor.standardOutput.put(text + "\n")
       return true
     } catch .brokenPipe {
       return false
@@ -36,12 +36,12 @@ enum Terminal {
 
   /// Writes to standard error as it is and without a newline, for lines that are redrawn in place. If there is no room,
   /// it does not wait.
-  static func show(_ text: String) { try? Descriptor.standardError.put(text, mayBlock: false) }
+  static func show(_ text: String) { try? FileDescriptor.standardError.put(text, mayBlock: false) }
 }
 
 /// Waits until the last lines of the log are out, but not for a reader that is stuck. If there is no room, a fifth of a
 /// second is an age for a pipe that somebody reads, and short for anyone waiting for the process to end. If there is
 /// room, only a busy machine can hold up the lines, and they are worth two seconds.
 func flushLog() {
-  LogWriter.standardError.flush(within: Descriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200))
+  LogWriter.standardError.flush(within: FileDescriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200))
 }

@@ -8,21 +8,21 @@
   import Darwin
 #endif
 
-package enum CurrentProcess {
+enum CurrentProcess {
   /// An environment variable; nil if it is not set.
-  package static func variable(_ name: String) -> String? {
+  static func variable(_ name: String) -> String? {
     unsafe getenv(name).map { unsafe String(cString: $0) }
   }
 
   /// The process ID.
-  package static var identifier: Int { Int(getpid()) }
+  static var identifier: Int { Int(getpid()) }
 
   /// The number of processors that can be used; at least one.
-  package static var cores: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
+  static var cores: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
 
   /// Whether the process should end when its terminal closes. `nohup` and the like say no: they ignore the signal
   /// before the program starts.
-  package static var endsWithItsTerminal: Bool {
+  static var endsWithItsTerminal: Bool {
     var action = sigaction()
     guard unsafe sigaction(SIGHUP, nil, &action) == 0 else { return false }
     // The structure begins with the handler. `SIG_IGN` is the number 1 in place of a function.
@@ -39,7 +39,7 @@ package enum CurrentProcess {
   /// Opens `/dev/null` at each of the three standard descriptors that is closed (`unum >&-`). Otherwise the first
   /// socket or timer would get that number, and the log would be written into it. Reads find nothing there, and writes
   /// fail.
-  package static func occupyStandardDescriptors() {
+  static func occupyStandardDescriptors() {
     for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
       // `open` returns the lowest free descriptor, which is this one.
       _ = unsafe open("/dev/null", O_RDONLY)
@@ -48,19 +48,19 @@ package enum CurrentProcess {
 
   /// Ignores SIGPIPE, so that when a client closes its connection or a log reader goes away, one write fails and the
   /// process lives on.
-  package static func ignoreBrokenPipes() { _ = signal(SIGPIPE, SIG_IGN) }
+  static func ignoreBrokenPipes() { _ = signal(SIGPIPE, SIG_IGN) }
 
   /// Ends the process after running its exit handlers.
-  package static func end(_ status: Int32) -> Never { exit(status) }
+  static func end(_ status: Int32) -> Never { exit(status) }
 
   /// Ends the process at once, even if something hangs.
-  package static func endAtOnce(_ status: Int32) -> Never { _exit(status) }
+  static func endAtOnce(_ status: Int32) -> Never { _exit(status) }
 
   /// Raises the soft limit of open files to the hard one, and returns the new limit.
   ///
   /// The usual soft limit of 1,024 is there for programs that call `select`, which nothing here does. Connections alone
   /// may reach that number.
-  package static func raiseOpenFiles() -> Int {
+  static func raiseOpenFiles() -> Int {
     #if canImport(Glibc)
       let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
     #else

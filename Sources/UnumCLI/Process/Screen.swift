@@ -5,6 +5,8 @@
 // back when one arrives. Rejected: giving it back in a signal handler, which may call next to nothing, and would need
 // the old mode in a global variable.
 
+import SystemPackage
+
 #if canImport(Glibc)
   import Glibc
 #elseif canImport(Musl)
@@ -14,43 +16,43 @@
 #endif
 
 /// The terminal on standard input and output.
-package struct Screen: Sendable {
+struct Screen: Sendable {
   private let before: termios
 
   /// Changes nothing yet. Nil if there is no terminal.
-  package init?() {
+  init?() {
     var mode = termios()
-    guard Descriptor.standardOutput.isTerminal, unsafe tcgetattr(STDIN_FILENO, &mode) == 0 else { return nil }
+    guard FileDescriptor.standardOutput.isTerminal, unsafe tcgetattr(STDIN_FILENO, &mode) == 0 else { return nil }
     before = mode
   }
 
   /// Takes the terminal: keys arrive as they are typed, and are not shown. Ctrl-C and Ctrl-Z become ordinary keys, so
   /// they cannot end or stop the program, and Ctrl-S does not pause its output.
-  package func take() {
+  func take() {
     var mode = before
     mode.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
     mode.c_iflag &= ~tcflag_t(IXON)
     _ = unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
     // The alternate screen, without a cursor. A character that is wider than we think must not wrap the line.
-    try? Descriptor.standardOutput.put("\u{1B}[?1049h\u{1B}[?25l\u{1B}[?7l")
+    try? FileDescriptor.standardOutput.put("\u{1B}[?1049h\u{1B}[?25l\u{1B}[?7l")
   }
 
   /// Restores the terminal, including the content of its main screen.
-  package func giveBack() {
-    try? Descriptor.standardOutput.put("\u{1B}[?7h\u{1B}[?25h\u{1B}[?1049l")
+  func giveBack() {
+    try? FileDescriptor.standardOutput.put("\u{1B}[?7h\u{1B}[?25h\u{1B}[?1049l")
     var mode = before
     _ = unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
   }
 
   /// Draws over the last picture. The lines must fit.
-  package func draw(_ lines: [String]) {
+  func draw(_ lines: [String]) {
     // Clear each line before writing it: clearing after a full line would erase its last character.
     let text = lines.map { "\u{1B}[K\($0)" }.joined(separator: "\r\n")
-    try? Descriptor.standardOutput.put("\u{1B}[H\(text)\r\n\u{1B}[J")
+    try? FileDescriptor.standardOutput.put("\u{1B}[H\(text)\r\n\u{1B}[J")
   }
 
   /// The terminal's rows and columns; 24 by 80 if it does not report them.
-  package var size: (rows: Int, columns: Int) {
+  var size: (rows: Int, columns: Int) {
     var size = winsize()
     guard unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_row > 0, size.ws_col > 0 else {
       return (24, 80)
@@ -59,7 +61,7 @@ package struct Screen: Sendable {
   }
 
   /// Whether somebody typed q or Ctrl-C since the last call, or the terminal is gone. It does not wait.
-  package var isLeft: Bool {
+  var isLeft: Bool {
     var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
     while unsafe poll(&input, 1, 0) > 0 {
       var key: UInt8 = 0

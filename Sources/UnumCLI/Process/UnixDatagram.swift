@@ -1,6 +1,6 @@
 // Sends one datagram to a Unix socket, which is how a process talks to systemd.
 
-package import SystemPackage
+import SystemPackage
 import Unum
 
 #if canImport(Glibc)
@@ -11,10 +11,10 @@ import Unum
   import Darwin
 #endif
 
-package enum UnixDatagram {
+enum UnixDatagram {
   /// Sends a text, without waiting.
   /// - Parameter path: the socket's file, or `@` and a name that needs no file (Linux calls that abstract).
-  package static func send(_ text: String, to path: String) throws(Errno) {
+  static func send(_ text: String, to path: String) throws(Errno) {
     var address = sockaddr_un()
     address.sun_family = sa_family_t(AF_UNIX)
     // The family is at 0 and the path at 2, on Darwin too. In an abstract name a zero takes the place of the `@`.

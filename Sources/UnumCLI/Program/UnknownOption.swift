@@ -11,7 +11,7 @@ enum UnknownOption {
   ///   - message: ArgumentParser's message about an option that it does not know, with or without a suggestion.
   ///   - command: the first word after the program's name, which may be a subcommand.
   /// - Returns: the message with a better suggestion, or none; nil if it is about something else.
-  package static func explanation(for message: String, command: String?) -> String? {
+  static func explanation(for message: String, command: String?) -> String? {
     // Unknown option '--port'. Did you mean '--join'?
     let parts = message.split(separator: "'", omittingEmptySubsequences: false)
     guard parts.count >= 3, parts[0] == "Unknown option " else { return nil }
@@ -30,19 +30,19 @@ enum UnknownOption {
     let isPort = ["port", "p", "http", "http-port", "http-addr", "listen", "address", "addr"].contains(word)
     switch command {
     case "local": return isPort ? "--http-port <port>, the HTTP port of the first node" : nil
-    case "health": return isPort ? Setting.http.usage : nil
+    case "health": return isPort ? Setting.named("http").usage : nil
     case "simulate": return nil
     default: break
     }
-    if let setting = Setting.allCases.first(where: { variable($0) == word }) { return setting.usage }
+    if let setting = Setting.all.first(where: { variable($0) == word }) { return setting.usage }
     switch word {
     case "port", "p", "listen", "address", "addr", "host":
       return "--http :<port> for clients (\(DefaultPort.http)), --bind :<port> for gossip (\(DefaultPort.gossip)), or "
         + "--join <host> for members to join"
-    case "http-port": return Setting.http.usage
-    case "gossip", "gossip-port", "udp", "udp-port", "bind-port": return Setting.bind.usage
-    case "seed", "seeds", "peer", "peers", "members", "nodes", "retry-join": return Setting.join.usage
-    case "node", "id", "hostname": return Setting.name.usage
+    case "http-port": return Setting.named("http").usage
+    case "gossip", "gossip-port", "udp", "udp-port", "bind-port": return Setting.named("bind").usage
+    case "seed", "seeds", "peer", "peers", "members", "nodes", "retry-join": return Setting.named("join").usage
+    case "node", "id", "hostname": return Setting.named("name").usage
     case "v", "verbose", "debug", "quiet", "q": return Setting.logLevel.usage
     default: return nil
     }

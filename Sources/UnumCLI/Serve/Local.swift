@@ -16,7 +16,7 @@ struct Local: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "local",
     abstract: "Run a cluster of several nodes in this process, on loopback.",
-    discussion: "Ctrl-C ends it. The log level is warning unless LOG_LEVEL or --log-level says otherwise.")
+    discussion: "Ctrl-C ends it.")
 
   /// More than 100 nodes would still run well, but nobody could read the output.
   private static let limits = 1...100
@@ -25,12 +25,17 @@ struct Local: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
   var httpPort: Int = 8081
-  @OptionGroup var log: LogOptions
+  @Option(help: Setting.logLevel.argumentHelp(default: "warning"), completion: Setting.logLevel.completion)
+  var logLevel: String?
+  @Option(help: Setting.logFormat.argumentHelp(), completion: Setting.logFormat.completion) var logFormat: String?
 
   func run() async throws {
     try check()
-    let log = try resolveLog(flags: log.flags, environment: System.environment, defaultLevel: .warning)
-    let openFiles = try System.openFilesOfANode()
+    var defaults = ServeConfiguration()
+    defaults.log.level = .warning
+    let options = GivenOptions.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
+    let log = try options.resolve([.logLevel, .logFormat], onto: defaults).log
+    let openFiles = try OpenFiles.raiseForNode()
     let signals = await StopSignals()
     let logger = makeLogger(log)
     let cluster = LocalCluster(nodes: nodes, httpPort: httpPort, openFiles: openFiles, logger: logger)
@@ -91,7 +96,7 @@ private struct LocalCluster: Service {
     var node = UnumNode.Configuration(
       seeds: seed.map { ["\($0)"] } ?? [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
     node.advertise = "127.0.0.1"
-    node.traceMemory = GivenOptions.usualTraceMemory / nodes
+    node.traceMemory = ServeConfiguration().node.traceMemory / nodes
     var server = UnumServer.Configuration(address: "127.0.0.1:\(httpPort == 0 ? 0 : httpPort + index)")
     server.openFiles = openFiles / nodes
     var logger = logger

@@ -13,15 +13,22 @@ struct Serve: AsyncParsableCommand {
     commandName: "serve",
     abstract: "Run one node of a cluster.",
     discussion: """
-      Every option can also be set by an environment variable; see unum --help. The log level is info unless one of \
-      them says otherwise.
+      An option wins over its environment variable, which is shown in brackets; an empty variable counts as unset. \
+      Lists add up; other options may be given once. Without keys and tokens, anyone who reaches a node may write.
+
+      On SIGTERM or SIGINT the node finishes open requests and tells the others that it is leaving, in less than five \
+      seconds. A second signal ends it at once. SIGHUP stops a node that runs in a terminal; any other node reloads its \
+      tokens and keys.
+
+      The exit status is 0 after an orderly stop, 1 if the node cannot start, 64 if an option is wrong, 65 if the value \
+      on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
       """)
 
   @OptionGroup var options: ServeOptions
 
   func run() async throws {
-    var configuration = try resolve(flags: options.flags, environment: System.environment)
-    configuration.server.openFiles = try System.openFilesOfANode()
+    var configuration = try GivenOptions.ofProcess(options.flags).resolve()
+    configuration.server.openFiles = try OpenFiles.raiseForNode()
     let (logger, secrets) = (makeLogger(configuration.log), configuration.secrets)
     (configuration.server.routes.tokens, configuration.node.keys) = try secrets.read()
     // This comes before anything is bound, so that we do not miss a signal during the start.

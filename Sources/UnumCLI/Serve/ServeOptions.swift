@@ -1,79 +1,84 @@
-// The options as ArgumentParser sees them: optional strings, and nothing more. `resolve` decides what they mean, and
-// what applies if they are missing, together with the environment.
+// The list of settings as ArgumentParser sees it: optional strings, and nothing more.
+//
+// ArgumentParser finds a type's options in its mirror, and hands over their values through `Decodable`. Both are usually
+// made by the compiler, from properties. Here they are made from `Setting.all`, so a new setting needs no line in this
+// file.
 
 import ArgumentParser
-import Logging
-import Unum
-import UnumCore
 
 /// The options of a node.
-struct ServeOptions: ParsableArguments {
-  @Option(help: Setting.advertise.help) var advertise: String?
-  @Option(help: Setting.join.help) var join: [String] = []
-  @Option(help: Setting.bind.help) var bind: String?
-  @Option(help: Setting.http.help) var http: String?
-  @Option(help: Setting.name.help) var name: String?
-  @Option(help: Setting.cluster.help) var cluster: String?
-  @Option(help: Setting.size.help) var size: String?
-  @Option(help: Setting.notify.help) var notify: [String] = []
-  @Option(help: Setting.data.help, completion: .directory) var data: String?
-  @Flag(help: Setting.alone.help) var alone = false
-  @Option(help: Setting.allowedHost.help) var allowedHost: [String] = []
-  @Option(help: Setting.tokenFile.help, completion: .file()) var tokenFile: String?
-  @Flag(help: Setting.openNotify.help) var openNotify = false
-  @Option(help: Setting.keyFile.help, completion: .file()) var keyFile: String?
-  @Option(help: Setting.seal.help, completion: .words(of: SealMode.self)) var seal: String?
-  @Option(help: Setting.connectionsPerClient.help) var connectionsPerClient: String?
-  @Option(help: Setting.watchers.help) var watchers: String?
-  @Option(help: Setting.reportInterval.help) var reportInterval: String?
-  @Option(help: Setting.drain.help) var drain: String?
-  @Option(help: Setting.traceFrom.help, completion: .words(of: Clients.self)) var traceFrom: String?
-  @Option(help: Setting.traceMemory.help) var traceMemory: String?
-  @OptionGroup var log: LogOptions
+struct ServeOptions: ParsableArguments, CustomReflectable {
+  /// The flags that were given, by name.
+  private(set) var flags: [String: String] = [:]
 
-  /// The options that were given.
-  var flags: [Setting: String] {
-    let given: [Setting: String?] = [
-      .advertise: advertise, .join: list(join), .bind: bind, .http: http, .name: name, .cluster: cluster, .size: size,
-      .notify: list(notify), .data: data, .alone: alone ? "yes" : nil, .allowedHost: list(allowedHost),
-      .reportInterval: reportInterval,
-      .tokenFile: tokenFile, .openNotify: openNotify ? "yes" : nil, .keyFile: keyFile,
-      .seal: seal, .watchers: watchers, .drain: drain,
-      .connectionsPerClient: connectionsPerClient, .traceFrom: traceFrom, .traceMemory: traceMemory,
-    ]
-    return log.flags.merging(given.compactMapValues { $0 }) { flag, _ in flag }
+  init() {}
+
+  var customMirror: Mirror { Mirror(self, children: Setting.all.map { (label: $0.name, value: $0.declaration) }) }
+
+  init(from decoder: any Decoder) throws {
+    let values = try decoder.container(keyedBy: Key.self)
+    for setting in Setting.all {
+      let key = Key(stringValue: setting.name)
+      switch setting.value {
+      case .flag: flags[setting.name] = try values.decode(Flag<Bool>.self, forKey: key).wrappedValue ? "yes" : nil
+      case .list: flags[setting.name] = Self.joined(try values.decode(Option<[String]>.self, forKey: key).wrappedValue)
+      case .text, .words, .file, .directory:
+        flags[setting.name] = try values.decode(Option<String?>.self, forKey: key).wrappedValue
+      }
+    }
   }
 
   /// The values of a repeated option as one list. A value that names no host is a mistake, which the others must not
-  /// hide, so it takes their place and `resolve` refuses it.
-  private func list(_ values: [String]) -> String? {
-    guard !values.isEmpty else { return nil }
-    return values.first { GivenOptions.items($0).isEmpty } ?? values.joined(separator: ",")
+  /// hide, so it takes their place and is refused later.
+  private static func joined(_ values: [String]) -> String? {
+    values.isEmpty ? nil : values.first { Given.items($0).isEmpty } ?? values.joined(separator: ",")
   }
-}
 
-/// The options of the log, for every subcommand that runs nodes. Their help does not name the default level, because
-/// each subcommand has its own.
-struct LogOptions: ParsableArguments {
-  @Option(help: Setting.logLevel.helpWithoutDefault, completion: .words(of: Logger.Level.self)) var logLevel: String?
-  @Option(help: Setting.logFormat.help, completion: .words(of: LogFormat.self)) var logFormat: String?
+  private struct Key: CodingKey {
+    let stringValue: String
+    var intValue: Int? { nil }
 
-  /// The options that were given.
-  var flags: [Setting: String] {
-    let given: [Setting: String?] = [.logLevel: logLevel, .logFormat: logFormat]
-    return given.compactMapValues { $0 }
+    init(stringValue: String) { self.stringValue = stringValue }
+    init?(intValue: Int) { nil }
   }
 }
 
 extension Setting {
-  /// Its help in `unum serve --help`.
-  fileprivate var help: ArgumentHelp {
-    ArgumentHelp(
-      "\(summary) [\(variable); default: \(defaultText)]", valueName: placeholder.isEmpty ? nil : placeholder)
+  /// What `@Option` or `@Flag` would make of it.
+  fileprivate var declaration: Any {
+    switch value {
+    case .flag: Flag(wrappedValue: false, name: .customLong(name), help: argumentHelp())
+    case .list: Option<[String]>(wrappedValue: [], name: .customLong(name), help: argumentHelp())
+    case .text, .words, .file, .directory:
+      Option<String?>(name: .customLong(name), help: argumentHelp(), completion: completion)
+    }
   }
 
-  /// The same, for a setting whose default depends on the subcommand.
-  fileprivate var helpWithoutDefault: ArgumentHelp {
-    ArgumentHelp("\(summary) [\(variable)]", valueName: placeholder)
+  /// - Parameter defaultText: for a subcommand that has a default of its own.
+  func argumentHelp(default defaultText: String? = nil) -> ArgumentHelp {
+    ArgumentHelp("\(help) [\(variable); default: \(defaultText ?? self.defaultText)]", valueName: value.placeholder)
+  }
+
+  var completion: CompletionKind? {
+    switch value {
+    case .words(_, let words): .list(words)
+    case .file: .file()
+    case .directory: .directory
+    case .flag, .text, .list: nil
+    }
+  }
+
+  /// All settings, two lines each: the usage with a remark from column 38 on, and then what it does.
+  static var table: String {
+    all.map { "  \($0.usage.padded(to: 35)) \($0.variable) (\($0.defaultText))\n      \($0.help)" }.joined(separator: "\n")
+  }
+}
+
+extension GivenOptions {
+  /// These flags, and the environment of this process.
+  static func ofProcess(_ flags: [String: String?]) -> GivenOptions {
+    var options = GivenOptions(flags: flags.compactMapValues { $0 })
+    for setting in Setting.all { options.environment[setting.variable] = CurrentProcess.variable(setting.variable) }
+    return options
   }
 }

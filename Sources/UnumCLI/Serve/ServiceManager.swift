@@ -14,18 +14,18 @@ import UnumCore
 import UnumHTTP
 
 /// The service manager that started this process and wants to hear from it.
-package struct ServiceManager: Equatable, Sendable {
+struct ServiceManager: Equatable, Sendable {
   /// A path, or `@` and an abstract name.
-  package let socket: String
+  let socket: String
   /// The time between two watchdog pings; nil if the service manager wants none.
-  package let pulse: Duration?
+  let pulse: Duration?
 
   /// - Parameters:
   ///   - socket: `NOTIFY_SOCKET`; nil or empty if nobody wants to hear anything.
   ///   - interval: `WATCHDOG_USEC`, the microseconds after which the manager ends a silent process.
   ///   - watched: `WATCHDOG_PID`, the process that this is about; a child of it inherits the variables.
   ///   - process: this process.
-  package init?(socket: String?, interval: String?, watched: String?, process: Int) {
+  init?(socket: String?, interval: String?, watched: String?, process: Int) {
     guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@") else { return nil }
     self.socket = socket
     let isOurs = watched.map { $0.isEmpty || $0 == "\(process)" } ?? true
@@ -43,7 +43,7 @@ package struct ServiceManager: Equatable, Sendable {
 
   /// What to say when the node stops. If the node keeps serving for a while, the manager must wait longer than it is
   /// configured to.
-  package static func farewell(serving: Duration) -> String {
+  static func farewell(serving: Duration) -> String {
     // Otherwise `systemctl status` would show the last state of a stopped node as if it still held.
     let farewell = "STOPPING=1\nSTATUS="
     guard serving > .zero else { return farewell }

@@ -6,24 +6,16 @@ import UnumSimulation
 
 extension Forecast {
   /// For people, in eighty columns: first what was asked, then what to expect.
-  func text(changed: [ProtocolOption: String]) -> String {
-    var lines = [heading]
-    if !changed.isEmpty {
-      lines.append(
-        "with "
-          + ProtocolOption.allCases.compactMap { option in
-            changed[option].map { "\(option.flag) \($0)" }
-          }.joined(separator: " "))
-    }
-    lines += ["", row("Joining", joiningText)]
+  var text: String {
+    var lines = [heading, "", row("Joining", joiningText)]
     lines += writeLines + streamLines + lossLines
     let hours = Quantity.short(nodeTime.inSeconds / 3600)
     lines.append(
       row(
         "False alarms",
         "\(falseAlarms.suspicions) suspicions, \(falseAlarms.deaths) deaths of running nodes in \(hours) node-hours"))
-    lines.append(row("Traffic", "\(text(of: perSecond)) per second and node, headers included"))
-    if let perWrite { lines.append(row("", "and \(text(of: perWrite)) per node for each write")) }
+    lines.append(row("Traffic", "\(words(for: perSecond)) per second and node, headers included"))
+    if let perWrite { lines.append(row("", "and \(words(for: perWrite)) per node for each write")) }
     return lines.joined(separator: "\n")
   }
 
@@ -127,15 +119,13 @@ extension Forecast {
     return found.count > 1 ? "\(median) (median), \(Quantity.short(found.greatest)) (worst)" : median
   }
 
-  // MARK: Form
+  // MARK: Layout
 
-  private func text(of traffic: Traffic.Rate) -> String {
+  private func words(for traffic: Traffic.Rate) -> String {
     "\(Quantity.short(traffic.packets)) packets, \(Quantity.short(traffic.bytes)) bytes"
   }
 
-  private func row(_ name: String, _ text: String) -> String {
-    name + String(repeating: " ", count: max(1, 15 - name.count)) + text
-  }
+  private func row(_ name: String, _ text: String) -> String { name.padded(to: 15) + text }
 
   private static func padLeft(_ text: String, _ width: Int) -> String {
     String(repeating: " ", count: max(0, width - text.count)) + text
@@ -144,30 +134,29 @@ extension Forecast {
 
 extension Forecast {
   /// For programs: one object. Times are in milliseconds, with the unit in their names; what did not happen is null.
-  func json(changed: [ProtocolOption: String]) -> String {
+  var json: String {
     let alarms: JSONObject = [
       "suspicions": falseAlarms.suspicions, "deaths": falseAlarms.deaths,
       "node_hours": (nodeTime.inSeconds / 3600).printable,
     ]
-    let object: JSONObject = [
-      "scenario": scenarioJSON(changed), "joining_ms": joining?.milliseconds, "write": writeJSON, "stream": streamJSON,
-      "killed": json(of: losses.filter { !$0.isMachine }), "vanished": json(of: losses.filter(\.isMachine)),
+    let all: JSONObject = [
+      "scenario": scenarioJSON, "joining_ms": joining?.milliseconds, "write": writeJSON, "stream": streamJSON,
+      "killed": object(of: losses.filter { !$0.isMachine }), "vanished": object(of: losses.filter(\.isMachine)),
       "false_alarms": alarms,
-      "traffic_per_node_second": json(of: perSecond), "traffic_per_node_write": perWrite.map(json(of:)),
+      "traffic_per_node_second": object(of: perSecond), "traffic_per_node_write": perWrite.map(object(of:)),
       // This is text, because a program that reads all numbers as doubles would round it.
       "hash": String(hash, radix: 16),
     ]
-    return JSON.text(object)
+    return JSON.text(all)
   }
 
-  private func scenarioJSON(_ changed: [ProtocolOption: String]) -> JSONObject {
+  private var scenarioJSON: JSONObject {
     let network = scenario.conditions
-    let settings = Dictionary(uniqueKeysWithValues: changed.map { ($0.rawValue, $1) })
     return [
       "nodes": scenario.nodes, "loss": network.loss.printable,
       "delay_ms": [network.delay, network.delay + network.jitter].map(\.milliseconds), "killed": scenario.kills,
       "vanished": scenario.vanishings, "seconds": scenario.duration.inSeconds, "writes": scenario.writes,
-      "write_rate": scenario.writeRate, "seed": scenario.seed, "settings": settings,
+      "write_rate": scenario.writeRate, "seed": scenario.seed,
     ]
   }
 
@@ -189,11 +178,11 @@ extension Forecast {
     return [
       "accepted": stream.accepted, "lost": stream.lost, "told": stream.told, "unfinished": stream.unfinished,
       "median_ms": found?.median.printable, "p99_ms": found?.percentile(99).printable,
-      "traffic_per_node_second": json(of: stream.sent),
+      "traffic_per_node_second": object(of: stream.sent),
     ]
   }
 
-  private func json(of losses: [Loss]) -> [JSONObject] {
+  private func object(of losses: [Loss]) -> [JSONObject] {
     losses.map { loss in
       [
         "node": "n\(loss.node)", "at_ms": loss.time.milliseconds, "first_ms": loss.first?.milliseconds,
@@ -202,7 +191,7 @@ extension Forecast {
     }
   }
 
-  private func json(of traffic: Traffic.Rate) -> JSONObject {
+  private func object(of traffic: Traffic.Rate) -> JSONObject {
     ["packets": traffic.packets.printable, "bytes": traffic.bytes.printable]
   }
 }

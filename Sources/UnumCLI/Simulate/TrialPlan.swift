@@ -5,75 +5,19 @@
 // worst network that it can, and says whether the rules hold. It has few options on purpose: what a seed means must not
 // depend on how it was asked for, or nobody could replay it.
 
-import ArgumentParser
-import Unum
 import UnumCore
 import UnumSimulation
 
-/// The options of trials as they were typed; nil for those that were not given.
-package struct TrialFlags: Sendable {
-  package var trials: String?
-  package var nodes: String?
-  package var seconds: String?
-  package var seed: String?
-  package var json = false
-  package var trace = false
-  /// Flags that were given, but that only a forecast can use.
-  package var others: [String] = []
-
-  package init() {}
-
-  /// Two cores run a few million trials in a day.
-  private static let mostTrials = 10_000_000
-  /// The time of a trial grows with the square of its nodes.
-  private static let mostNodes = 50
-  private static let mostSeconds = 3600
-
-  /// What to run; nil if no trials were asked for.
-  package func plan() throws(ConfigurationError) -> TrialPlan? {
-    guard let trials else {
-      guard !trace else {
-        throw ConfigurationError(given: "--trace", problem: "there is no trial to trace", remedy: "give --trials 1")
-      }
-      return nil
-    }
-    if let other = others.first {
-      throw ConfigurationError(
-        given: other, problem: "trials choose their own network and load",
-        remedy: "leave out this option or --trials \(trials)")
-    }
-    var plan = TrialPlan()
-    plan.count = try Quantity.count("--trials", trials, 1...TrialFlags.mostTrials)
-    if let nodes { plan.nodes = try Quantity.count("--nodes", nodes, 2...TrialFlags.mostNodes) }
-    if let seconds { plan.faults = .seconds(try Quantity.count("--seconds", seconds, 1...TrialFlags.mostSeconds)) }
-    if let seed {
-      guard let first = UInt64(seed), first <= UInt64.max - UInt64(TrialFlags.mostTrials) else {
-        throw ConfigurationError(
-          given: "--seed \(seed)", problem: "not a first seed",
-          remedy: "give 0 to \(UInt64.max - UInt64(TrialFlags.mostTrials))")
-      }
-      plan.first = first
-    }
-    guard !trace || plan.count == 1 else {
-      throw ConfigurationError(given: "--trace", problem: "\(trials) traces would be mixed", remedy: "give --trials 1")
-    }
-    guard !trace || !json else {
-      throw ConfigurationError(given: "--trace", problem: "a trace is text for people", remedy: "leave out --json")
-    }
-    return plan
-  }
-}
-
 /// The trials to run. Their seeds count up from the first.
-package struct TrialPlan: Equatable, Sendable {
-  package var count = 1
-  package var first: UInt64 = 1
+struct TrialPlan: Equatable, Sendable {
+  var count = 1
+  var first: UInt64 = 1
   /// If nil, the seed decides (`Sweep.hosts`).
-  package var nodes: Int?
-  package var faults: Duration = TrialPlan.usualFaults
+  var nodes: Int?
+  var faults: Duration = TrialPlan.usualFaults
 
   /// This is long enough for most kinds of fault to overlap.
-  package static let usualFaults: Duration = .seconds(60)
+  static let usualFaults: Duration = .seconds(60)
 
   func trial(_ number: Int) -> Trial { Sweep.trial(first + UInt64(number), hosts: nodes, faults: faults) }
 

@@ -68,9 +68,7 @@ struct TrialReport {
   /// The width of the text to the right of the names.
   private static let width = 63
 
-  private func row(_ name: String, _ text: String) -> String {
-    name + String(repeating: " ", count: max(1, 15 - name.count)) + text
-  }
+  private func row(_ name: String, _ text: String) -> String { name.padded(to: 15) + text }
 
   /// For programs: one object.
   var json: String {

@@ -15,7 +15,7 @@ enum OptionsTarget {
     try checkTokens(bytes)
     try checkKeys(bytes)
     let text = String(decoding: bytes, as: UTF8.self)
-    var flags: [Setting: String] = [:]
+    var flags: [String: String] = [:]
     var environment: [String: String] = [:]
     for line in text.split(separator: "\n") {
       try fuzzAddress(String(line))
@@ -24,10 +24,10 @@ enum OptionsTarget {
         continue
       }
       let (name, value) = (String(line[..<equals]), String(line[line.index(after: equals)...]))
-      if let setting = Setting(rawValue: name) { flags[setting] = value } else { environment[name] = value }
+      if Setting.all.contains(where: { $0.name == name }) { flags[name] = value } else { environment[name] = value }
     }
     do {
-      try checkConfiguration(try resolve(flags: flags, environment: environment))
+      try checkConfiguration(try GivenOptions(flags: flags, environment: environment).resolve())
     } catch let error as ConfigurationError {
       let line = ForeignText.visible(error.description, limit: .max)
       try expect(!line.contains(where: \.isNewline), "an error of several lines: \(line)")
@@ -82,9 +82,9 @@ enum OptionsTarget {
     try expect(!agent.given.forgetsMembers || agent.seeds.isEmpty, "none together with \(agent.seeds)")
     try expect(Set(agent.seeds).count == agent.seeds.count, "a seed twice in \(agent.seeds)")
     let seeds = agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ",")
-    let again = try? AgentConfiguration(
-      resolve(flags: [.join: seeds, .bind: agent.bind.description], environment: [Setting.name.variable: agent.name])
-        .node)
+    let options = GivenOptions(
+      flags: ["join": seeds, "bind": agent.bind.description], environment: ["NODE_NAME": agent.name])
+    let again = try? AgentConfiguration(options.resolve().node)
     try expect(again?.seeds == agent.seeds, "\(agent.seeds) reads otherwise the second time")
     try expect(again?.bind == agent.bind, "\(agent.bind) reads otherwise the second time")
     try expect(again?.name == agent.name, "\(agent.name) reads otherwise the second time")

@@ -42,9 +42,4 @@ extension CompletionKind {
   /// For arguments that no shell can guess, such as the address of a node. Without any kind, zsh would show a message
   /// instead of completing an option that the user has begun.
   static var nothing: CompletionKind { .shellCommand("true") }
-
-  /// The words that an option takes.
-  static func words<Choice: CaseIterable & RawRepresentable<String>>(of choice: Choice.Type) -> CompletionKind {
-    .list(choice.allCases.map(\.rawValue))
-  }
 }

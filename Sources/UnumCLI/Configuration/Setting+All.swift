@@ -1,0 +1,128 @@
+// Every option of a node, in one list.
+//
+// To add one, give `UnumNode.Configuration` or `UnumServer.Configuration` a property, and add an entry here. Flags,
+// variables, help, completions and error messages are all made from this list, so they cannot disagree.
+
+import Logging
+import Unum
+import UnumCore
+import UnumHTTP
+
+extension Setting {
+  static let all = node + security + server + [logLevel, logFormat]
+
+  private static let node: [Setting] = [
+    Setting(
+      "advertise", .text("where[:port]"), variable: "ADVERTISE_ADDR", default: "detected",
+      help: "Where peers reach this node: an IP, interface, network or host name."
+    ) { $0.node.advertise = $1.text },
+    Setting(
+      "join", .list("host[:port],…"), variable: "CLUSTER_ADDR", default: "none",
+      help: "Members to join, UDP; names are looked up again on every attempt."
+    ) { ($0.node.seeds, $0.node.forgetsMembers) = (try $1.hosts(), try $1.isNone()) },
+    Setting(
+      "bind", .text("ip:port"), variable: "BIND_ADDR", default: "0.0.0.0:\(DefaultPort.gossip)",
+      help: "The UDP address to listen on."
+    ) { $0.node.bind = $1.text },
+    Setting(
+      "http", .text("ip:port"), variable: "HTTP_ADDR", default: "0.0.0.0:\(DefaultPort.http)",
+      help: "The HTTP address to listen on; peers learn the port by gossip."
+    ) { $0.server.address = $1.text },
+    Setting(
+      "name", .text("name"), variable: "NODE_NAME", default: "host name",
+      help: "The member's name, a label of at most 64 bytes."
+    ) { $0.node.name = $1.label },
+    Setting(
+      "cluster", .text("name"), variable: "CLUSTER_NAME", default: "unum",
+      help: "The cluster's name; clusters with different names never merge."
+    ) { $0.node.cluster = $1.label },
+    Setting(
+      "size", .text("count"), variable: "CLUSTER_SIZE", default: "none",
+      help: "How many nodes the cluster should have; a majority is more than half."
+    ) { $0.node.size = try $1.count() },
+    Setting(
+      "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",
+      help: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."
+    ) { $0.node.notifyPeers = try $1.hosts() },
+    Setting(
+      "data", .directory, variable: "DATA_DIR", default: "none",
+      help: "Keep the value in this directory, so that it survives power cuts."
+    ) { $0.node.dataDirectory = $1.text },
+    Setting(
+      "alone", .flag, variable: "ALONE", default: "no",
+      help: "Start even without a majority, or if a seed is not understood."
+    ) { $0.node.startsAlone = try $1.isYes() },
+  ]
+
+  private static let security: [Setting] = [
+    Setting(
+      "allowed-host", .list("host,…"), variable: "ALLOWED_HOSTS", default: "none",
+      help: "Host names that browsers may use for this node, besides its own."
+    ) { $0.server.routes.allowedHosts = try $1.hostNames() },
+    Setting(
+      "token-file", .file, variable: "TOKEN_FILE", default: "none", mayGetSecret: true,
+      help: "Tokens that clients need, a scope and a token on each line."
+    ) { $0.secrets.tokens = try $1.file(of: .tokens) },
+    Setting(
+      "open-notify", .flag, variable: "OPEN_NOTIFY", default: "no",
+      help: "Accept /notify from anyone, even if there are tokens or keys."
+    ) { $0.server.routes.opensNotify = try $1.isYes() },
+    Setting(
+      "key-file", .file, variable: "KEY_FILE", default: "none", mayGetSecret: true,
+      help: "Keys that seal datagrams, one per line; the first one seals."
+    ) { $0.secrets.keys = try $1.file(of: .keys) },
+    Setting(
+      "seal", .choice("mode", of: SealMode.self), variable: "SEAL", default: "require", mayGetSecret: true,
+      help: "require, prefer or accept seals, while a cluster gets its first key."
+    ) { configuration, given in
+      configuration.secrets.seal = try given.choice(of: SealMode.self)
+      // Settings are applied in the order of this list, so the file of keys is known by now.
+      guard configuration.secrets.keys == nil else { return }
+      throw given.error("there are no keys", remedy: "name a file of them with --key-file (KEY_FILE), or leave this out")
+    },
+  ]
+
+  private static let server: [Setting] = [
+    Setting(
+      "connections-per-client", .text("count"), variable: "CONNECTIONS_PER_CLIENT", default: "a sixteenth",
+      help: "Connections that one machine may keep when the node is full."
+    ) { $0.server.routes.connectionsPerClient = try $1.count() },
+    Setting(
+      "watchers", .text("count"), variable: "WATCHERS", default: "1024",
+      help: "Clients that may wait for changes at once; each takes 35 KB."
+    ) { $0.server.routes.watchers = try $1.count() },
+    Setting(
+      "report-interval", .text("seconds"), variable: "REPORT_INTERVAL", default: "5",
+      help: "Seconds between log lines of members and state; 0 means never."
+    ) { $0.node.reportInterval = try $1.seconds() },
+    Setting(
+      "drain", .text("seconds"), variable: "DRAIN_SECONDS", default: "0",
+      help: "Seconds to keep serving after a signal, while /readyz already says 503."
+    ) { $0.server.drainTime = try $1.seconds() },
+    Setting(
+      "trace-from", .choice("clients", of: Clients.self), variable: "TRACE_FROM", default: "loopback",
+      help: "Who may ask for /trace: loopback (this machine) or any."
+    ) { $0.server.routes.showsTraces = try $1.choice(of: Clients.self) == .any },
+    Setting(
+      "trace-memory", .text("MB"), variable: "TRACE_MEMORY", default: "8",
+      help: "MB of memory for recent events, shown by /trace; 0 turns it off."
+    ) { $0.node.traceMemory = try $1.megabytes() },
+  ]
+
+  // `unum local` takes these two as well.
+
+  static let logLevel = Setting(
+    "log-level", .choice("level", of: Logger.Level.self), variable: "LOG_LEVEL", default: "info",
+    help: "trace, debug, info, notice, warning, error or critical."
+  ) { $0.log.level = try $1.choice(of: Logger.Level.self) }
+
+  static let logFormat = Setting(
+    "log-format", .choice("format", of: LogFormat.self), variable: "LOG_FORMAT", default: "text",
+    help: "text for people or json for machines, on standard error."
+  ) { $0.log.format = try $1.choice(of: LogFormat.self) }
+}
+
+/// Which clients may do something.
+private enum Clients: String, CaseIterable {
+  case loopback, any
+}

@@ -1,0 +1,61 @@
+// Writes texts for people to files, pipes and terminals.
+//
+// These are plain `write`s of the whole text. `print` to a pipe is buffered until the process ends, and the C library's
+// `stderr` is a global variable that Swift's concurrency rules rightly refuse.
+
+import SystemPackage
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+extension FileDescriptor {
+  var isTerminal: Bool { isatty(rawValue) == 1 }
+
+  /// Whether it is the stream with this name, a device and an inode in the format of `JOURNAL_STREAM`. The variable
+  /// alone proves nothing: a program that inherits it may write elsewhere.
+  func isStream(_ name: String) -> Bool {
+    (try? stat()).map { name == "\($0.deviceID.rawValue):\($0.inode.rawValue)" } ?? false
+  }
+
+  /// Whether a short text can be written at once. Also true if a write would fail at once.
+  var hasRoom: Bool { waitForRoom(milliseconds: 0) }
+
+  /// - Parameter milliseconds: -1 for no limit.
+  private func waitForRoom(milliseconds: CInt) -> Bool {
+    var room = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
+    return unsafe poll(&room, 1, milliseconds) != 0
+  }
+
+  /// Writes all bytes; a pipe takes them in pieces.
+  /// - Parameter mayBlock: whether to wait for a reader, however long. If not, a descriptor without room is an error.
+  ///   But if others write to it at the same time, they may take the room, and then this waits all the same.
+  func put(_ text: String, mayBlock: Bool = true) throws(Errno) {
+    if let error = putAsMuchAsFits(text, mayBlock: mayBlock).error { throw error }
+  }
+
+  /// The same, for callers that must know how much was written: a disk may fill up in the middle of a text.
+  /// - Returns: the bytes written, and the error that stopped the write, if any.
+  func putAsMuchAsFits(_ text: String, mayBlock: Bool = true) -> (written: Int, error: Errno?) {
+    let bytes = Array(text.utf8)
+    var written = 0
+    while written < bytes.count {
+      guard mayBlock || hasRoom else { return (written, .wouldBlock) }
+      do {
+        let taken = try unsafe bytes[written...].withUnsafeBytes { try unsafe write($0) }
+        // If nothing was written, retrying would loop for ever.
+        guard taken > 0 else { return (written, .wouldBlock) }
+        written += taken
+      } catch Errno.wouldBlock where mayBlock {
+        _ = waitForRoom(milliseconds: -1)
+      } catch {
+        return (written, error as? Errno ?? .ioError)
+      }
+    }
+    return (written, nil)
+  }
+}

@@ -1,0 +1,34 @@
+// How many files the process needs, and what it says if it may not open that many.
+
+import Unum
+
+/// Raises the limit of open files as far as it goes, and checks it.
+enum OpenFiles {
+  /// A node's sockets, loops, log and look-ups take some twenty, and clients take the rest. With a dozen the event loops
+  /// trap, and with a few more, sockets fail in misleading ways.
+  private static let leastForNode = 64
+  /// A client's loop, timer and connection take eight besides the three standard ones, and the loop traps without them.
+  private static let leastToAsk = 12
+
+  /// The process may not open enough files to ask a node.
+  struct TooFew: Error, CustomStringConvertible {
+    let allowed: Int
+    var description: String { "this process may open \(allowed) files, and needs \(leastToAsk) to ask" }
+  }
+
+  /// - Returns: the new limit.
+  static func raiseForNode() throws(StartError) -> Int {
+    let allowed = CurrentProcess.raiseOpenFiles()
+    guard allowed >= leastForNode else {
+      throw StartError(
+        .machine, "this process may open \(allowed) files, and a node needs at least \(leastForNode)",
+        remedy: "raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)")
+    }
+    return allowed
+  }
+
+  static func raiseToAsk() throws(TooFew) {
+    let allowed = CurrentProcess.raiseOpenFiles()
+    guard allowed >= leastToAsk else { throw TooFew(allowed: allowed) }
+  }
+}
