@@ -13,27 +13,13 @@ let strict: [SwiftSetting] = [
 ]
 
 /// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
-/// four. `UNUM_PLAIN=1` turns this off. A debugger needs that, and so does ThreadSanitizer: once the optimiser has
+/// four. `-Xswiftc -Onone` turns this off. A debugger needs that, and so does ThreadSanitizer: once the optimiser has
 /// inlined reference counting, it no longer sees that only an array's last owner writes to it.
-let optimised: [SwiftSetting] =
-  Context.environment["UNUM_PLAIN"] == nil ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
-
-/// Whether to build only the fuzzer (`Tests/Fuzz/run`). Its program has libFuzzer's `main`, which no other build could
-/// link.
-let isFuzzing = Context.environment["UNUM_FUZZ"] != nil
+let optimised: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
 
 /// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
 /// library.
 let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP"]
-
-/// Whether to also build the program of frequent operations, whose instructions and allocations `Tests/Benchmarks/counters`
-/// counts. Nobody else needs it.
-let isCounting = Context.environment["UNUM_COUNTERS"] != nil
-
-/// Whether to build only the tests in which a sanitizer (`.ci/run asan tsan`) can find something. The core and its simulation
-/// have neither pointers nor threads, and a program as a process need not be watched through every option. The others are most
-/// of what a build compiles.
-let isSanitized = Context.environment["UNUM_SANITIZED"] != nil
 
 // The products of other packages that our targets use.
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
@@ -82,7 +68,7 @@ let package = Package(
     .target(
       name: "Unum",
       dependencies: ["UnumCore", crypto, lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
-      exclude: ["README.md"], swiftSettings: strict),
+      swiftSettings: strict),
     .target(
       name: "UnumHTTP",
       dependencies: [
@@ -104,17 +90,24 @@ let package = Package(
         logging, nio, nioPosix, nioSSL, signals, system,
       ],
       swiftSettings: strict),
+    // Frequent operations, whose instructions and allocations `Tests/Benchmarks/counters` counts.
+    .executableTarget(
+      name: "operations", dependencies: ["Unum", "UnumCore", logging, nioPosix], path: "Tests/Benchmarks/Operations",
+      swiftSettings: strict),
+    // It has no tests, but as a test target it stays out of other builds.
+    .testTarget(name: "TestHelpers", dependencies: [locks, logging], swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
-      name: "UnumSimulationTests", dependencies: ["Unum", "UnumCore", "UnumSimulation", locks], exclude: ["LEDGER.md"],
+      name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"], exclude: ["LEDGER.md"],
       swiftSettings: strict),
     .testTarget(
-      name: "UnumTests", dependencies: ["Unum", "UnumCore", lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
+      name: "UnumTests",
+      dependencies: ["TestHelpers", "Unum", "UnumCore", lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
       swiftSettings: strict),
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio, nioPosix,
+        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio, nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(
@@ -123,7 +116,7 @@ let package = Package(
     .testTarget(
       name: "UnumCLITests",
       dependencies: [
-        "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio, nioPosix,
+        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio, nioPosix,
         system,
       ],
       swiftSettings: strict),
@@ -135,11 +128,12 @@ let package = Package(
   swiftLanguageModes: [.v6]
 )
 
-if isFuzzing {
+// `Tests/Fuzz/run` builds only the fuzzer. Its program has libFuzzer's `main`, which no other build could link.
+if Context.environment["UNUM_FUZZ"] != nil {
   // A program cannot be linked into another, so the fuzzer takes only the part of `unum` that reads options, as a
   // library.
   package.products = [.executable(name: "fuzz", targets: ["fuzz"])]
-  package.targets.removeAll { $0.name == "UnumCLI" || $0.type == .test }
+  package.targets.removeAll { $0.type == .executable || $0.type == .test }
   package.targets += [
     .target(
       name: "UnumCLI",
@@ -150,25 +144,6 @@ if isFuzzing {
       name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Program", swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])]),
   ]
-  // These flags do not reach libraries, so `.ci/run` can reuse the release build's.
+  // These flags do not reach libraries, so the release build's can be reused.
   for target in package.targets { target.swiftSettings?.append(.unsafeFlags(["-sanitize=fuzzer", "-enable-testing"])) }
-}
-
-if isCounting {
-  package.products.append(.executable(name: "operations", targets: ["operations"]))
-  package.targets.append(
-    .executableTarget(
-      name: "operations",
-      dependencies: ["Unum", "UnumCore", logging, nioPosix],
-      path: "Tests/Benchmarks/Operations", swiftSettings: strict))
-}
-
-if isSanitized {
-  package.targets.removeAll { ["UnumCoreTests", "UnumSimulationTests"].contains($0.name) }
-  package.targets.first { $0.name == "UnumCLITests" }?.sources = [
-    "AdvertisedTests", "ClusterTests", "CommandTests", "HealthTests", "OpenFilesTests", "SignalTests",
-    "SimulateTrialsTests",
-    // What these use.
-    "Document", "OwnThreads", "Running", "RunningNode", "SocketType", "SpawnArguments", "TestMachine",
-  ].map { $0 + ".swift" }
 }

@@ -1,5 +1,6 @@
 // Real processes that join a cluster but advertise an address that leads to nobody, or to somebody else.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -21,18 +22,18 @@ import Testing
     // Nobody listens at port 9 of an address that no other test uses.
     let lost = try await RunningNode("lost", join: [one.gossip], advertise: "127.0.3.9:9")
     let line = "Member \(one.gossip) cannot reach us at our advertised address; set --advertise (ADVERTISE_ADDR)"
-    _ = try await eventually("the line that says so") { lost.process.standardError.contains(line) ? true : nil }
-    _ = try await eventually("readyz says so") {
+    try await eventually("the line that says so") { lost.process.standardError.contains(line) }
+    try await eventually("readyz says so") {
       let answer = try await readiness(of: lost)
-      return answer.contains("member \(one.gossip) cannot reach this node") && answer.hasSuffix(" 503") ? true : nil
+      return answer.contains("member \(one.gossip) cannot reach this node") && answer.hasSuffix(" 503")
     }
     #expect(try await metric("unum_advertised_address_refused", of: lost) == 1)
     #expect(try await metric("unum_advertised_address_refusals_total", of: lost) ?? 0 >= 2)
     #expect(try await metric("unum_ready", of: lost) == 0)
     #expect(try await one.members() == ["one": "alive"])
     // It logs that again, and refuses writes, which no member would take from it.
-    _ = try await eventually("the line once more") {
-      lost.process.standardError.matches(of: /cannot reach us at our advertised address/).count > 1 ? true : nil
+    try await eventually("the line once more") {
+      lost.process.standardError.matches(of: /cannot reach us at our advertised address/).count > 1
     }
     #expect(try await lost.get("/set/7") != "7")
     #expect(try await lost.get("/get") == "42")
@@ -46,7 +47,7 @@ import Testing
     let listening = try #require(lost.process.standardError.firstMatch(of: /UDP (?<udp>\S+), HTTP/)).udp
     let one = try await RunningNode("one", join: [String(listening)])
     let line = "Member \(one.gossip) cannot reach us at our advertised address"
-    _ = try await eventually("the line that says so") { lost.process.standardError.contains(line) ? true : nil }
+    try await eventually("the line that says so") { lost.process.standardError.contains(line) }
     #expect(try await readiness(of: lost).hasSuffix(" 503"))
   }
 }

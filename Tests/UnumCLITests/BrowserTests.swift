@@ -1,5 +1,6 @@
 // A running node and a browser, played by curl with the fields that browsers send.
 
+import TestHelpers
 import Foundation
 import Testing
 

@@ -1,5 +1,6 @@
 // `unum get`, `set`, `watch` and `members` as somebody at a shell uses them.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -54,16 +55,16 @@ import Testing
     let watch = try Running(["watch", node.http, "--json", "--session", session])
     let members = try Running(["members", node.http, "--watch"])
     // A name with a space must not look like more than one word.
-    _ = try await eventually("the member") {
-      members.standardOutput == "\"one two\" \(node.gossip) alive\n" ? true : nil
+    try await eventually("the member") {
+      members.standardOutput == "\"one two\" \(node.gossip) alive\n"
     }
-    _ = try await eventually("the first value") { watch.standardOutput.hasSuffix("\"value\":42}\n") ? true : nil }
+    try await eventually("the first value") { watch.standardOutput.hasSuffix("\"value\":42}\n") }
     _ = try await node.get("/set/5")
-    _ = try await eventually("the next value") {
-      watch.standardOutput.split(separator: "\n").last?.hasSuffix("\"value\":5}") == true ? true : nil
+    try await eventually("the next value") {
+      watch.standardOutput.split(separator: "\n").last?.hasSuffix("\"value\":5}") == true
     }
-    _ = try await eventually("the session") {
-      (try? String(contentsOfFile: session, encoding: .utf8))?.contains("\"value\":5}") == true ? true : nil
+    try await eventually("the session") {
+      (try? String(contentsOfFile: session, encoding: .utf8))?.contains("\"value\":5}") == true
     }
   }
 
@@ -90,14 +91,13 @@ import Testing
 
   @Test func `a watcher ends when nobody reads what it prints`() async throws {
     let node = try await RunningNode("one")
-    let program = Running.products.appendingPathComponent("unum").path
-    let shell = try Running(["-c", "\"$0\" watch \"$1\" | head -1", program, node.http], program: "/bin/bash")
-    _ = try await eventually("the first value") { shell.standardOutput == "42\n" ? true : nil }
+    let shell = try Running(["-c", "\"$0\" watch \"$1\" | head -1", Running.unum, node.http], program: "/bin/bash")
+    try await eventually("the first value") { shell.standardOutput == "42\n" }
     var value = 0
-    _ = try await eventually("the end") {
+    try await eventually("the end") {
       value += 1
       _ = try await node.get("/set/\(value)")
-      return shell.isRunning ? nil : true
+      return !shell.isRunning
     }
   }
 
@@ -118,22 +118,22 @@ import Testing
     for value in [5, 6] { _ = try await first.get("/set/\(value)") }
     _ = try await second.get("/set/7")
     let watch = try Running(["watch", first.http, second.http])
-    _ = try await eventually("the value is shown") { watch.standardOutput.hasSuffix("6\n") ? true : nil }
+    try await eventually("the value is shown") { watch.standardOutput.hasSuffix("6\n") }
     first.process.send(SIGKILL)
-    _ = try await eventually("the second node is watched") {
-      try await second.get("/metrics")?.contains("unum_http_watchers 1\n") == true ? true : nil
+    try await eventually("the second node is watched") {
+      try await second.get("/metrics")?.contains("unum_http_watchers 1\n") == true
     }
     for value in [3, 9] { _ = try await second.get("/set/\(value)") }
-    _ = try await eventually("the next value is shown") { watch.standardOutput.hasSuffix("9\n") ? true : nil }
+    try await eventually("the next value is shown") { watch.standardOutput.hasSuffix("9\n") }
     // Generation 2 with the value 3 comes before generation 2 with the value 6.
     #expect(watch.standardOutput.hasSuffix("6\n9\n"))
   }
 
   @Test func `a write whose node dies before it answers is unknown`() async throws {
     let (one, two) = (try await RunningNode("one"), try await RunningNode("two"))
-    _ = try await eventually("readiness") { try await one.get("/readyz") }
+    try await one.waitUntilReady()
     let set = try Running(["set", "5", one.http, two.http, "--wait", "2", "--timeout", "300s"])
-    _ = try await eventually("the write") { try await one.get("/get") == "5" ? true : nil }
+    try await eventually("the write") { try await one.get("/get") == "5" }
     one.process.send(SIGKILL)
     let outcome = try await set.outcome(within: .seconds(60))
     #expect(outcome.status == 3 && outcome.standardError.contains("unknown"), "\(outcome)")

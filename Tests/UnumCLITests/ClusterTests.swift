@@ -1,18 +1,19 @@
 // Real processes as a cluster, which the tests write to, kill and restart.
 
+import TestHelpers
 import Foundation
 import Testing
 
 @Suite(.ownThreads) struct ClusterTests {
   private func expect(_ value: String, on nodes: [RunningNode]) async throws {
     for node in nodes {
-      _ = try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value ? true : nil }
+      try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value }
     }
   }
 
   private func expect(_ statuses: [String: String], on nodes: [RunningNode]) async throws {
     for node in nodes {
-      _ = try await eventually("\(statuses) on \(node.name)") { try await node.members() == statuses ? true : nil }
+      try await eventually("\(statuses) on \(node.name)") { try await node.members() == statuses }
     }
   }
 
@@ -51,9 +52,9 @@ import Testing
     for _ in 0..<5 {
       try await expect(alive, on: [one, two, three])
       let victim = two
-      _ = try await eventually("both others are connected to it, and so is whoever asks") {
+      try await eventually("both others are connected to it, and so is whoever asks") {
         let open = try await victim.get("/metrics")?.firstMatch(of: /\nunum_http_connections (\d+)/)?.output.1
-        return open.flatMap { Int($0) }.map { $0 >= 3 } ?? false ? true : nil
+        return open.flatMap { Int($0) }.map { $0 >= 3 } ?? false
       }
       two.process.send(SIGKILL)
       try await expect(alive.merging(["two": "dead"]) { $1 }, on: [one, three])
@@ -68,8 +69,8 @@ import Testing
     let node = try await RunningNode("lonely", join: ["nowhere.invalid"])
     let line = /No seed has answered \d+ attempts \(nowhere\.invalid does not resolve: \w/
     // Where no name server answers, the first look-up takes half a minute.
-    _ = try await eventually("the reason", within: .seconds(120)) {
-      node.process.standardError.contains(line) ? true : nil
+    try await eventually("the reason", within: .seconds(120)) {
+      node.process.standardError.contains(line)
     }
   }
 
@@ -78,8 +79,8 @@ import Testing
     let node = try await RunningNode("flooded")
     let begun = ContinuousClock.now
     _ = try await Running.curl(["-X", "POST"], "http://\(node.http)/notify/5/[1-5000]?notifier=flood")
-    _ = try await eventually("the last value") {
-      node.process.standardError.contains("NewVal: 5 Gen: 5000 Notifier: flood") ? true : nil
+    try await eventually("the last value") {
+      node.process.standardError.contains("NewVal: 5 Gen: 5000 Notifier: flood")
     }
     let lines = node.process.standardError.split(separator: "\n").count { $0.contains("NewVal") }
     #expect(lines <= 6 + Int((ContinuousClock.now - begun).components.seconds))

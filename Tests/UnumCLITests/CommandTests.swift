@@ -1,5 +1,6 @@
 // The program from outside: what it prints, where, and the status with which it ends.
 
+import TestHelpers
 import Foundation
 import Testing
 import Unum
@@ -82,8 +83,7 @@ import Unum
     let script = """
       pipe=$(mktemp -u) && mkfifo "$pipe" && exec 3<> "$pipe" 4> "$pipe" 3<&- && rm "$pipe" && exec "$0" --help >&4
       """
-    let program = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 0, "\(outcome.standardError)")
   }
 
@@ -92,8 +92,7 @@ import Unum
     arguments: ["--nodes 3 --seconds 1", "--trials 1 --seconds 1", "--trials 1 --seconds 1 --trace"])
   func outputThatDoesNotFitOnTheDiskIsAFailure(options: String) async throws {
     let script = "exec \"$0\" simulate \(options) > /dev/full"
-    let program = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 1)
     #expect(outcome.standardError == "unum: standard output: cannot be written: No space left on device\n")
   }
@@ -101,8 +100,7 @@ import Unum
   /// Otherwise the first socket or timer gets its number, and the output goes into that.
   @Test func noOtherFileTakesThePlaceOfAClosedStandardOutput() async throws {
     let script = "exec \"$0\" simulate --nodes 3 --seconds 1 <&- >&-"
-    let program = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 1)
     #expect(outcome.standardError == "unum: standard output: cannot be written: Bad file descriptor\n")
   }
@@ -112,12 +110,11 @@ import Unum
     let script = """
       exec "$0" --bind 127.0.0.1:0 --http 127.0.0.1:0 --report-interval 1 2> >(read -r line; echo "$line")
       """
-    let program = Running.products.appendingPathComponent("unum").path
-    let node = try Running(["-c", script, program], program: "/bin/bash")
-    let http = try await eventually("its first line") {
+    let node = try Running(["-c", script, Running.unum], program: "/bin/bash")
+    let http = try await waitFor("its first line") {
       node.standardOutput.firstMatch(of: /HTTP (\S+), cluster/).map { "http://\($0.output.1)" }
     }
-    _ = try await eventually("lost lines") {
+    _ = try await waitFor("lost lines") {
       let page = try await Running.curl(http + "/metrics") ?? ""
       let dropped = page.firstMatch(of: /\nunum_log_lines_dropped_total (\d+)/).flatMap { Int($0.output.1) }
       return dropped.flatMap { $0 > 0 ? $0 : nil }

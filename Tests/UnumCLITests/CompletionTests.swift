@@ -1,5 +1,6 @@
 // Presses Tab in real shells.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -63,10 +64,9 @@ struct CompletionTests {
   ]
 
   private func expectCompletions(in shell: Shell) async throws {
-    let program = Running.products.appendingPathComponent("unum").path
     let before = shell == .fish ? ["--no-config", "-c", shell.script] : ["-c", shell.script]
     let outcome = try await Running.run(
-      before + [program] + CompletionTests.lines.map(\.0), environment: ["HOME": "/nonexistent", "TERM": "dumb"],
+      before + [Running.unum] + CompletionTests.lines.map(\.0), environment: ["HOME": "/nonexistent", "TERM": "dumb"],
       program: shell.path)
     let words = outcome.standardOutput.split(separator: "\n", omittingEmptySubsequences: false).dropLast()
     try #require(words.count == CompletionTests.lines.count, "\(outcome)")

@@ -1,5 +1,6 @@
 // A node and a crowd of clients that hold connections without using them.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -35,18 +36,18 @@ import Testing
     let port = try #require(node.http.split(separator: ":").last)
     let before = try memory(of: node)
     let crowd = try Running(["-c", CrowdTests.crowd, String(port)], program: "/usr/bin/python3")
-    _ = try await eventually("the crowd is there", within: .seconds(120)) {
-      crowd.standardOutput.contains("held") ? true : nil
+    try await eventually("the crowd is there", within: .seconds(120)) {
+      crowd.standardOutput.contains("held")
     }
     // Each probe opens a connection of its own.
     for path in ["/livez", "/readyz", "/get"] { #expect(try await node.get(path) != nil, "\(path)") }
     // A busy node may still be reading what the crowd sent, so its peak counts, not what it has now.
-    _ = try await eventually("the crowd costs enough to show anything") {
-      try memory(of: node, peak: true) > before + 15_000 ? true : nil
+    try await eventually("the crowd costs enough to show anything") {
+      try memory(of: node, peak: true) > before + 15_000
     }
     crowd.send(SIGKILL)
-    _ = try await eventually("half of it is given back", within: .seconds(120)) {
-      try memory(of: node) < (before + memory(of: node, peak: true)) / 2 ? true : nil
+    try await eventually("half of it is given back", within: .seconds(120)) {
+      try memory(of: node) < (before + memory(of: node, peak: true)) / 2
     }
   }
 

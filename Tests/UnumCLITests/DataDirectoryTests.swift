@@ -1,5 +1,6 @@
 // What people do to a data directory: they copy it, and they remove or restore it under a running node.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -45,8 +46,8 @@ import Testing
   @Test func `an idle node notices too, and leaves a restored backup as it is`() async throws {
     let node = try await nodeWithBackup()
     try await shell("cp backup/value data/value")
-    _ = try await eventually("the log says so") {
-      node.process.standardError.contains("The disk failed (the file 'value' no longer holds") ? true : nil
+    try await eventually("the log says so") {
+      node.process.standardError.contains("The disk failed (the file 'value' no longer holds")
     }
     #expect(try await node.get("/readyz") == nil)
     // This stamp would go to the disk at once, and again when the node stops.
@@ -62,8 +63,8 @@ import Testing
   ) async throws {
     let original = try await RunningNode("original")
     let keeper = try await RunningNode("keeper", join: [original.gossip], options: ["--data", root + "/data"])
-    _ = try await eventually("the list of members") {
-      FileManager.default.fileExists(atPath: root + "/data/members") ? true : nil
+    try await eventually("the list of members") {
+      FileManager.default.fileExists(atPath: root + "/data/members")
     }
     try await shell("cp -R data copy && cp -R data moved")
     let copy = try await RunningNode("copy", options: ["--data", root + "/copy"] + options, environment: environment)
@@ -76,7 +77,7 @@ import Testing
     #expect(try await again.get("/set/1") == "1")
     // Without the option the list is used. This node starts last, so the others had more time to find the original.
     let moved = try await RunningNode("moved", options: ["--data", root + "/moved"])
-    _ = try await eventually("the list is used") { try await original.members()[moved.name] }
+    _ = try await waitFor("the list is used") { try await original.members()[moved.name] }
     #expect(Set(try await original.members().keys) == [original.name, keeper.name, moved.name])
     #expect(try await original.get("/get") == "42")
     #expect(try await again.members().count == 1)

@@ -1,5 +1,6 @@
 // Nodes whose seeds they cannot understand, as processes: another cluster's, and another version's.
 
+import TestHelpers
 import Foundation
 import NIOCore
 import NIOPosix
@@ -35,8 +36,8 @@ import UnumCore
     try await expectWaiting(node, reason)
     let member = try await RunningNode("knows-the-value", join: [node.gossip, seed.address], options: ["--alone"])
     #expect(try await member.get("/set/9") == "9")
-    _ = try await eventually("it is ready") { try await node.get("/readyz") }
-    _ = try await eventually("it has the value") { try await node.get("/get") == "9" ? true : nil }
+    try await node.waitUntilReady()
+    try await eventually("it has the value") { try await node.get("/get") == "9" }
     #expect(try await node.get("/set/10") == "10")
     try await seed.close()
   }
@@ -44,16 +45,16 @@ import UnumCore
   @Test func `an operator may start a node anew`() async throws {
     let seed = try await OtherVersion()
     let node = try await RunningNode("anew", join: [seed.address], options: ["--alone"])
-    _ = try await eventually("it is ready") { try await node.get("/readyz") }
+    try await node.waitUntilReady()
     #expect(try await node.get("/set/1") == "1")
     try await seed.close()
   }
 
   private func expectWaiting(_ node: RunningNode, _ reason: String) async throws {
     let url = "http://\(node.http)"
-    _ = try await eventually("it says why it is not ready") {
+    try await eventually("it says why it is not ready") {
       let answer = try await Running.curl([], url + "/readyz")
-      return answer.standardOutput == "not ready: \(reason)\n" ? true : nil
+      return answer.standardOutput == "not ready: \(reason)\n"
     }
     let write = try await Running.curl(["-w", " %{http_code}"], url + "/set/1")
     #expect(write.standardOutput.hasSuffix(" 503") && write.standardOutput.contains(reason), "\(write.standardOutput)")

@@ -1,21 +1,21 @@
 // SIGHUP: the terminal has closed, or the operator wants files to be read again.
 
+import TestHelpers
 import Foundation
 import Testing
 
 @Suite(.ownThreads) struct HangUpTests {
-  private static let unum = Running.products.appendingPathComponent("unum").path
   private static let addresses = ["--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--cluster", "program tests"]
 
   /// The test runner may have a terminal, and this process must not.
   @Test func `without a terminal SIGHUP ends nothing`() async throws {
     let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
     let node = try Running(
-      ["-c", script, Self.unum, "--name", "service"] + Self.addresses, program: "/usr/bin/python3")
-    _ = try await eventually("the start") { node.standardError.contains("Ready: ") ? true : nil }
+      ["-c", script, Running.unum, "--name", "service"] + Self.addresses, program: "/usr/bin/python3")
+    try await eventually("the start") { node.standardError.contains("Ready: ") }
     node.send(SIGHUP)
-    _ = try await eventually("the signal is heard") {
-      node.standardError.contains("SIGHUP: ignored, because there is nothing to reload\n") ? true : nil
+    try await eventually("the signal is heard") {
+      node.standardError.contains("SIGHUP: ignored, because there is nothing to reload\n")
     }
     node.send(SIGTERM)
     let outcome = try await node.outcome()
@@ -44,10 +44,10 @@ import Testing
   func `a node leaves when its terminal closes`(streams: String) async throws {
     let first = try await RunningNode("stays")
     let options = Self.addresses + ["--name", "goes", "--join", first.gossip]
-    let terminal = try Running(["-c", Self.terminal, streams, Self.unum] + options, program: "/usr/bin/python3")
-    _ = try await eventually("two members") { try await first.members()["goes"] == "alive" ? true : nil }
+    let terminal = try Running(["-c", Self.terminal, streams, Running.unum] + options, program: "/usr/bin/python3")
+    try await eventually("two members") { try await first.members()["goes"] == "alive" }
     terminal.send(SIGINT)
     #expect(try await terminal.outcome().standardOutput == "0\n")
-    _ = try await eventually("left, not dead") { try await first.members()["goes"] == "left" ? true : nil }
+    try await eventually("left, not dead") { try await first.members()["goes"] == "left" }
   }
 }

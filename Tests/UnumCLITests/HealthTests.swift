@@ -1,5 +1,6 @@
 // `unum health` with a node, with nobody, and with something that is not a node.
 
+import TestHelpers
 import Foundation
 import Testing
 import Unum
@@ -32,7 +33,7 @@ import UnumCore
 
   @Test func aReadyNodeIsHealthyBothByOptionAndByEnvironment() async throws {
     let node = try await RunningNode("healthy")
-    _ = try await eventually("readiness") { try await node.get("/readyz") }
+    try await node.waitUntilReady()
     for (flags, environment) in [(["--http", node.http], [:]), ([], ["HTTP_ADDR": node.http])] {
       let outcome = try await Running.run(["health"] + flags, environment: environment)
       #expect(outcome.status == 0)

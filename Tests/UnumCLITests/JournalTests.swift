@@ -1,5 +1,6 @@
 // The log of a node whose standard error leads to systemd's journal, with a file in its place.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -7,12 +8,11 @@ import Testing
 struct JournalTests {
   /// Starts a node with this `JOURNAL_STREAM`, stops it once it is ready, and returns its whole log.
   private func log(stream: String, _ options: [String] = []) async throws -> [Substring] {
-    let unum = Running.products.appendingPathComponent("unum").path
     let node = try Running(
-      ["-c", "JOURNAL_STREAM=\(stream) exec \"$0\" \"$@\"", unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0"]
+      ["-c", "JOURNAL_STREAM=\(stream) exec \"$0\" \"$@\"", Running.unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0"]
         + options,
       program: "/bin/bash")
-    _ = try await eventually("readiness") { node.standardError.contains("Ready: ") ? true : nil }
+    try await eventually("readiness") { node.standardError.contains("Ready: ") }
     node.send(SIGTERM)
     return try await node.outcome().complaints
   }
@@ -32,7 +32,7 @@ struct JournalTests {
     let lines = try await Running.run(
       [
         "-c", "JOURNAL_STREAM=\(JournalTests.ownStream) exec \"$0\" --bind x:y",
-        Running.products.appendingPathComponent("unum").path,
+        Running.unum,
       ],
       program: "/bin/bash"
     ).complaints

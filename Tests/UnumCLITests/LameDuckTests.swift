@@ -1,5 +1,6 @@
 // A node that is told to stop, and that serves on until load balancers have noticed.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -10,12 +11,12 @@ import Testing
 
   @Test func `a node that drains is not ready, reads and writes as before, and then ends`() async throws {
     let node = try await RunningNode("drained", options: ["--drain", "\(LameDuckTests.seconds)"])
-    _ = try await eventually("readiness") { try await node.get("/readyz") }
+    try await node.waitUntilReady()
     let begun = ContinuousClock.now
     node.process.send(SIGTERM)
     let url = "http://\(node.http)"
-    _ = try await eventually("not ready") {
-      try await Running.curl([], url + "/readyz").standardOutput == "not ready: leaving the cluster\n" ? true : nil
+    try await eventually("not ready") {
+      try await Running.curl([], url + "/readyz").standardOutput == "not ready: leaving the cluster\n"
     }
     // The second request goes over the connection of the first, which a node that ends would have closed.
     let both = try await Running.curl(["-w", " %{num_connects}\n", url + "/set/7"], url + "/get")
@@ -30,7 +31,7 @@ import Testing
   @Test func `a second signal ends a node that drains at once`() async throws {
     let node = try await RunningNode("hurried", options: ["--drain", "600"])
     node.process.send(SIGTERM)
-    _ = try await eventually("the drain") { node.process.standardError.contains("serving for another") ? true : nil }
+    try await eventually("the drain") { node.process.standardError.contains("serving for another") }
     node.process.send(SIGINT)
     let outcome = try await node.process.outcome()
     #expect(outcome.status == 128 + SIGINT)

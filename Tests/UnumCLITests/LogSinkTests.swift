@@ -1,3 +1,4 @@
+import TestHelpers
 import Logging
 import NIOCore
 import NIOPosix
@@ -187,9 +188,9 @@ import Unum
     writer.write("whole\n")
     #expect(writer.flush(within: .seconds(20)))
     writer.write(String(repeating: "x", count: 100_000) + "\n")
-    _ = try await eventually("the pipe is full") {
+    try await eventually("the pipe is full") {
       var room = pollfd(fd: number, events: Int16(POLLOUT), revents: 0)
-      return unsafe poll(&room, 1, 0) == 0 ? true : nil
+      return unsafe poll(&room, 1, 0) == 0
     }
     writer.write("lost as well\n")
     _ = close(broken.reader)

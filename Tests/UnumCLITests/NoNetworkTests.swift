@@ -1,6 +1,7 @@
 // A node on a machine without a network, or whose network comes later: in a network namespace with nothing but
 // loopback.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -26,7 +27,6 @@ struct NoNetworkTests {
   /// - Parameter laterCommand: a shell runs this as soon as the node says that it waits. The test itself might be too late, on a
   ///   busy machine.
   private func startOnLoopback(_ arguments: [String], then laterCommand: String? = nil) throws -> Running {
-    let unum = Running.products.appendingPathComponent("unum").path
     let later =
       laterCommand.map {
         "(until grep -q 'no address yet' /dev/fd/2; do kill -0 $$ && sleep 0.1 || exit; done; \($0)) &"
@@ -38,7 +38,7 @@ struct NoNetworkTests {
         ip link set lo up || exit
         \(later)
         exec "$0" "$@"
-        """, unum, "--bind", "0.0.0.0:0", "--http", "127.0.0.1:0",
+        """, Running.unum, "--bind", "0.0.0.0:0", "--http", "127.0.0.1:0",
       ] + arguments, environment: NoNetworkTests.path, program: "/usr/bin/unshare")
   }
 
@@ -49,7 +49,7 @@ struct NoNetworkTests {
     .enabled("namespaces are allowed") { (try? await isAllowed(cable)) ?? false }, arguments: ["10.0.0.9", "a.test"])
   func `a node that starts before its network waits for an address`(seed: String) async throws {
     let node = try startOnLoopback(["--join", seed], then: NoNetworkTests.cable)
-    let text = try await eventually("the start") {
+    let text = try await waitFor("the start") {
       node.standardError.contains("HTTP 127.0.0.1:") ? node.standardError : nil
     }
     #expect(text.contains(" at 10.0.0.2:"), "\(text)")
@@ -60,7 +60,7 @@ struct NoNetworkTests {
   @Test(.enabled("namespaces are allowed") { (try? await isAllowed("ip link set lo up")) ?? false })
   func `a node that waits for its network stops when it is told to`() async throws {
     let node = try startOnLoopback(["--join", "10.0.0.9"])
-    _ = try await eventually("a line that says so") { node.standardError.contains(NoNetworkTests.waits) ? true : nil }
+    try await eventually("a line that says so") { node.standardError.contains(NoNetworkTests.waits) }
     node.send(SIGTERM)
     // Less than the wait, and far more than a stop needs.
     let outcome = try await node.outcome(within: .seconds(15))
@@ -72,7 +72,7 @@ struct NoNetworkTests {
     arguments: [[], ["--join", "127.0.0.1:9"], ["--join", "[::1]:9"]])
   func `a node that needs no network does not wait for one`(arguments: [String]) async throws {
     let node = try startOnLoopback(arguments)
-    let text = try await eventually("the start") {
+    let text = try await waitFor("the start") {
       node.standardError.contains("HTTP 127.0.0.1:") ? node.standardError : nil
     }
     #expect(text.contains(" at 127.0.0.1:") && !text.contains("This machine has no address"), "\(text)")
@@ -80,13 +80,12 @@ struct NoNetworkTests {
 
   @Test(.enabled("namespaces are allowed") { (try? await isAllowed()) ?? false })
   func `a node that cannot send a datagram to itself says why, and goes on`() async throws {
-    let unum = Running.products.appendingPathComponent("unum").path
     let node = try Running(
       [
-        "--user", "--map-root-user", "--net", unum, "serve", "--bind", "0.0.0.0:0", "--advertise", "10.0.0.9:7946",
+        "--user", "--map-root-user", "--net", Running.unum, "serve", "--bind", "0.0.0.0:0", "--advertise", "10.0.0.9:7946",
         "--http", "0.0.0.0:0",
       ], program: "/usr/bin/unshare")
-    let text = try await eventually("the node is ready") {
+    let text = try await waitFor("the node is ready") {
       node.standardError.contains(" Ready: ") ? node.standardError : nil
     }
     let lines = text.split(separator: "\n")

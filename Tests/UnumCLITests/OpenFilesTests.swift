@@ -1,5 +1,6 @@
 // A node and the number of files that the system lets it open.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -22,8 +23,7 @@ import Testing
   func aProcessThatMayOpenHardlyAnyFilesSaysSoAndDoesNotStart(_ arguments: [String]) async throws {
     for limit in [12, 20, 63] {
       let script = "ulimit -Sn \(limit) && ulimit -Hn \(limit) && exec \"$0\" \"$@\""
-      let unum = Running.products.appendingPathComponent("unum").path
-      let outcome = try await Running.run(["-c", script, unum] + arguments, program: "/bin/bash")
+      let outcome = try await Running.run(["-c", script, Running.unum] + arguments, program: "/bin/bash")
       #expect(outcome.status == 1)
       #expect(
         outcome.standardError.contains(
@@ -37,10 +37,9 @@ import Testing
   ])
   func `a health check needs hardly any files, or says so`(limit: Int, line: String) async throws {
     let node = try await RunningNode("asked")
-    _ = try await eventually("readiness") { try await node.get("/readyz") }
+    try await node.waitUntilReady()
     let script = "ulimit -Sn \(limit) && ulimit -Hn \(limit) && exec \"$0\" health --http \(node.http)"
-    let unum = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, unum], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.standardOutput.hasPrefix(line), "\(outcome)")
     #expect(outcome.status == (line.hasPrefix("not") ? 1 : 0))
   }
@@ -51,9 +50,8 @@ import Testing
   ) async throws {
     let node = try await RunningNode("asked")
     let script = "ulimit -Sn \(limit) && ulimit -Hn \(limit) && exec \"$0\" get \(node.http)"
-    let unum = Running.products.appendingPathComponent("unum").path
     let outcome = try await Running.run(
-      ["-c", script, unum], environment: ["NIO_SINGLETON_GROUP_LOOP_COUNT": "32"], program: "/bin/bash")
+      ["-c", script, Running.unum], environment: ["NIO_SINGLETON_GROUP_LOOP_COUNT": "32"], program: "/bin/bash")
     #expect(outcome.status == status, "\(outcome)")
     let complaint = "unum: no node answered (\(node.http): this process may open 8 files, and needs 12 to ask); "
     #expect(status == 0 ? outcome.standardOutput == "42\n" : outcome.standardError.hasPrefix(complaint), "\(outcome)")
@@ -78,10 +76,10 @@ import Testing
         read -r -u $one
         """,
       ], program: "/bin/bash")
-    _ = try await eventually("the crowd is answered") { crowd.standardOutput.contains("all") ? true : nil }
+    try await eventually("the crowd is answered") { crowd.standardOutput.contains("all") }
     #expect(crowd.standardOutput.hasPrefix("closed\nHTTP/1.1 200 OK"), "\(crowd.standardOutput) \(crowd.standardError)")
     crowd.send(SIGKILL)
-    _ = try await eventually("room again") { try await node.get("/get") == "42" ? true : nil }
+    try await eventually("room again") { try await node.get("/get") == "42" }
   }
 
   /// Takes away all free files of a running node, connects, and says whether the node rests. Then gives the files back.

@@ -1,5 +1,6 @@
 // A request that names a cluster is only for nodes of that cluster, and every notify of a node names its own.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -9,11 +10,11 @@ import Testing
     let (own, other) = (try await RunningNode("own", cluster: name), try await RunningNode("other", cluster: "staging"))
     let node = try await RunningNode("writer", cluster: name, options: ["--notify", "\(own.http),\(other.http)"])
     #expect(try await node.get("/notify/777/1") == "")
-    _ = try await eventually("777 in the same cluster") { try await own.get("/get") == "777" ? true : nil }
+    try await eventually("777 in the same cluster") { try await own.get("/get") == "777" }
     let counted = /unum_http_requests_total\{route="notify",\w+="409"\} (\d+)/
     let refused = { try await other.get("/metrics")?.firstMatch(of: counted).flatMap { Int($0.output.1) } ?? 0 }
     let before = try await refused()
-    _ = try await eventually("one more refusal") { try await refused() > before ? true : nil }
+    try await eventually("one more refusal") { try await refused() > before }
     #expect(try await other.get("/get") == "42")
   }
 

@@ -1,5 +1,6 @@
 // The relay itself: what it passes and what it blocks, with a real node behind it and a peer that the test plays.
 
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct RelayTests {

@@ -1,5 +1,6 @@
 // Nothing that somebody types is dropped: repeated lists add up, and any other repeated option is an error.
 
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct RepeatedOptionTests {
@@ -32,7 +33,7 @@ import Testing
     let node = try await RunningNode("newcomer", options: options)
     #expect(try await seed.get("/set/5") == "5")
     for other in [node] + peers {
-      _ = try await eventually("5 on \(other.name)") { try await other.get("/get") == "5" ? true : nil }
+      try await eventually("5 on \(other.name)") { try await other.get("/get") == "5" }
     }
   }
 }

@@ -1,5 +1,6 @@
 // All options as a table: what is given, and what results.
 
+import TestHelpers
 import Logging
 import Testing
 import Unum

@@ -4,6 +4,7 @@
 // Rejected: Foundation's Process. It leaks a descriptor or two for each process, and crashes the test runner once a
 // test that polls has started a thousand of them.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -14,30 +15,6 @@ struct Outcome {
   var standardError: String
   /// The lines on standard error.
   var complaints: [Substring] { standardError.split(separator: "\n") }
-}
-
-/// Waits for a condition, and fails at a deadline.
-///
-/// The limit is far above what a healthy run needs, because test machines are busy. Between two checks at most a tenth
-/// of a second counts, because tests that compute may keep this one from checking at all.
-func eventually<Value>(
-  _ what: String, within limit: Duration = .seconds(90), _ condition: () async throws -> Value?
-) async throws -> Value {
-  var left = limit
-  repeat {
-    if let value = try await condition() { return value }
-    let looked = ContinuousClock.now
-    try await Task.sleep(for: .milliseconds(20))
-    left -= min(ContinuousClock.now - looked, .milliseconds(100))
-  } while left > .zero
-  throw Missed(what: what, limit: limit)
-}
-
-/// Something that did not happen in time.
-struct Missed: Error, CustomStringConvertible {
-  var what: String
-  var limit: Duration
-  var description: String { "not within \(limit): \(what)" }
 }
 
 /// A process that could not be started.
@@ -64,6 +41,9 @@ final class Running {
     return URL(fileURLWithPath: bundle).deletingLastPathComponent()
   }()
 
+  /// The path of the program.
+  static let unum = products.appendingPathComponent("unum").path
+
   /// Starts `unum`, or another program by its path.
   init(_ arguments: [String], environment: [String: String] = [:], program: String? = nil) throws {
     let directory = FileManager.default.temporaryDirectory
@@ -71,7 +51,7 @@ final class Running {
     output = directory.appendingPathComponent(name + ".out")
     error = directory.appendingPathComponent(name + ".err")
     self.arguments = arguments
-    let path = program ?? Running.products.appendingPathComponent("unum").path
+    let path = program ?? Running.unum
     var variables = environment.merging(["PATH": "/usr/bin:/bin"]) { given, _ in given }
     // Tells sanitizers where to report, also in the programs that tests start, and not among their own output.
     for name in ["ASAN_OPTIONS", "TSAN_OPTIONS"] { variables[name] = ProcessInfo.processInfo.environment[name] }
@@ -135,7 +115,7 @@ final class Running {
 
   /// Waits for the end. If a signal ended the process, its status is 128 plus the signal, as in shells.
   func outcome(within limit: Duration = .seconds(90)) async throws -> Outcome {
-    let status: Int32 = try await eventually("the end of \(arguments)", within: limit) { isRunning ? nil : self.status }
+    let status: Int32 = try await waitFor("the end of \(arguments)", within: limit) { isRunning ? nil : self.status }
     let signal = status & 0x7F
     return Outcome(
       status: signal == 0 ? status >> 8 & 0xFF : 128 + signal, standardOutput: standardOutput,

@@ -1,5 +1,6 @@
 // A node as a process, which tests query over HTTP with `curl`, the client that people use.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -24,16 +25,16 @@ final class RunningNode {
     if let openFiles {
       // The shell becomes the node, with the same process ID.
       let limits = "ulimit -Sn \(openFiles.soft) && ulimit -Hn \(openFiles.hard) && exec \"$0\" \"$@\""
-      arguments = ["-c", limits, Running.products.appendingPathComponent("unum").path] + arguments
+      arguments = ["-c", limits, Running.unum] + arguments
       program = "/bin/bash"
     }
     let process = try Running(
       arguments, environment: environment.merging(["HTTP_ADDR": http, "CLUSTER_NAME": cluster]) { $1 },
       program: program)
     self.process = process
-    let line = try await eventually("the start of \(name)") {
+    let line = try await waitFor("the start of \(name)") {
       let said = process.standardError
-      if !process.isRunning { throw Missed(what: "\(name) ended: \(said)", limit: .zero) }
+      if !process.isRunning { throw Missed("\(name) ended: \(said)") }
       return said.firstMatch(of: /at (?<gossip>\S+) .*, HTTP (?<http>\S+), cluster/)
     }
     self.gossip = String(line.gossip)
@@ -42,6 +43,8 @@ final class RunningNode {
 
   /// The body of the answer, or nil if there was no good answer.
   func get(_ path: String) async throws -> String? { try await Running.curl("http://\(http)\(path)") }
+
+  func waitUntilReady() async throws { try await eventually("\(name) is ready") { try await get("/readyz") != nil } }
 
   /// The members that this node lists: names and statuses.
   func members() async throws -> [String: String] {

@@ -1,6 +1,7 @@
 // Scripts of faults for simulated nodes and for real processes. Both must reach what the design says, the same stamps
 // and the same statuses, at every point at which the cluster agrees.
 
+import TestHelpers
 import Foundation
 import Testing
 import UnumCore
@@ -134,10 +135,10 @@ private struct Disagreement: Error, CustomStringConvertible {
       }
     } agree: { numbers, expected in
       var seen: [ScriptView] = []
-      _ = try? await eventually("agreement", within: ScriptTests.timeLimit) {
+      try? await eventually("agreement", within: ScriptTests.timeLimit) {
         seen = []
         for number in numbers { if let view = try await nodes[number]?.view() { seen.append(view) } }
-        return seen == expected ? true : nil
+        return seen == expected
       }
       return seen
     }

@@ -1,5 +1,6 @@
 // Nodes with keys as processes: the first key, a rotation, a wrong key.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -16,15 +17,14 @@ import Testing
     {
       keys = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keys-\(UUID().uuidString)")
       let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
-      let program = Running.products.appendingPathComponent("unum").path
       let arguments =
         [
           "--bind", gossip, "--http", "127.0.0.1:0", "--name", name, "--key-file", keys.path, "--report-interval", "1",
           "--join", join.isEmpty ? "none" : join.joined(separator: ","),
         ] + options
       try Node.write(lines, to: keys)
-      process = try Running(["-c", script, program] + arguments, program: "/usr/bin/python3")
-      let line = try await eventually("the start of \(name)") {
+      process = try Running(["-c", script, Running.unum] + arguments, program: "/usr/bin/python3")
+      let line = try await waitFor("the start of \(name)") {
         process.standardError.firstMatch(of: /at (?<gossip>\S+) .*, HTTP (?<http>\S+), cluster/)
       }
       (self.gossip, http) = (String(line.gossip), String(line.http))
@@ -43,7 +43,7 @@ import Testing
       let before = read
       try Node.write(lines, to: keys)
       process.send(SIGHUP)
-      _ = try await eventually("new keys") { read > before ? true : nil }
+      try await eventually("new keys") { read > before }
     }
 
     private var read: Int { process.standardError.components(separatedBy: "SIGHUP: reloaded the keys").count }
@@ -75,8 +75,8 @@ import Testing
     let one = try await Node("one", [first, "accept"])
     let nodes = [one, try await Node("two", [first, "accept"], join: [one.gossip])]
     for node in nodes {
-      _ = try await eventually("both know each other") {
-        try await uses(node) == ["2 active members use no key"] ? true : nil
+      try await eventually("both know each other") {
+        try await uses(node) == ["2 active members use no key"]
       }
     }
     let steps = [[first, "prefer"], [first], [first, second], [second, first], [second]]
@@ -86,7 +86,7 @@ import Testing
       // Only the fourth step begins to use another key.
       let former = step == 3 ? names.last : nil
       for node in nodes {
-        let use = try await eventually("all use one key after step \(step)") {
+        let use = try await waitFor("all use one key after step \(step)") {
           let uses = try await uses(node)
           return uses.count == 1 && !uses[0].hasSuffix("no key") && uses[0] != former ? uses[0] : nil
         }
@@ -111,8 +111,8 @@ import Testing
 
   @Test func `the start says what keys and tokens do not cover`() async throws {
     let plain = try await Node("a", [try await key()], options: ["--seal", "accept"])
-    _ = try await eventually("the warning") {
-      plain.process.standardError.contains("does not seal ours yet") ? true : nil
+    try await eventually("the warning") {
+      plain.process.standardError.contains("does not seal ours yet")
     }
     let file = FileManager.default.temporaryDirectory.appendingPathComponent("unum-tokens-\(UUID().uuidString)")
     defer { try? FileManager.default.removeItem(at: file) }
@@ -126,7 +126,7 @@ import Testing
       (here, all, ["--token-file", file.path], nil), (here, here, [], nil),
     ] {
       let node = try Running(["--bind", gossip, "--http", http, "--join", "none"] + options)
-      _ = try await eventually("the start") { node.standardError.contains(" Ready: ") ? true : nil }
+      try await eventually("the start") { node.standardError.contains(" Ready: ") }
       let said = node.standardError.split(separator: "\n").filter { $0.contains("Anyone who can reach") }
       let wanted = try open.map { try Regex("Anyone who can reach \($0)[^(]*\\([^)]*\\), or keep") }
       #expect(
@@ -139,7 +139,7 @@ import Testing
     let one = try await Node("one", [right])
     #expect(try await one.get("/set/77") == "77")
     let two = try await Node("two", [right], join: [one.gossip])
-    _ = try await eventually("the value is on two") { try await two.get("/get") == "77" ? true : nil }
+    try await eventually("the value is on two") { try await two.get("/get") == "77" }
     // Each is a seed of the other, as in compose and on Kubernetes. Three starts last, because it waits for its seeds only
     // for a few seconds; its first run is just for an address.
     let first = try await Node("three", [wrong])
@@ -149,13 +149,13 @@ import Testing
     }
     let again = try await Node("one", [right], join: [two.gossip, first.gossip], gossip: one.gossip)
     let three = try await Node("three", [wrong], join: [one.gossip, two.gossip], gossip: first.gossip)
-    _ = try await eventually("an explanation") {
+    try await eventually("an explanation") {
       let said = try await Running.curl([], "http://\(three.http)/readyz").standardOutput
-      return said.contains("seals its datagrams with a key that this node does not have (KEY_FILE)") ? true : nil
+      return said.contains("seals its datagrams with a key that this node does not have (KEY_FILE)")
     }
     #expect(try await three.get("/set/1") == nil)
     try await three.change([right])
-    _ = try await eventually("the value is on three") { try await three.get("/get") == "77" ? true : nil }
+    try await eventually("the value is on three") { try await three.get("/get") == "77" }
     #expect(try await again.get("/get") == "77")
   }
 

@@ -1,5 +1,6 @@
 // What systemd hears of a node, with a socket in its place.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -22,22 +23,22 @@ import Testing
     defer { if prefix.isEmpty { try? FileManager.default.removeItem(atPath: socket) } }
     let manager = try Running(["-c", ServiceManagerTests.listener, socket], program: "/usr/bin/python3")
     let heard = { manager.standardOutput.split(separator: "\n").map(String.init) }
-    _ = try await eventually("a socket") { heard() == ["bound"] ? true : nil }
+    try await eventually("a socket") { heard() == ["bound"] }
     let node = try await RunningNode(
       "managed", options: ["--drain", "1"], environment: ["NOTIFY_SOCKET": socket, "WATCHDOG_USEC": "200000"])
     let started = "READY=1 STATUS=Value 42, generation 0; 1 of 1 members active"
-    _ = try await eventually("the start") { heard().contains(started) ? true : nil }
+    try await eventually("the start") { heard().contains(started) }
     // A unit that is ordered after it finds a node that is ready.
     #expect(try await node.get("/readyz") != nil)
     let works = { (state: String) in
-      { heard().last == "WATCHDOG=1 STATUS=Value 5, generation 1; " + state ? true : nil }
+      { heard().last == "WATCHDOG=1 STATUS=Value 5, generation 1; " + state }
     }
     #expect(try await node.get("/set/5") == "5")
-    _ = try await eventually("signs of life", works("1 of 1 members active"))
+    try await eventually("signs of life", works("1 of 1 members active"))
     let other = try await RunningNode("other", join: [node.gossip])
-    _ = try await eventually("another member", works("2 of 2 members active"))
+    try await eventually("another member", works("2 of 2 members active"))
     other.process.send(SIGKILL)
-    _ = try await eventually("its death", works("1 of 2 members active"))
+    try await eventually("its death", works("1 of 2 members active"))
     node.process.send(SIGTERM)
     #expect(try await node.process.outcome().status == 0)
     #expect(
@@ -50,9 +51,9 @@ import Testing
 
   @Test func `a node runs even if the socket does not exist`() async throws {
     let node = try await RunningNode("unheard", environment: ["NOTIFY_SOCKET": "/nowhere/socket"])
-    _ = try await eventually("a warning") {
+    try await eventually("a warning") {
       node.process.standardError.contains(
-        "Cannot tell the service manager at /nowhere/socket: No such file or directory\n") ? true : nil
+        "Cannot tell the service manager at /nowhere/socket: No such file or directory\n")
     }
     #expect(try await node.get("/get") == "42")
   }

@@ -1,5 +1,6 @@
 // How a process ends.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -15,11 +16,11 @@ import Testing
   @Test func theFirstSignalEndsANodeThatHasPeersAndTheyHearOfIt() async throws {
     let first = try await RunningNode("stays")
     let second = try await RunningNode("goes", join: [first.gossip])
-    _ = try await eventually("two members") { try await first.members()["goes"] == "alive" ? true : nil }
+    try await eventually("two members") { try await first.members()["goes"] == "alive" }
     second.process.send(SIGTERM)
     let outcome = try await second.process.outcome(within: .seconds(5))
     #expect(outcome.status == 0, "\(outcome.standardError)")
-    _ = try await eventually("left, not dead") { try await first.members()["goes"] == "left" ? true : nil }
+    try await eventually("left, not dead") { try await first.members()["goes"] == "left" }
   }
 
   /// As `timeout 60 unum` does: one to the process, and one to its group. A busy machine may keep them apart now and
@@ -28,7 +29,7 @@ import Testing
     for _ in 1...20 {
       let node = try await RunningNode("hurried", options: ["--drain", "1"])
       node.process.send(SIGTERM)
-      _ = try await eventually("it begins to stop") { node.process.standardError.contains("Stopping") ? true : nil }
+      try await eventually("it begins to stop") { node.process.standardError.contains("Stopping") }
       node.process.send(SIGTERM)
       if try await node.process.outcome(within: .seconds(10)).status == 0 { return }
     }
@@ -47,7 +48,7 @@ import Testing
         "exec 3<>/dev/tcp/127.0.0.1/\(port); printf '\(requests)' >&3; read -r -u 3 line; echo answered; cat <&3",
       ],
       program: "/bin/bash")
-    _ = try await eventually("half a request") { client.standardOutput.contains("answered") ? true : nil }
+    try await eventually("half a request") { client.standardOutput.contains("answered") }
     // Both at once, so that a busy machine cannot let the drain end in between. The kernel delivers them in either
     // order.
     node.process.send(SIGTERM)
@@ -78,7 +79,7 @@ import Testing
     }
     _ = try await write(2, then: "exec 3>&-").outcome()
     let patient = try write(3, then: "cat <&3")
-    _ = try await eventually("the request waits") { patient.standardOutput.contains("sent") ? true : nil }
+    try await eventually("the request waits") { patient.standardOutput.contains("sent") }
     // A shorter stop may go unnoticed; a longer one does no harm.
     try await Task.sleep(for: .milliseconds(2100))
     node.process.send(SIGCONT)
@@ -88,12 +89,12 @@ import Testing
 
   @Test func localRunsSeveralNodesAndEndsCleanly() async throws {
     let local = try Running(["local", "--nodes", "3", "--http-port", "0"])
-    _ = try await eventually("three nodes") { local.standardOutput.contains("Ctrl-C") ? true : nil }
+    try await eventually("three nodes") { local.standardOutput.contains("Ctrl-C") }
     let nodes = local.standardOutput.matches(of: /(http:\S+)  gossip/).map { String($0.output.1) }
     try #require(nodes.count == 3)
     #expect(try await Running.curl(nodes[0] + "/set/7") == "7")
     for node in nodes {
-      _ = try await eventually("7 on \(node)") { try await Running.curl(node + "/get") == "7" ? true : nil }
+      try await eventually("7 on \(node)") { try await Running.curl(node + "/get") == "7" }
     }
     local.send(SIGINT)
     let outcome = try await local.outcome(within: .seconds(5))

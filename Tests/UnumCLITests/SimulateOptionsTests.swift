@@ -1,5 +1,6 @@
 // The options of `unum simulate`, as tables.
 
+import TestHelpers
 import Foundation
 import Testing
 import UnumCore

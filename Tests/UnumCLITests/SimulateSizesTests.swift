@@ -1,6 +1,7 @@
 // The sizes of cluster that `unum simulate --trials` offers. They are apart from the other trials, because fifty nodes
 // are the longest run of all, on one thread: a build that watches threads would take minutes over it and find nothing.
 
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct SimulateSizesTests {

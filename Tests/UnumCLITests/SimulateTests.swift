@@ -1,5 +1,6 @@
 // What `unum simulate` prints and draws, and whether it is true.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -178,7 +179,7 @@ import Testing
     let file = path("interrupted.svg")
     defer { try? FileManager.default.removeItem(atPath: file) }
     let running = try Running(["simulate", "--nodes", "500", "--svg", file])
-    _ = try await eventually("the work begins") { FileManager.default.fileExists(atPath: file) ? true : nil }
+    try await eventually("the work begins") { FileManager.default.fileExists(atPath: file) }
     running.send(signal)
     #expect(try await running.outcome(within: .seconds(5)).status == 128 + signal)
   }

@@ -1,5 +1,6 @@
 // What `unum simulate --trials` accepts, runs and prints.
 
+import TestHelpers
 import Foundation
 import Testing
 import UnumCore

@@ -1,6 +1,7 @@
 // A node has a handful of threads, however many processors there are. Services and containers limit their number, and a
 // process that cannot start one ends.
 
+import TestHelpers
 import Foundation
 import Testing
 

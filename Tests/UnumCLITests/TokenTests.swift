@@ -1,5 +1,6 @@
 // A node that wants tokens.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -26,13 +27,12 @@ import Testing
   /// A node without a terminal, as a service manager starts it, so that SIGHUP does not end it.
   private func start(_ shell: Shell) async throws -> (Running, http: String) {
     let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
-    let program = Running.products.appendingPathComponent("unum").path
     let node = try Running(
       [
-        "-c", script, program, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", "guarded", "--token-file",
+        "-c", script, Running.unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", "guarded", "--token-file",
         shell.folder.appendingPathComponent("tokens").path,
       ], program: "/usr/bin/python3")
-    let http = try await eventually("the start") {
+    let http = try await waitFor("the start") {
       node.standardError.contains("Ready: ") ? node.standardError.firstMatch(of: /HTTP (\S+), cluster/)?.output.1 : nil
     }
     return (node, String(http))
@@ -50,20 +50,20 @@ import Testing
     let old = try await token(in: shell)
     #expect(try await shell.run("mv tokens old; (umask 077; sed 's/ ./ -/' old > tokens)").status == 0)
     node.send(SIGHUP)
-    _ = try await eventually("the new token counts") {
-      try await shell.run("UNUM_TOKEN_FILE=tokens unum set 8", at: http).status == 0 ? true : nil
+    try await eventually("the new token counts") {
+      try await shell.run("UNUM_TOKEN_FILE=tokens unum set 8", at: http).status == 0
     }
     #expect(try await shell.run("UNUM_TOKEN_FILE=old unum set 9", at: http).status == 1)
     #expect(try await shell.run("cp -p tokens new; echo write > tokens").status == 0)
     node.send(SIGHUP)
-    _ = try await eventually("an explanation") {
-      node.standardError.contains("the tokens stay as they are: --token-file ") ? true : nil
+    try await eventually("an explanation") {
+      node.standardError.contains("the tokens stay as they are: --token-file ")
     }
     #expect(try await shell.run("UNUM_TOKEN_FILE=new unum set 10", at: http).standardOutput == "10\n")
     // Once there is a token for reading, `keys` needs one.
     #expect(try await shell.run("(umask 077; cat new; sed 's/^write ./read -/' new) > tokens").status == 0)
     node.send(SIGHUP)
-    let refused = try await eventually("members are shown to nobody") {
+    let refused = try await waitFor("members are shown to nobody") {
       let said = try await shell.run("unum keys", at: http)
       return said.status == 1 ? said : nil
     }

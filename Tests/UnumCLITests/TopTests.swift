@@ -1,5 +1,6 @@
 // `unum top`: in a real terminal of the usual size, and as lines alone.
 
+import TestHelpers
 import Foundation
 import Testing
 import UnumClient
@@ -36,9 +37,8 @@ import UnumCore
     """
 
   private func top(_ address: String, until text: String, then end: String) async throws -> [String] {
-    let program = Running.products.appendingPathComponent("unum").path
     let outcome = try await Running(
-      ["-c", Self.terminal, text, end, program, "top", address], program: "/usr/bin/python3"
+      ["-c", Self.terminal, text, end, Running.unum, "top", address], program: "/usr/bin/python3"
     ).outcome(within: .seconds(300))
     #expect(outcome.standardError == "")
     return outcome.standardOutput.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map(String.init)
@@ -47,7 +47,7 @@ import UnumCore
   @Test func `a small terminal has the value, the members and the log, and q ends it`() async throws {
     let first = try await RunningNode("first")
     let second = try await RunningNode("second", join: [first.gossip])
-    _ = try await eventually("two members") { try await second.members().count == 2 ? true : nil }
+    try await eventually("two members") { try await second.members().count == 2 }
     _ = try await first.get("/set/-5")
     let wanted = "live;|Value -5, generation 1, brought by first|2 of 2 active| ms  current| NewVal: -5"
     let lines = try await top(second.http, until: wanted, then: "q")

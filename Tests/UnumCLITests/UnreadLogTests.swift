@@ -1,5 +1,6 @@
 // A process whose standard error is a full pipe that nobody reads must still end.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -35,11 +36,10 @@ import Testing
   ]
 
   private func start(_ command: [String], _ kind: String, drain: Int) async throws -> Running {
-    let unum = Running.products.appendingPathComponent("unum").path
     let words = command.map { $0 == "DRAIN" ? "\(drain)" : $0 }
     let process = try Running(
-      ["-c", UnreadLogTests.launcher, kind, unum] + words, program: "/usr/bin/python3")
-    _ = try await eventually("a node that answers") {
+      ["-c", UnreadLogTests.launcher, kind, Running.unum] + words, program: "/usr/bin/python3")
+    _ = try await waitFor("a node that answers") {
       try #require(process.isRunning, "the program ended before it answered")
       guard let port = process.standardOutput.split(separator: "\n").first else { return String?.none }
       return try await Running.curl("http://127.0.0.1:\(port)/get")
@@ -59,8 +59,8 @@ import Testing
     let process = try await start(UnreadLogTests.commands[0], kind, drain: 600)
     process.send(SIGTERM)
     let url = try "http://127.0.0.1:\(#require(process.standardOutput.split(separator: "\n").first))/readyz"
-    _ = try await eventually("the drain") {
-      try await Running.curl([], url).standardOutput.contains("leaving") ? true : nil
+    try await eventually("the drain") {
+      try await Running.curl([], url).standardOutput.contains("leaving")
     }
     process.send(SIGINT)
     #expect(try await process.outcome(within: .seconds(10)).status == 128 + SIGINT)
@@ -77,9 +77,8 @@ import Testing
 
   @Test(arguments: ["blocking", "non-blocking"])
   func `a start that fails ends too`(kind: String) async throws {
-    let unum = Running.products.appendingPathComponent("unum").path
     let process = try Running(
-      ["-c", UnreadLogTests.launcher, kind, unum, "--bind", "x"], program: "/usr/bin/python3")
+      ["-c", UnreadLogTests.launcher, kind, Running.unum, "--bind", "x"], program: "/usr/bin/python3")
     #expect(try await process.outcome(within: .seconds(10)).status == 64)
   }
 }

@@ -1,6 +1,7 @@
 // A real cluster that is upgraded node by node, under writes, to a made-up later version: the relay adds to each
 // datagram of an upgraded node whatever a later version may add.
 
+import TestHelpers
 import Foundation
 import Testing
 
@@ -24,13 +25,13 @@ import Testing
       #expect(try await other.get("/set/\(value)") == "\(value)")
       relay.upgrade(node)
       nodes[node] = try await start(node, relay)
-      _ = try await eventually("n\(node) is ready") { try await nodes[node].get("/readyz") }
+      try await nodes[node].waitUntilReady()
       #expect(try await nodes[node].get("/get") == "\(value)", "n\(node) as soon as it is ready")
       try await expect("\(value)", on: nodes)
     }
     for node in nodes {
       let list = Dictionary(uniqueKeysWithValues: (0..<5).map { ("n\($0)", "alive") })
-      _ = try await eventually("\(node.name) lists all") { try await node.members() == list ? true : nil }
+      try await eventually("\(node.name) lists all") { try await node.members() == list }
       let metrics = try await node.get("/metrics") ?? ""
       for reason in ["malformed", "version", "unsupported", "corrupted"] {
         #expect(metrics.contains("unum_refused_total{reason=\"\(reason)\"} 0\n"), "\(node.name), \(reason)")
@@ -46,7 +47,7 @@ import Testing
 
   private func expect(_ value: String, on nodes: [RunningNode]) async throws {
     for node in nodes {
-      _ = try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value ? true : nil }
+      try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value }
     }
   }
 }

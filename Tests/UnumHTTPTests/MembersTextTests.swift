@@ -1,5 +1,6 @@
 // What people and programs see: the list of members, as a table and as JSON.
 
+import TestHelpers
 import Foundation
 import Testing
 import Unum

@@ -1,5 +1,6 @@
 // The page of metrics, read by a strict parser.
 
+import TestHelpers
 import Testing
 import Unum
 

@@ -1,5 +1,6 @@
 // The routes in somebody else's router. `Tests/System` has what they answer, as the program serves them.
 
+import TestHelpers
 import HTTPTypes
 import Hummingbird
 import HummingbirdTesting

@@ -1,5 +1,6 @@
 // How a server starts, and how it shares out its places. `Tests/System` has what clients see of it.
 
+import TestHelpers
 import Dispatch
 import Logging
 import NIOConcurrencyHelpers

@@ -1,3 +1,4 @@
+import TestHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -13,7 +14,7 @@ import UnumCore
     let address = try given.map { try #require(Address(ip: $0.host, port: $0.port)) }
     // Far more than a look-up takes, because tests that compute may hold up this one.
     return try await AdvertisedAddress.find(
-      configured: address.map { .literal($0) }, bound: bound, seeds: seeds, loop: Support.group.next(),
+      configured: address.map { .literal($0) }, bound: bound, seeds: seeds, loop: Loopback.group.next(),
       within: .seconds(60))
   }
 
@@ -36,14 +37,14 @@ import UnumCore
   }
 
   @Test func aSpecificBoundAddressIsAdvertised() async throws {
-    let bound = Support.loopback.with(port: 7000)
+    let bound = Loopback.address.with(port: 7000)
     let found = try await find(nil, bound: bound, seeds: ["192.0.2.9"])
     #expect(found == AdvertisedAddress(address: bound, source: .bound))
   }
 
   @Test func theRouteToTheFirstSeedDecides() async throws {
     let found = try await find(nil, bound: any, seeds: ["not a host", "127.0.0.1:9999", "192.0.2.9"])
-    let loopback = Support.loopback.with(port: 7000)
+    let loopback = Loopback.address.with(port: 7000)
     #expect(found == AdvertisedAddress(address: loopback, source: .route(seed: "127.0.0.1:9999")))
     #expect(try await find(nil, bound: any, seeds: ["localhost"]).source == .route(seed: "localhost"))
   }
@@ -80,9 +81,9 @@ import UnumCore
   }
 
   @Test func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
-    let one = try await Support.start { ($0.bind, $0.advertise) = ("[::]:0", "::1") }
-    let two = try await Support.start("n2", joining: one) { ($0.bind, $0.advertise) = ("[::]:0", "127.0.0.1") }
-    try await Support.eventually("they know each other") { one.node.members.count == 2 && two.node.members.count == 2 }
+    let one = try await TestNode.start { ($0.bind, $0.advertise) = ("[::]:0", "::1") }
+    let two = try await TestNode.start("n2", joining: one) { ($0.bind, $0.advertise) = ("[::]:0", "127.0.0.1") }
+    try await eventually("they know each other") { one.node.members.count == 2 && two.node.members.count == 2 }
     try await two.stop()
     try await one.stop()
   }

@@ -1,3 +1,4 @@
+import TestHelpers
 import NIOCore
 import NIOPosix
 import SystemPackage
@@ -7,10 +8,10 @@ import UnumCore
 @testable import Unum
 
 @Suite(.ownThreads) struct DatagramsTests {
-  private func open(_ address: Address = Support.loopback) async throws -> (
+  private func open(_ address: Address = Loopback.address) async throws -> (
     Datagrams, Collected<(bytes: [UInt8], from: Address)>
   ) {
-    let datagrams = try await Datagrams.bind(to: address, loop: Support.group.next())
+    let datagrams = try await Datagrams.bind(to: address, loop: Loopback.group.next())
     let received = Collected<(bytes: [UInt8], from: Address)>()
     datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
     return (datagrams, received)
@@ -20,7 +21,7 @@ import UnumCore
     let (one, _) = try await open()
     let (two, received) = try await open()
     one.send([([1, 2, 3], to: two.localAddress), ([4], to: two.localAddress)])
-    try await Support.eventually("both arrive") { received.all.count == 2 }
+    try await eventually("both arrive") { received.all.count == 2 }
     #expect(received.all.map(\.bytes) == [[1, 2, 3], [4]])
     #expect(received.all.allSatisfy { $0.from == one.localAddress })
     await one.close()
@@ -29,11 +30,11 @@ import UnumCore
 
   /// They wait until somebody reads, and the loop reads them together.
   @Test func `each datagram of one read but the last says that more follow`() async throws {
-    let datagrams = try await Datagrams.bind(to: Support.loopback, loop: Support.group.next())
-    for number in 0..<20 { try await Support.send([UInt8(number)], to: datagrams.localAddress) }
+    let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
+    for number in 0..<20 { try await Loopback.send([UInt8(number)], to: datagrams.localAddress) }
     let received = Collected<(byte: UInt8, moreFollow: Bool)>()
     datagrams.open { received.add(($0[0], $2)) }
-    try await Support.eventually("all arrive") { received.all.count == 20 }
+    try await eventually("all arrive") { received.all.count == 20 }
     #expect(received.all.map(\.byte) == Array(0..<20))
     #expect(received.all.map(\.moreFollow) == Array(repeating: true, count: 19) + [false])
     await datagrams.close()
@@ -41,12 +42,12 @@ import UnumCore
 
   /// A handler that hears that more datagrams follow leaves its work to the next call.
   @Test func `the datagram that a node sends to itself does not count as one that follows`() async throws {
-    let datagrams = try await Datagrams.bind(to: Support.loopback, loop: Support.group.next())
-    try await Support.send([7], to: datagrams.localAddress)
+    let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
+    try await Loopback.send([7], to: datagrams.localAddress)
     #expect(await datagrams.sendToItself() == nil)
     let received = Collected<Bool>()
     datagrams.open { received.add($2) }
-    try await Support.eventually("it arrives") { !received.all.isEmpty }
+    try await eventually("it arrives") { !received.all.isEmpty }
     #expect(received.all == [false])
     await datagrams.close()
   }
@@ -54,10 +55,10 @@ import UnumCore
   @Test func aNodeKeepsReceivingAfterAnySendError() async throws {
     let (datagrams, received) = try await open()
     let impossible: [Address] = [
-      Support.loopback, Address(ipv4: 0xFFFF_FFFF, port: 9), Address(high: 0xFD00 << 48, low: 1, port: 9),
+      Loopback.address, Address(ipv4: 0xFFFF_FFFF, port: 9), Address(high: 0xFD00 << 48, low: 1, port: 9),
     ]
     datagrams.send(impossible.map { ([0], to: $0) })
-    try await Support.eventually("each error is counted") {
+    try await eventually("each error is counted") {
       datagrams.currentCounts.sendErrors.values.reduce(0, +) == 3
     }
     let counts = datagrams.currentCounts.sendErrors.map { ($0.symbol, $1) }
@@ -65,20 +66,20 @@ import UnumCore
     #expect(errors["EINVAL"] == 1, "port 0")
     #expect(errors["EACCES"] == 1, "broadcast")
     #expect(errors["EAFNOSUPPORT"] == 1, "IPv6 from an IPv4 socket")
-    try await Support.send([7], to: datagrams.localAddress)
-    try await Support.eventually("it still hears") { received.all.map(\.bytes) == [[7]] }
+    try await Loopback.send([7], to: datagrams.localAddress)
+    try await eventually("it still hears") { received.all.map(\.bytes) == [[7]] }
     #expect(datagrams.currentCounts.rebinds == 0, "the socket never closed")
     await datagrams.close()
   }
 
-  @Test(arguments: [Support.loopback, Address(ipv4: 0, port: 0), Address(high: 0, low: 0, port: 0)])
+  @Test(arguments: [Loopback.address, Address(ipv4: 0, port: 0), Address(high: 0, low: 0, port: 0)])
   func `a socket that can send to itself says so, and nobody sees that datagram`(bound: Address) async throws {
-    let datagrams = try await Datagrams.bind(to: bound, loop: Support.group.next())
+    let datagrams = try await Datagrams.bind(to: bound, loop: Loopback.group.next())
     #expect(await datagrams.sendToItself() == nil)
     let received = Collected<(bytes: [UInt8], from: Address)>()
     datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
-    try await Support.send([7], to: Support.loopback.with(port: datagrams.localAddress.port))
-    try await Support.eventually("the other one arrives") { received.all.count == 1 }
+    try await Loopback.send([7], to: Loopback.address.with(port: datagrams.localAddress.port))
+    try await eventually("the other one arrives") { received.all.count == 1 }
     #expect(received.all.map(\.bytes) == [[7]])
     #expect(datagrams.currentCounts.sendErrors.isEmpty)
     await datagrams.close()
@@ -92,9 +93,9 @@ import UnumCore
 
   @Test func aDatagramThatIsTooLongArrivesTooLong() async throws {
     let (datagrams, received) = try await open()
-    try await Support.send([UInt8](repeating: 1, count: Wire.maximumSize + 1), to: datagrams.localAddress)
-    try await Support.send([UInt8](repeating: 1, count: 9000), to: datagrams.localAddress)
-    try await Support.eventually("both arrive") { received.all.count == 2 }
+    try await Loopback.send([UInt8](repeating: 1, count: Wire.maximumSize + 1), to: datagrams.localAddress)
+    try await Loopback.send([UInt8](repeating: 1, count: 9000), to: datagrams.localAddress)
+    try await eventually("both arrive") { received.all.count == 2 }
     #expect(received.all[0].bytes.count == Wire.maximumSize + 1)
     #expect(received.all[1].bytes.count > Wire.maximumSize)
     await datagrams.close()
@@ -105,7 +106,7 @@ import UnumCore
     let (two, received) = try await open()
     let sent = (0..<64).map { [UInt8](repeating: UInt8($0), count: Wire.maximumSize) }
     one.send(sent.map { ($0, to: two.localAddress) })
-    try await Support.eventually("all arrive") { received.all.count == sent.count }
+    try await eventually("all arrive") { received.all.count == sent.count }
     #expect(received.all.map(\.bytes) == sent)
     await one.close()
     await two.close()
@@ -113,23 +114,23 @@ import UnumCore
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func aSocketThatIsLostIsBoundAgainOnTheSamePort() async throws {
-    let (datagrams, received) = try await open(Support.ownLoopback(2))
+    let (datagrams, received) = try await open(Loopback.own(2))
     for round in 1...2 {
       try await datagrams.currentChannel()?.close()
-      try await Support.eventually("it is bound again") { datagrams.currentCounts.rebinds == UInt64(round) }
-      try await Support.send([UInt8(round)], to: datagrams.localAddress)
-      try await Support.eventually("it hears again") { received.all.last?.bytes == [UInt8(round)] }
+      try await eventually("it is bound again") { datagrams.currentCounts.rebinds == UInt64(round) }
+      try await Loopback.send([UInt8(round)], to: datagrams.localAddress)
+      try await eventually("it hears again") { received.all.last?.bytes == [UInt8(round)] }
     }
     await datagrams.close()
   }
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func `a socket that is lost is bound again even if somebody else had its port for a while`() async throws {
-    let (datagrams, received) = try await open(Support.ownLoopback(6))
+    let (datagrams, received) = try await open(Loopback.own(6))
     let place = try SocketAddress(datagrams.localAddress)
     var taken: (any Channel)?
     // If the loop stands still between the two steps, the node takes its port back. Then we try again.
-    try await Support.eventually("another socket has the port") {
+    try await eventually("another socket has the port") {
       let lost = try await datagrams.currentChannel()
       taken = try? await datagrams.loop.flatSubmit { [loop = datagrams.loop] in
         lost?.close(promise: nil)
@@ -139,23 +140,23 @@ import UnumCore
     }
     let other = try #require(taken)
     let rebinds = datagrams.currentCounts.rebinds
-    try await Support.eventually("it notices") { try await datagrams.currentChannel() == nil }
+    try await eventually("it notices") { try await datagrams.currentChannel() == nil }
     // A loop keeps the order of its timers, so the first try is over when this one fires.
     try await datagrams.loop.scheduleTask(in: Datagrams.rebindDelays.first) {}.futureResult.get()
     #expect(datagrams.currentCounts.rebinds == rebinds)
     try await other.close()
-    try await Support.eventually("it is bound again") { datagrams.currentCounts.rebinds == rebinds + 1 }
-    try await Support.send([7], to: datagrams.localAddress)
-    try await Support.eventually("it hears again") { received.all.map(\.bytes) == [[7]] }
+    try await eventually("it is bound again") { datagrams.currentCounts.rebinds == rebinds + 1 }
+    try await Loopback.send([7], to: datagrams.localAddress)
+    try await eventually("it hears again") { received.all.map(\.bytes) == [[7]] }
     await datagrams.close()
   }
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func aClosedSocketStaysClosedAndFreesItsPort() async throws {
-    let (datagrams, _) = try await open(Support.ownLoopback(1))
+    let (datagrams, _) = try await open(Loopback.own(1))
     await datagrams.close()
     #expect(try await datagrams.currentChannel()?.isActive != true)
-    let again = try await Datagrams.bind(to: datagrams.localAddress, loop: Support.group.next())
+    let again = try await Datagrams.bind(to: datagrams.localAddress, loop: Loopback.group.next())
     #expect(again.localAddress == datagrams.localAddress)
     await again.close()
   }
@@ -163,7 +164,7 @@ import UnumCore
   @Test func twoSocketsCannotShareAPort() async throws {
     let (datagrams, _) = try await open()
     await #expect(throws: IOError.self) {
-      try await Datagrams.bind(to: datagrams.localAddress, loop: Support.group.next())
+      try await Datagrams.bind(to: datagrams.localAddress, loop: Loopback.group.next())
     }
     await datagrams.close()
   }
@@ -172,14 +173,14 @@ import UnumCore
     let (dual, received) = try await open(Address(high: 0, low: 0, port: 0))
     let (four, heard) = try await open()
     let port = dual.localAddress.port
-    four.send([([4], to: Support.loopback.with(port: port))])
-    try await Support.eventually("IPv4 arrives") { received.all.map(\.bytes) == [[4]] }
+    four.send([([4], to: Loopback.address.with(port: port))])
+    try await eventually("IPv4 arrives") { received.all.map(\.bytes) == [[4]] }
     #expect(received.all[0].from == four.localAddress)
     dual.send([([5], to: four.localAddress)])
-    try await Support.eventually("and is answered") { heard.all.map(\.bytes) == [[5]] }
-    #expect(heard.all[0].from == Support.loopback.with(port: port))
+    try await eventually("and is answered") { heard.all.map(\.bytes) == [[5]] }
+    #expect(heard.all[0].from == Loopback.address.with(port: port))
     dual.send([([6], to: Address(high: 0, low: 1, port: port))])
-    try await Support.eventually("IPv6 arrives") { received.all.map(\.bytes) == [[4], [6]] }
+    try await eventually("IPv6 arrives") { received.all.map(\.bytes) == [[4], [6]] }
     await dual.close()
     await four.close()
   }

@@ -1,5 +1,6 @@
 // A node's file on a real disk. Killed processes and failing system calls are for `Tests/Disk/run`.
 
+import TestHelpers
 import Foundation
 import NIOPosix
 import Testing
@@ -19,7 +20,7 @@ import UnumCore
   /// Opens the file again. Another test may be starting a process, which holds all our files until its program runs.
   private func reopen() async throws -> Disk {
     var disk: Disk?
-    try await Support.eventually("nobody else has the directory") {
+    try await eventually("nobody else has the directory") {
       do throws(StartError) { disk = try open() } catch {
         guard error == .directoryInUse(directory) else { throw error }
       }
@@ -39,7 +40,7 @@ import UnumCore
     #expect(first.restored.stamp == .initial && !first.wasTorn)
     let errors = Collected<String?>()
     first.store(stamp, lineage) { errors.add($0) }
-    try await Support.eventually("it is stored") { errors.all.count == 1 }
+    try await eventually("it is stored") { errors.all.count == 1 }
     #expect(errors.all == [nil])
     await close(first)
     let second = try await reopen()
@@ -54,7 +55,7 @@ import UnumCore
   {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let log = Log()
-    let one = try await Support.start(log: log) { $0.dataDirectory = directory }
+    let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
     for generation in 1...20 as ClosedRange<UInt64> {
       try await one.node.merge(Stamp(generation: generation, value: 1))
     }
@@ -64,13 +65,13 @@ import UnumCore
   }
 
   @Test func `the write that a failing disk interrupts is unknown, and later ones are refused`() async throws {
-    let one = try await Support.start { $0.dataDirectory = directory }
+    let one = try await TestNode.start { $0.dataDirectory = directory }
     try await one.node.set(1)
     try FileManager.default.removeItem(atPath: directory)
     // The node's own look at its file, every five seconds, may come first.
     let first = await #expect(throws: WriteError.self) { try await one.node.set(2) }
     #expect(first?.description.contains("removed or renamed") == true)
-    try await Support.eventually("it is not ready") { one.node.state != .ready }
+    try await eventually("it is not ready") { one.node.state != .ready }
     guard case .notReady = await #expect(throws: WriteError.self, performing: { try await one.node.set(3) }) else {
       throw CancellationError()
     }

@@ -1,5 +1,6 @@
 // The short-lived sockets from which joins leave.
 
+import TestHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -11,7 +12,7 @@ import UnumCore
   private typealias Received = Collected<(bytes: [UInt8], from: Address)>
 
   private func open() async throws -> (Datagrams, Received) {
-    let datagrams = try await Datagrams.bind(to: Support.loopback, loop: Support.group.next())
+    let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
     let received = Received()
     datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
     return (datagrams, received)
@@ -19,15 +20,15 @@ import UnumCore
 
   /// Whether the port can be bound again.
   private func isFree(_ address: Address) async -> Bool {
-    await (try? Datagrams.bind(to: address, loop: Support.group.next()))?.close() != nil
+    await (try? Datagrams.bind(to: address, loop: Loopback.group.next()))?.close() != nil
   }
 
   @Test func `the first join to a seed and every third leave from the node's port, the others from new ones`()
     async throws
   {
     let (seed, received) = try await open()
-    let one = try await Support.start { $0.seeds = ["\(seed.localAddress)"] }
-    try await Support.eventually("four joins arrive", within: .seconds(60)) { received.all.count >= 4 }
+    let one = try await TestNode.start { $0.seeds = ["\(seed.localAddress)"] }
+    try await eventually("four joins arrive") { received.all.count >= 4 }
     try await one.stop()
     #expect(received.all.prefix(4).map { $0.from == one.address } == [true, false, false, true])
     for join in received.all { #expect(await isFree(join.from)) }
@@ -42,11 +43,11 @@ import UnumCore
     usual.loop.execute {
       for number in 0..<batches { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }
     }
-    try await Support.eventually("all arrive") { received.all.count == 2 * Int(batches) }
+    try await eventually("all arrive") { received.all.count == 2 * Int(batches) }
     #expect(Set(received.all.map(\.from)).count == Int(batches))
     #expect(received.all.filter { $0.from == usual.localAddress }.map(\.bytes) == [[batches - 1], [batches - 1]])
     seed.send(received.all.map { ($0.bytes, $0.from) })
-    try await Support.eventually("all are answered") { answers.all.count == 2 * Int(batches) }
+    try await eventually("all are answered") { answers.all.count == 2 * Int(batches) }
     await ports.close()
     await usual.close()
     await seed.close()
@@ -57,7 +58,7 @@ import UnumCore
     let (seed, received) = try await open()
     let ports = JoinPorts(beside: usual, lifetime: .milliseconds(1))
     try await usual.loop.submit { ports.send([([1], seed.localAddress)]) }.get()
-    try await Support.eventually("it arrives") { !received.all.isEmpty }
+    try await eventually("it arrives") { !received.all.isEmpty }
     // Timers fire in order, so the port's has by then.
     try await usual.loop.scheduleTask(in: .milliseconds(2)) {}.futureResult.get()
     #expect(await isFree(received.all[0].from))

@@ -1,5 +1,6 @@
 // The file of keys, and the signatures that its keys make.
 
+import TestHelpers
 import Testing
 import UnumCore
 

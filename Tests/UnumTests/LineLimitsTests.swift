@@ -1,5 +1,6 @@
 // A flood of events becomes a few lines, the last of which comes by itself.
 
+import TestHelpers
 import NIOConcurrencyHelpers
 import Testing
 import UnumCore
@@ -101,13 +102,13 @@ import UnumCore
 
   @Test func `a flood of notifies is a few lines, and the last value is among them`() async throws {
     let log = Log()
-    let one = try await Support.start(log: log)
+    let one = try await TestNode.start(log: log)
     let count: UInt64 = 20_000
     let start = ContinuousClock.now
     for generation in 1...count {
       try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "stranger")
     }
-    try await Support.eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: stranger") }
+    try await eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: stranger") }
     let seconds = Int((ContinuousClock.now - start).inSeconds)
     let lines = log.all.filter { $0.contains("NewVal") }
     #expect(lines.count <= 6 + seconds)
@@ -118,7 +119,7 @@ import UnumCore
 
   @Test func `a node that stops logs the lines that were held back`() async throws {
     let log = Log()
-    let one = try await Support.start(log: log)
+    let one = try await TestNode.start(log: log)
     for generation in 1...UInt64(100) {
       try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "stranger")
     }
@@ -129,7 +130,7 @@ import UnumCore
   @Test(arguments: [false, true])
   func `the node that accepts a write logs it, even if the write had to wait`(mustWait: Bool) async throws {
     let log = Log()
-    let one = try await Support.start(log: log) { $0.tuning.firstStampTimeout = mustWait ? .milliseconds(300) : .zero }
+    let one = try await TestNode.start(log: log) { $0.tuning.firstStampTimeout = mustWait ? .milliseconds(300) : .zero }
     try await one.node.set(5)
     #expect(log.all.filter { $0.contains("NewVal") } == ["info NewVal: 5 Gen: 1 Notifier: self"])
     try await one.stop()

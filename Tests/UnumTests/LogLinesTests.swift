@@ -1,3 +1,4 @@
+import TestHelpers
 import Logging
 import Testing
 import Unum

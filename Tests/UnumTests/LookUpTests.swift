@@ -1,5 +1,6 @@
 // A start must not hang if its name server hangs.
 
+import TestHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -8,7 +9,7 @@ import UnumCore
 
 @Suite(.ownThreads) struct LookUpTests {
   private let any = Address(ipv4: 0, port: 7000)
-  private let loop = Support.group.next()
+  private let loop = Loopback.group.next()
   private let seeds = (0..<100).map { "seed-\($0)" }
 
   /// Finds an address while no look-up is answered, and then answers them.

@@ -1,5 +1,6 @@
 // A node inside an application, on real sockets, as far as possible through what the library makes public.
 
+import TestHelpers
 import Dispatch
 import Logging
 import NIOConcurrencyHelpers
@@ -16,21 +17,21 @@ import UnumCore
 
   @Test func `a write on one node is read on the other`() async throws {
     let log = Log()
-    let (one, two) = try await Support.pair(log: log)
+    let (one, two) = try await TestNode.pair(log: log)
     var updates = two.node.updates.makeAsyncIterator()
     #expect(await updates.next() == .initial)
     let stamp = try await one.node.set(5)
     #expect(stamp == Stamp(generation: 1, value: 5) && one.node.current == stamp)
     #expect(await updates.next() == stamp)
     #expect(two.node.current == stamp)
-    try await Support.eventually("the reader is told who") { log.contains("info NewVal: 5 Gen: 1 Notifier: n1") }
+    try await eventually("the reader is told who") { log.contains("info NewVal: 5 Gen: 1 Notifier: n1") }
     try await two.stop()
     #expect(await updates.next() == nil, "the updates end with the node")
     try await one.stop()
   }
 
   @Test func `a slow reader gets the newest value once, and each reader has its own place`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     var (slow, other) = (one.node.updates.makeAsyncIterator(), one.node.updates.makeAsyncIterator())
     #expect(await slow.next() == .initial)
     for value in 1...100 as ClosedRange<Int64> { try await one.node.set(value) }
@@ -43,7 +44,7 @@ import UnumCore
   }
 
   @Test func `a reader that is cancelled ends, and the node goes on`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     let reading = Task { for await _ in one.node.updates {} }
     reading.cancel()
     await reading.value
@@ -52,7 +53,7 @@ import UnumCore
   }
 
   @Test func `many writers each get a generation of their own`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     let generations = try await withThrowingTaskGroup(of: UInt64.self) { tasks in
       for value in 1...400 as ClosedRange<Int64> { tasks.addTask { try await one.node.set(value).generation } }
       return try await tasks.reduce(into: []) { $0.append($1) }
@@ -63,7 +64,7 @@ import UnumCore
   }
 
   @Test func `whoever has merged a stamp reads it, even if two bring it at once`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       for _ in 0..<4 {
         tasks.addTask {
@@ -81,7 +82,7 @@ import UnumCore
   }
 
   @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
-    let (one, two) = try await Support.pair { $0.size = 3 }
+    let (one, two) = try await TestNode.pair { $0.size = 3 }
     let receipt = try await one.node.set(5, waitFor: .majority, timeout: .seconds(60))
     #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3) && two.node.current == receipt.stamp)
     let error = await #expect(throws: WriteError.self) {
@@ -94,20 +95,20 @@ import UnumCore
   }
 
   @Test func `a concurrent write, or a cancellation, ends the wait for copies`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
-    try await Support.eventually("it is written") { one.node.current.value == 5 }
+    try await eventually("it is written") { one.node.current.value == 5 }
     try await one.node.merge(Stamp(generation: 1, value: 9))
     guard case .failure(WriteError.overwritten) = await replaced.result else { throw CancellationError() }
     let cancelled = Task { try await one.node.set(7, waitFor: .count(2), timeout: .seconds(3600)) }
-    try await Support.eventually("it is written") { one.node.current.value == 7 }
+    try await eventually("it is written") { one.node.current.value == 7 }
     cancelled.cancel()
     guard case .failure(WriteError.tooFewCopies) = await cancelled.result else { throw CancellationError() }
     try await one.stop()
   }
 
   @Test func `without a size there is no majority, and nothing is written`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     await #expect(throws: WriteError.noSize) { try await one.node.set(5, waitFor: .majority) }
     #expect(one.node.current == .initial)
     try await one.stop()
@@ -119,7 +120,7 @@ import UnumCore
   /// says nothing about goodbyes, so another pair tries.
   @Test func `the events begin with the members, and tell of one that leaves`() async throws {
     for attempt in 1... {
-      let (one, two) = try await Support.pair()
+      let (one, two) = try await TestNode.pair()
       var events = one.node.memberEvents.makeAsyncIterator()
       let first = [await events.next(), await events.next()].compactMap {
         if case .changed(let member) = $0 { member.name } else { nil }
@@ -130,14 +131,14 @@ import UnumCore
       while status != .left, status != .dead, let event = await events.next() {
         if case .changed(let member) = event, member.name == "n2" { status = member.status }
       }
-      try await Support.eventually("it knows that it is cut off") { one.node.state == .alone || status == .left }
+      try await eventually("it knows that it is cut off") { one.node.state == .alone || status == .left }
       try await one.stop()
       guard status == .dead, attempt < 4 else { return #expect(status == .left) }
     }
   }
 
   @Test func `only a new status, name or incarnation is an event, and so is a member that is gone`() async throws {
-    let one = try await Support.start()
+    let one = try await TestNode.start()
     let member = try #require(one.node.members.first)
     var (busier, restarted, suspect) = (member, member, member)
     (busier.roundTrip, busier.stamp) = (.seconds(1), Stamp(generation: 1, value: 1))
@@ -153,7 +154,7 @@ import UnumCore
 
   @Test func `a node does nothing until it runs, and a write that comes just before waits for that`() async throws {
     let log = Log()
-    let node = UnumNode(configuration: Support.configuration("n 1"), logger: log.logger)
+    let node = UnumNode(configuration: TestNode.configuration("n 1"), logger: log.logger)
     #expect(node.state == .starting && node.members == [] && node.address == nil && log.all == [])
     async let early = node.set(5)
     let group = ServiceGroup(services: [node], logger: Logger(label: "services"))
@@ -176,15 +177,15 @@ import UnumCore
 
   /// The port can be bound again, though another test may have taken it for a while.
   private func expectFree(_ address: Address) async throws {
-    try await Support.eventually("the port is free again") {
-      guard let again = try? await Datagrams.bind(to: address, loop: Support.group.next()) else { return false }
+    try await eventually("the port is free again") {
+      guard let again = try? await Datagrams.bind(to: address, loop: Loopback.group.next()) else { return false }
       await again.close()
       return true
     }
   }
 
   @Test func `a node without a majority is not ready, and says why`() async throws {
-    let one = try await Support.start { ($0.size, $0.tuning.joinTimeout) = (3, .milliseconds(100)) }
+    let one = try await TestNode.start { ($0.size, $0.tuning.joinTimeout) = (3, .milliseconds(100)) }
     for await state in one.node.states where state != .starting {
       guard case .unready(let reason) = state else { throw CancellationError() }
       #expect(reason.contains("has met 1 of the 2 nodes"))
@@ -194,15 +195,15 @@ import UnumCore
     let waiting = Task { try await one.node.waitUntilReady() }
     waiting.cancel()
     await #expect(throws: CancellationError.self) { try await waiting.value }
-    let two = try await Support.start("n2", joining: one) { $0.size = 3 }
+    let two = try await TestNode.start("n2", joining: one) { $0.size = 3 }
     try await one.node.waitUntilReady()
     try await two.stop()
     try await one.stop()
   }
 
   @Test func `a port in use is an error for whoever runs the node or waits for it, and names no option`() async throws {
-    let first = try await Support.start()
-    let error = await #expect(throws: StartError.self) { try await Support.start { $0.bind = "\(first.address)" } }
+    let first = try await TestNode.start()
+    let error = await #expect(throws: StartError.self) { try await TestNode.start { $0.bind = "\(first.address)" } }
     #expect(error?.cause == .portInUse && error?.settings == [.bind])
     #expect(
       error?.description
@@ -217,7 +218,7 @@ import UnumCore
       (.size, { $0.size = 0 }), (.dataDirectory, { $0.dataDirectory = "" }),
     ]
     for (setting, change) in cases {
-      let error = await #expect(throws: StartError.self) { try await Support.start("n1", change) }
+      let error = await #expect(throws: StartError.self) { try await TestNode.start("n1", change) }
       #expect(error?.cause == .configuration && error?.settings == [setting])
     }
   }
@@ -230,7 +231,7 @@ import UnumCore
 
   @Test func `a node whose loop hangs gives no sign of life`() async throws {
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    let one = try await Support.start(on: loops)
+    let one = try await TestNode.start(on: loops)
     try await one.node.checkLiveness()
     let (isFree, end) = (NIOLockedValueBox(false), DispatchSemaphore(value: 0))
     loops.next().execute { end.wait() }
@@ -239,7 +240,7 @@ import UnumCore
       return isFree.withLockedValue { $0 }
     }()
     // Time enough for a check that does not need the hanging loop.
-    for _ in 0..<1000 { try await Support.group.next().submit {}.get() }
+    for _ in 0..<1000 { try await Loopback.group.next().submit {}.get() }
     isFree.withLockedValue { $0 = true }
     end.signal()
     #expect(try await wasFree)
@@ -252,14 +253,14 @@ import UnumCore
   @Test func `keys can be replaced, and keys that open a node are a warning`() async throws {
     let (log, key) = (Log(), ClusterKeys.generate())
     let keys = try ClusterKeys(text: key)
-    let (one, two) = try await Support.pair(log: log) { $0.keys = keys }
+    let (one, two) = try await TestNode.pair(log: log) { $0.keys = keys }
     #expect(two.node.replaceKeys(with: try ClusterKeys(text: key + "\n" + ClusterKeys.generate())))
     #expect(log.contains("1 more key is accepted") && !log.contains("warning The new keys open"))
     #expect(two.node.replaceKeys(with: try ClusterKeys(text: key, mode: .prefer)))
     #expect(log.contains("warning The new keys open"))
     try await two.stop()
     try await one.stop()
-    let plain = try await Support.start()
+    let plain = try await TestNode.start()
     #expect(!plain.node.replaceKeys(with: keys))
     try await plain.stop()
   }
@@ -268,12 +269,12 @@ import UnumCore
 
   @Test func `what strangers send is counted, and summed up in the log`() async throws {
     let log = Log()
-    let one = try await Support.start(log: log) { $0.reportInterval = .milliseconds(200) }
-    try await Support.send([], to: one.address)
-    try await Support.send(Array("hello".utf8), to: one.address)
-    try await Support.send([UInt8](repeating: 0, count: Wire.maximumSize + 1), to: one.address)
-    try await Support.send([UInt8](repeating: 0, count: 5000), to: one.address)
-    try await Support.eventually("each is refused") {
+    let one = try await TestNode.start(log: log) { $0.reportInterval = .milliseconds(200) }
+    try await Loopback.send([], to: one.address)
+    try await Loopback.send(Array("hello".utf8), to: one.address)
+    try await Loopback.send([UInt8](repeating: 0, count: Wire.maximumSize + 1), to: one.address)
+    try await Loopback.send([UInt8](repeating: 0, count: 5000), to: one.address)
+    try await eventually("each is refused") {
       let counters = try #require(one.node.status()).counters
       return counters.dropped(.oversized) == 2 && DropReason.allCases.map(counters.dropped).reduce(0, +) == 4
     }
@@ -282,9 +283,9 @@ import UnumCore
       log.all.filter { $0.hasPrefix("notice Dropped in the last 0.2 s: ") }
         .flatMap { $0.matches(of: /(\d+) [a-z]{2,}/) }.reduce(0) { $0 + (Int($1.output.1) ?? 0) }
     }
-    try await Support.eventually("the log tells of all") { told() >= 4 }
-    try await Support.send(Array("hello".utf8), to: one.address)
-    try await Support.eventually("and of the next one") { told() >= 5 }
+    try await eventually("the log tells of all") { told() >= 4 }
+    try await Loopback.send(Array("hello".utf8), to: one.address)
+    try await eventually("and of the next one") { told() >= 5 }
     #expect(told() == 5, "of none twice")
     #expect(one.node.current == .initial)
     try await one.stop()
@@ -292,12 +293,12 @@ import UnumCore
 
   @Test func `the ticker posts to extra peers`() async throws {
     let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-    let one = try await Support.start {
+    let one = try await TestNode.start {
       ($0.notifyPeers, $0.tuning.notifyInterval) = (["\(server.address)"], .milliseconds(50))
     }
-    try await Support.eventually("two posts come") { server.requests.all.count >= 2 }
+    try await eventually("two posts come") { server.requests.all.count >= 2 }
     #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))
-    try await Support.eventually("they are counted") {
+    try await eventually("they are counted") {
       one.node.metrics.contains {
         $0.name == "unum_notifies_sent_total" && $0.labels.first?.1 == "delivered" && $0.value >= 1
       }
@@ -307,24 +308,24 @@ import UnumCore
   }
 
   @Test func `members learn the port of an application's own server`() async throws {
-    let one = try await Support.start { $0.httpPort = 9 }
-    let two = try await Support.start("n2", joining: one)
-    try await Support.eventually("they know each other") { two.node.members.count == 2 }
+    let one = try await TestNode.start { $0.httpPort = 9 }
+    let two = try await TestNode.start("n2", joining: one)
+    try await eventually("they know each other") { two.node.members.count == 2 }
     #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": 9, "n2": 0])
     try await two.stop()
     try await one.stop()
   }
 
   @Test func `a node that loses its socket stays a member`() async throws {
-    let (one, two) = try await Support.pair()
+    let (one, two) = try await TestNode.pair()
     try await one.node.agent?.datagrams.currentChannel()?.close()
-    try await Support.eventually("it is bound anew, and says so") {
+    try await eventually("it is bound anew, and says so") {
       one.node.metrics.contains { $0.name == "unum_datagram_rebinds_total" && $0.value == 1 }
     }
     try await one.node.set(9)
-    try await Support.eventually("it is heard again") { two.node.current.value == 9 }
+    try await eventually("it is heard again") { two.node.current.value == 9 }
     try await two.node.set(10)
-    try await Support.eventually("and hears") { one.node.current.value == 10 }
+    try await eventually("and hears") { one.node.current.value == 10 }
     try await two.stop()
     try await one.stop()
   }
@@ -340,7 +341,7 @@ import UnumCore
   }
 
   @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
-    let (one, two) = try await Support.pair { $0.traceMemory = 1 << 20 }
+    let (one, two) = try await TestNode.pair { $0.traceMemory = 1 << 20 }
     try await one.node.set(5, waitFor: .all, timeout: .seconds(60))
     let all = try lines(of: one.node)
     #expect(all.contains { $0.hasPrefix("<< request ") && $0.hasSuffix(": set 5") }, "\(all)")

@@ -1,3 +1,4 @@
+import TestHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -12,7 +13,7 @@ import UnumCore
   /// A notifier that does not give up even on a busy machine, unless the test says when.
   private func make(
     peers: [String] = [], name: String = "n1", answer: TimeAmount = .seconds(60),
-    loop: any EventLoop = Support.group.next()
+    loop: any EventLoop = Loopback.group.next()
   ) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
     var times = Notifier.Times()
@@ -26,7 +27,7 @@ import UnumCore
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let (notifier, events) = make(name: "a b/ü&")
     notifier.post(Stamp(generation: 3, value: -7), to: .member(member, http: server.address))
-    try await Support.eventually("it is delivered") { events.all == [.notifyDelivered(member)] }
+    try await eventually("it is delivered") { events.all == [.notifyDelivered(member)] }
     #expect(
       server.requests.all[0].text
         == "POST /notify/-7/3?notifier=a%20b/%C3%BC%26&cluster=our%20own HTTP/1.1\r\n"
@@ -41,7 +42,7 @@ import UnumCore
     let server = try await RawHTTPServer(answer: NotifierTests.empty, host: "::1")
     let (notifier, _) = make()
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
+    try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
     #expect(server.requests.all[0].text.contains("\r\nHost: [::1]:\(server.address.port)\r\n"))
     await notifier.close()
     try await server.close()
@@ -52,7 +53,7 @@ import UnumCore
     let (notifier, _) = make()
     for round in 1...3 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
-      try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     #expect(server.requests.all.map(\.connection) == [1, 1, 1])
     await notifier.close()
@@ -65,7 +66,7 @@ import UnumCore
     let (notifier, events) = make()
     for round in 1...3 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: closing.address))
-      try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     #expect(closing.requests.all.map(\.connection) == [1, 2, 3])
     #expect(notifier.count(of: .failed) == 0, "an answer that ends its connection is still an answer")
@@ -79,7 +80,7 @@ import UnumCore
     let (notifier, _) = make()
     for round in 1...2 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
-      try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     #expect(server.requests.all.map(\.connection) == [1, 1, 2])
     #expect(notifier.count(of: .failed) == 0)
@@ -89,34 +90,34 @@ import UnumCore
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func aRefusedPortIsReported() async throws {
-    let server = try await RawHTTPServer(answer: NotifierTests.empty, host: Support.ownLoopback(4).host)
+    let server = try await RawHTTPServer(answer: NotifierTests.empty, host: Loopback.own(4).host)
     let nobody = server.address
     try await server.close()
     let (notifier, events) = make()
     // On a busy machine, an attempt may take too long before the port refuses it.
     for attempt in 1...60 where notifier.count(of: .refused) == 0 {
       notifier.post(.initial, to: .member(member, http: nobody))
-      try await Support.eventually("the attempt has ended") {
+      try await eventually("the attempt has ended") {
         notifier.count(of: .refused) + notifier.count(of: .failed) == attempt
       }
     }
-    try await Support.eventually("it is reported") { events.all == [.connectionRefused(member)] }
+    try await eventually("it is reported") { events.all == [.connectionRefused(member)] }
     #expect(notifier.count(of: .refused) == 1)
     await notifier.close()
   }
 
   @Test func onlyTheNewestStampWaitsForAPeerThatIsSlow() async throws {
     let server = try await RawHTTPServer(answer: NotifierTests.empty, isHolding: true)
-    let loop = Support.group.next()
+    let loop = Loopback.group.next()
     let (notifier, _) = make(loop: loop)
     for generation in [1, 3, 2] as [UInt64] {
       notifier.post(Stamp(generation: generation, value: 0), to: .member(member, http: server.address))
     }
     // After all three: a loop reads before it runs tasks, so an answer could come before it knows of the last notify.
     try await loop.submit {}.get()
-    try await Support.eventually("the first is asked") { server.requests.all.count == 1 }
+    try await eventually("the first is asked") { server.requests.all.count == 1 }
     server.release()
-    try await Support.eventually("both are answered") { notifier.count(of: .delivered) == 2 }
+    try await eventually("both are answered") { notifier.count(of: .delivered) == 2 }
     #expect(server.requests.all.map { $0.text.prefix(16) } == ["POST /notify/0/1", "POST /notify/0/3"])
     await notifier.close()
     try await server.close()
@@ -126,9 +127,9 @@ import UnumCore
     let server = try await RawHTTPServer(answer: nil)
     let (notifier, events) = make(answer: .milliseconds(50))
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await Support.eventually("it is given up") { notifier.count(of: .failed) == 1 }
+    try await eventually("it is given up") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty, "silence is no evidence of anything")
-    try await Support.eventually("its connection is closed, and costs no file") { server.closed.all == [1] }
+    try await eventually("its connection is closed, and costs no file") { server.closed.all == [1] }
     await notifier.close()
     try await server.close()
   }
@@ -137,7 +138,7 @@ import UnumCore
     let server = try await RawHTTPServer(answer: "HTTP/1.1 400 Bad Request\r\nContent-Length: 2\r\n\r\nno")
     let (notifier, events) = make()
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await Support.eventually("it is counted") { notifier.count(of: .rejected) == 1 }
+    try await eventually("it is counted") { notifier.count(of: .rejected) == 1 }
     #expect(events.all.isEmpty)
     await notifier.close()
     try await server.close()
@@ -151,7 +152,7 @@ import UnumCore
     let server = try await RawHTTPServer(answer: answer)
     let (notifier, events) = make()
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await Support.eventually("it is counted") { notifier.count(of: .failed) == 1 }
+    try await eventually("it is counted") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty)
     await notifier.close()
     try await server.close()
@@ -162,7 +163,7 @@ import UnumCore
     let (notifier, events) = make(peers: ["localhost:\(server.address.port)", "no-such-host.invalid"])
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(0))
     notifier.post(Stamp(generation: 1, value: 2), to: .peer(9))
-    try await Support.eventually("both are decided") {
+    try await eventually("both are decided") {
       notifier.count(of: .delivered) == 1 && notifier.count(of: .failed) == 1
     }
     #expect(server.requests.all[0].text.hasPrefix("POST /notify/2/1?notifier=n1&cluster=our%20own HTTP/1.1\r\n"))
@@ -173,10 +174,10 @@ import UnumCore
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func aPeerIsAskedAtItsNextAddressIfNobodyListensAtTheFirst() async throws {
-    let gone = try await RawHTTPServer(answer: nil, host: Support.ownLoopback(5).host)
+    let gone = try await RawHTTPServer(answer: nil, host: Loopback.own(5).host)
     try await gone.close()
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
-    let loop = Support.group.next()
+    let loop = Loopback.group.next()
     var times = Notifier.Times()
     (times.connect, times.answer) = (.seconds(60), .seconds(60))
     let status = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)
@@ -194,7 +195,7 @@ import UnumCore
       let other = Address(ipv4: 0x0A00_0100 + UInt32(index), port: 7946)
       notifier.post(.initial, to: .member(other, http: silent.address))
     }
-    try await Support.eventually("one member is too many") { notifier.count(of: .dropped) > 0 }
+    try await eventually("one member is too many") { notifier.count(of: .dropped) > 0 }
     #expect(notifier.count(of: .dropped) == 1)
     await notifier.close()
     try await silent.close()
@@ -205,9 +206,9 @@ import UnumCore
     let new = try await RawHTTPServer(answer: NotifierTests.empty)
     let (notifier, _) = make()
     notifier.post(.initial, to: .member(member, http: old.address))
-    try await Support.eventually("it is told") { notifier.count(of: .delivered) == 1 }
+    try await eventually("it is told") { notifier.count(of: .delivered) == 1 }
     notifier.post(.initial, to: .member(member, http: new.address))
-    try await Support.eventually("it is told") { notifier.count(of: .delivered) == 2 }
+    try await eventually("it is told") { notifier.count(of: .delivered) == 2 }
     #expect(new.requests.all.count == 1)
     await notifier.close()
     try await old.close()
@@ -217,15 +218,15 @@ import UnumCore
   @Test func `a member that moves while its old port is asked is told at the new one`() async throws {
     let old = try await RawHTTPServer(answer: NotifierTests.empty, isHolding: true)
     let new = try await RawHTTPServer(answer: NotifierTests.empty)
-    let loop = Support.group.next()
+    let loop = Loopback.group.next()
     let (notifier, _) = make(loop: loop)
     notifier.post(Stamp(generation: 1, value: 0), to: .member(member, http: old.address))
     notifier.post(Stamp(generation: 2, value: 0), to: .member(member, http: new.address))
     // After both: a loop reads before it runs tasks, so an answer could come before it knows of the second notify.
     try await loop.submit {}.get()
-    try await Support.eventually("the old port is asked") { old.requests.all.count == 1 }
+    try await eventually("the old port is asked") { old.requests.all.count == 1 }
     old.release()
-    try await Support.eventually("both are answered") { notifier.count(of: .delivered) == 2 }
+    try await eventually("both are answered") { notifier.count(of: .delivered) == 2 }
     #expect(new.requests.all.map { $0.text.prefix(16) } == ["POST /notify/0/2"])
     #expect(old.requests.all.count == 1)
     await notifier.close()

@@ -1,5 +1,6 @@
 // What clients see when two threads carry out effects in a different order from the one that the node chose.
 
+import TestHelpers
 import Testing
 import UnumCore
 

@@ -1,3 +1,4 @@
+import TestHelpers
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
@@ -25,7 +26,7 @@ final class RawHTTPServer: Sendable {
     let held = NIOLockedValueBox<[@Sendable () -> Void]?>(isHolding ? [] : nil)
     self.held = held
     let connections = NIOLockedValueBox(0)
-    channel = try await ServerBootstrap(group: Support.group)
+    channel = try await ServerBootstrap(group: Loopback.group)
       .childChannelInitializer { child in
         let number = connections.withLockedValue { count in
           count += 1

@@ -1,3 +1,4 @@
+import TestHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -7,7 +8,7 @@ import UnumCore
 @Suite(.ownThreads) struct ResolverTests {
   private typealias Answers = Collected<(seed: Int, addresses: [Address], failure: String?)>
 
-  private let loop = Support.group.next()
+  private let loop = Loopback.group.next()
 
   private func make(_ seeds: [String], bound: Address = Address(ipv4: 0, port: 7000)) -> (NameResolver, Answers) {
     let answers = Answers()
@@ -24,7 +25,7 @@ import UnumCore
   func aNumericSeedIsItsOwnAnswer(seed: String, address: String) async throws {
     let (resolver, answers) = make([seed], bound: Address(high: 0, low: 0, port: 7000))
     resolver.resolve(seed: 0)
-    try await Support.eventually("it is answered") { !answers.all.isEmpty }
+    try await eventually("it is answered") { !answers.all.isEmpty }
     #expect(answers.all[0].addresses.map { $0.description } == [address])
     #expect(answers.all[0].failure == nil)
   }
@@ -32,7 +33,7 @@ import UnumCore
   @Test func aNameGivesItsAddressesWithTheSeedsPort() async throws {
     let (resolver, answers) = make(["10.0.0.1", "localhost:4711"])
     resolver.resolve(seed: 1)
-    try await Support.eventually("it is answered") { !answers.all.isEmpty }
+    try await eventually("it is answered") { !answers.all.isEmpty }
     #expect(answers.all[0].seed == 1)
     #expect(answers.all[0].addresses.contains(Address(ipv4: 0x7F00_0001, port: 4711)))
     #expect(answers.all[0].addresses.allSatisfy { $0.isIPv4 }, "the socket takes no IPv6")
@@ -41,7 +42,7 @@ import UnumCore
   @Test func aNameThatDoesNotExistFailsWithTheSystemsReason() async throws {
     let (resolver, answers) = make(["no-such-host.invalid"])
     resolver.resolve(seed: 0)
-    try await Support.eventually("it is answered", within: .seconds(60)) { !answers.all.isEmpty }
+    try await eventually("it is answered") { !answers.all.isEmpty }
     #expect(answers.all[0].addresses.isEmpty)
     #expect(answers.all[0].failure?.isEmpty == false)
     #expect(resolver.failures == 1)
@@ -51,7 +52,7 @@ import UnumCore
     let (resolver, answers) = make(["no-such-host.invalid"])
     for round in 1...2 {
       resolver.resolve(seed: 0)
-      try await Support.eventually("it is answered", within: .seconds(60)) { answers.all.count == round }
+      try await eventually("it is answered") { answers.all.count == round }
     }
     #expect(resolver.failures == 2)
   }
@@ -60,7 +61,7 @@ import UnumCore
   func aSeedOfTheOtherFamilyOnlyIsAFailureThatNamesTheCure(seed: String, bound: String) async throws {
     let (resolver, answers) = make([seed], bound: try #require(Address(ip: bound, port: 7000)))
     resolver.resolve(seed: 0)
-    try await Support.eventually("it is answered") { !answers.all.isEmpty }
+    try await eventually("it is answered") { !answers.all.isEmpty }
     #expect(answers.all[0].failure?.contains(seed) == true)
     #expect(answers.all[0].failure?.contains("--bind [::]:7000") == true)
   }
@@ -69,9 +70,9 @@ import UnumCore
     let (resolver, answers) = make(["localhost"])
     // No answer can come in while its loop is blocked, so all of these are asked while the first is in progress.
     try await loop.submit { for _ in 0..<50 { resolver.resolve(seed: 0) } }.get()
-    try await Support.eventually("it is answered") { !answers.all.isEmpty }
+    try await eventually("it is answered") { !answers.all.isEmpty }
     resolver.resolve(seed: 0)
-    try await Support.eventually("it can be asked again") { answers.all.count > 1 }
+    try await eventually("it can be asked again") { answers.all.count > 1 }
     #expect(answers.all.count == 2)
   }
 }

@@ -1,5 +1,6 @@
 // Sealed datagrams with real cryptography: what they look like, and which are dropped.
 
+import TestHelpers
 import Foundation
 import Testing
 

@@ -1,5 +1,6 @@
 // The connections to watched members, and the ports of suspects, on real sockets.
 
+import TestHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -17,7 +18,7 @@ import UnumCore
     var times = Notifier.Times()
     (times.connect, times.answer, times.idle) = (.seconds(60), answer, .zero)
     return (
-      Notifier(peers: [], name: "n1", cluster: "unum", loop: Support.group.next(), times: times) { events.add($0) },
+      Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) { events.add($0) },
       events
     )
   }
@@ -28,12 +29,12 @@ import UnumCore
     notifier.keepConnections(to: [member])
     for round in 1...3 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
-      try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     #expect(server.requests.all.map(\.connection) == [1, 1, 1])
     #expect(!events.all.contains(.connectionEnded(member)))
     server.hangUp()
-    try await Support.eventually("its end is reported") { events.all.last == .connectionEnded(member) }
+    try await eventually("its end is reported") { events.all.last == .connectionEnded(member) }
     #expect(events.all.count { $0 == .connectionEnded(member) } == 1)
     await notifier.close()
     try await server.close()
@@ -45,10 +46,10 @@ import UnumCore
     notifier.keepConnections(to: [member])
     for round in 1...2 {
       notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
-      try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     // The count rises before the report.
-    try await Support.eventually("all is reported") { events.all.count == 3 }
+    try await eventually("all is reported") { events.all.count == 3 }
     #expect(events.all == [.notifyDelivered(member), .connectionEnded(member), .notifyDelivered(member)])
     await notifier.close()
     try await server.close()
@@ -59,12 +60,12 @@ import UnumCore
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await Support.eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
+    try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
     notifier.keepConnections(to: [])
-    try await Support.eventually("it is not kept") { server.closed.all == [1] }
+    try await eventually("it is not kept") { server.closed.all == [1] }
     notifier.post(.initial, to: .member(member, http: server.address))
-    try await Support.eventually("it is not kept") { server.closed.all == [1, 2] }
-    try await Support.eventually("both are reported") { events.all.count == 2 }
+    try await eventually("it is not kept") { server.closed.all == [1, 2] }
+    try await eventually("both are reported") { events.all.count == 2 }
     await notifier.close()
     #expect(events.all == [.notifyDelivered(member), .notifyDelivered(member)])
     try await server.close()
@@ -78,14 +79,14 @@ import UnumCore
     // On a busy machine, an answer may come too late without our doing.
     for attempt in 1...60 where notifier.count(of: .delivered) == 0 {
       notifier.post(.initial, to: .member(member, http: server.address))
-      try await Support.eventually("the notify has ended") {
+      try await eventually("the notify has ended") {
         notifier.count(of: .delivered) + notifier.count(of: .failed) == attempt
       }
     }
     server.hold()
     let failures = notifier.count(of: .failed)
     notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
-    try await Support.eventually("it is given up on both connections") { notifier.count(of: .failed) == failures + 1 }
+    try await eventually("it is given up on both connections") { notifier.count(of: .failed) == failures + 1 }
     #expect(events.all == [.notifyDelivered(member)])
     await notifier.close()
     try await server.close()
@@ -94,16 +95,16 @@ import UnumCore
   /// On a busy machine, an attempt may take too long. A node would then wait for its pings.
   private static func isOpen(_ address: Address) async throws -> Bool {
     for _ in 0..<60 {
-      if let isOpen = try? await PortDialer.dial(address, on: Support.group.next()).get() { return isOpen }
+      if let isOpen = try? await PortDialer.dial(address, on: Loopback.group.next()).get() { return isOpen }
     }
     throw ChannelError.connectTimeout(.zero)
   }
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
   func `a port says whether something listens there`() async throws {
-    let server = try await RawHTTPServer(answer: nil, host: Support.ownLoopback(7).host)
+    let server = try await RawHTTPServer(answer: nil, host: Loopback.own(7).host)
     #expect(try await Self.isOpen(server.address))
-    try await Support.eventually("the connection is closed") { !server.closed.all.isEmpty }
+    try await eventually("the connection is closed") { !server.closed.all.isEmpty }
     try await server.close()
     #expect(try await !Self.isOpen(server.address))
   }

@@ -1,5 +1,6 @@
 // Times as text, checked against Foundation, which the program does without.
 
+import TestHelpers
 import Foundation
 import Testing
 

@@ -6,7 +6,13 @@
 // a change that costs two percent shows. Rejected: a benchmark framework, which measures times and takes minutes for
 // each. Only `operations embedded` measures times, of nodes inside this process.
 
-import Glibc
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
 
 /// The operations, by their names in the table of limits.
 enum Operation: String, CaseIterable {

@@ -4,21 +4,19 @@
 // of the server from its next step for a minute, and by then its connection has been closed for silence. So simulations
 // run on threads of low priority, one for each core: they use whatever others leave. Rejected: fewer tests at a time,
 // which leaves cores idle, and longer deadlines everywhere.
-//
-// The folders of other tests have links to this file.
 
 import Dispatch
 import Foundation
 import NIOConcurrencyHelpers
-import Testing
+package import Testing
 
 /// Runs the tests of a suite on threads that no others use.
-struct OwnThreads: TestTrait, SuiteTrait, TestScoping {
+package struct OwnThreads: TestTrait, SuiteTrait, TestScoping {
   fileprivate let threads: Threads
 
-  var isRecursive: Bool { true }
+  package var isRecursive: Bool { true }
 
-  func provideScope(
+  package func provideScope(
     for test: Test, testCase: Test.Case?, performing function: @concurrent @Sendable () async throws -> Void
   ) async throws {
     try await withTaskExecutorPreference(threads) { try await function() }
@@ -27,9 +25,9 @@ struct OwnThreads: TestTrait, SuiteTrait, TestScoping {
 
 extension Trait where Self == OwnThreads {
   /// For tests with sockets and processes, which have deadlines.
-  static var ownThreads: Self { OwnThreads(threads: .sockets) }
+  package static var ownThreads: Self { OwnThreads(threads: .sockets) }
   /// For tests that compute for seconds, and may take their time.
-  static var simulationThreads: Self { OwnThreads(threads: .simulations) }
+  package static var simulationThreads: Self { OwnThreads(threads: .simulations) }
 }
 
 /// Some threads that take jobs from one queue.

@@ -1,5 +1,6 @@
-// What the agent's tests share: waiting for conditions, starting a node, and a plain socket to talk to it.
+// Nodes and plain sockets on loopback, for the tests of the library.
 
+import TestHelpers
 import Logging
 import NIOCore
 import NIOPosix
@@ -7,32 +8,13 @@ import Testing
 import Unum
 import UnumCore
 
-enum Support {
-  static let loopback = Address(ipv4: 0x7F00_0001, port: 0)
+enum Loopback {
+  static let address = Address(ipv4: 0x7F00_0001, port: 0)
 
   /// A loopback address that only one test uses. A port that was freed there stays free, whatever ports parallel tests
   /// take at 127.0.0.1.
-  static func ownLoopback(_ number: UInt8) -> Address { Address(ipv4: 0x7F00_0100 | UInt32(number), port: 0) }
+  static func own(_ number: UInt8) -> Address { Address(ipv4: 0x7F00_0100 | UInt32(number), port: 0) }
   static let group = MultiThreadedEventLoopGroup.singleton
-
-  /// Waits until the condition holds; fails the test if that takes too long. The limit is far above the need, so that a
-  /// busy machine fails nothing.
-  static func eventually(
-    _ what: Comment, within limit: Duration = .seconds(60), sourceLocation: SourceLocation = #_sourceLocation,
-    _ condition: () async throws -> Bool
-  ) async throws {
-    // Between two checks only a tenth of a second counts, because tests that compute may keep this one from checking.
-    var left = limit
-    while try await !condition() {
-      guard left > .zero else {
-        Issue.record(what, sourceLocation: sourceLocation)
-        throw CancellationError()
-      }
-      let looked = ContinuousClock.now
-      try await Task.sleep(for: .milliseconds(5))
-      left -= min(ContinuousClock.now - looked, .milliseconds(100))
-    }
-  }
 
   /// A UDP socket for tests that sends raw bytes.
   static func send(_ bytes: [UInt8], to address: Address) async throws {
@@ -42,6 +24,18 @@ enum Support {
       remoteAddress: try SocketAddress(address), data: ByteBuffer(bytes: bytes))
     try await channel.writeAndFlush(envelope)
     try await channel.close()
+  }
+}
+
+/// A node and the task that runs it.
+struct TestNode {
+  let node: UnumNode
+  let address: Address
+  let running: Task<Void, any Error>
+
+  func stop() async throws {
+    running.cancel()
+    try await running.value
   }
 
   /// A node on loopback, which waits for its seeds and its goodbyes as long as a busy machine needs.
@@ -57,7 +51,7 @@ enum Support {
 
   /// Starts a node, with these changes to the usual configuration.
   static func start(
-    _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(), on loops: any EventLoopGroup = group,
+    _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(), on loops: any EventLoopGroup = Loopback.group,
     _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) async throws -> TestNode {
     var configuration = configuration(name, joining: seed)
@@ -78,17 +72,5 @@ enum Support {
       [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.state == .ready }
     }
     return (one, two)
-  }
-}
-
-/// A node and the task that runs it.
-struct TestNode {
-  let node: UnumNode
-  let address: Address
-  let running: Task<Void, any Error>
-
-  func stop() async throws {
-    running.cancel()
-    try await running.value
   }
 }

@@ -1,19 +1,21 @@
-import Logging
+package import Logging
 import NIOConcurrencyHelpers
 
 /// Collects log lines.
-final class Log: Sendable {
+package final class Log: Sendable {
   private let lines = NIOLockedValueBox([String]())
 
-  var all: [String] { lines.withLockedValue { $0 } }
+  package init() {}
 
-  var logger: Logger {
+  package var all: [String] { lines.withLockedValue { $0 } }
+
+  package var logger: Logger {
     var logger = Logger(label: "test") { _ in Handler(log: self) }
     logger.logLevel = .trace
     return logger
   }
 
-  func contains(_ text: String) -> Bool { all.contains { $0.contains(text) } }
+  package func contains(_ text: String) -> Bool { all.contains { $0.contains(text) } }
 
   private struct Handler: LogHandler {
     let log: Log

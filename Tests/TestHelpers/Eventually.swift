@@ -1,0 +1,32 @@
+// Waiting for something that another thread or process does.
+//
+// The limits are far above what a healthy run needs, because test machines are busy.
+
+/// Something that did not happen in time.
+package struct Missed: Error, CustomStringConvertible {
+  package let description: String
+
+  package init(_ description: String) { self.description = description }
+}
+
+/// Waits until there is a value, and fails at a deadline.
+package func waitFor<Value>(_ what: String, within limit: Duration = .seconds(90), _ look: () async throws -> Value?)
+  async throws -> Value
+{
+  var left = limit
+  repeat {
+    if let value = try await look() { return value }
+    let looked = ContinuousClock.now
+    try await Task.sleep(for: .milliseconds(20))
+    // At most a tenth of a second counts, because tests that compute may keep this one from looking at all.
+    left -= min(ContinuousClock.now - looked, .milliseconds(100))
+  } while left > .zero
+  throw Missed("not within \(limit): \(what)")
+}
+
+/// Waits until a condition holds, and fails at a deadline.
+package func eventually(_ what: String, within limit: Duration = .seconds(90), _ condition: () async throws -> Bool)
+  async throws
+{
+  _ = try await waitFor(what, within: limit) { try await condition() ? true : nil }
+}

@@ -1,1 +1,0 @@
-../UnumTests/Log.swift

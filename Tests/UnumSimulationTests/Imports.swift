@@ -1,0 +1,3 @@
+// Nearly every suite here runs on `simulationThreads`.
+
+@_exported import TestHelpers

@@ -1,1 +1,0 @@
-../UnumSimulationTests/OwnThreads.swift

@@ -1,1 +1,0 @@
-../UnumCLITests/TestMachine.swift
