@@ -12,7 +12,7 @@ public import ServiceLifecycle
 
 /// One member of a cluster, inside your own process.
 ///
-/// It finds and watches the other members with SWIM (Das, Gupta and Motivala 2002) and Lifeguard (Dadgar, Phillips and
+/// It finds and probes the other members with SWIM (Das, Gupta and Motivala 2002) and Lifeguard (Dadgar, Phillips and
 /// Currey 2018), and keeps a copy of the value. Every method may be called from any thread.
 public final class UnumNode: Service {
   /// Whether a node's value can be trusted.
@@ -92,8 +92,8 @@ public final class UnumNode: Service {
     defer { shown.finish() }
     var opened: Agent?
     do {
-      let log = NodeLog(logger: logger, shown: shown)
-      let agent = try await Agent.open(try AgentConfiguration(configuration), on: loop, threads: threads, log: log)
+      let agent = try await Agent.open(
+        try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, shown: shown)
       opened = agent
       phase.withLockedValue { $0 = .open(agent) }
       try await serve()
@@ -211,7 +211,7 @@ extension UnumNode {
   }
 
   /// The last lines of the log, oldest first, without the periodic ones.
-  package var recentLines: [LoggedLine] { shown.lines }
+  package var recentLines: [LogLine] { shown.lines }
 
   /// How often the members have changed.
   package var memberChanges: UInt64 { shown.memberChanges }

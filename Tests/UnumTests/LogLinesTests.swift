@@ -199,8 +199,4 @@ import UnumCore
     let line = LogLinesTests.lines.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
     #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
   }
-
-  @Test func noLineIsLoggedIfNothingWasDropped() {
-    #expect(DropSummary().line(since: DropSummary(), over: .seconds(5)) == nil)
-  }
 }

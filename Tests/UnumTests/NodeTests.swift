@@ -287,6 +287,7 @@ import UnumCore
     try await Loopback.send(Array("hello".utf8), to: one.address)
     try await eventually("and of the next one") { told() >= 5 }
     #expect(told() == 5, "of none twice")
+    #expect(!log.all.contains("notice Dropped in the last 0.2 s: "), "a line about nothing")
     #expect(one.node.current == .initial)
     try await one.stop()
   }

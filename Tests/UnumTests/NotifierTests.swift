@@ -16,7 +16,7 @@ import UnumCore
     loop: any EventLoop = Loopback.group.next()
   ) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
-    var times = Notifier.Times()
+    var times = NotifyTimes()
     times.connect = .seconds(60)
     times.answer = answer
     times.idle = .seconds(60)
@@ -178,7 +178,7 @@ import UnumCore
     try await gone.close()
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let loop = Loopback.group.next()
-    var times = Notifier.Times()
+    var times = NotifyTimes()
     (times.connect, times.answer) = (.seconds(60), .seconds(60))
     let status = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)
       .flatMap { connection in connection.post("/notify/2/1").always { _ in connection.close() } }

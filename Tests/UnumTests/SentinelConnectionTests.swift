@@ -1,4 +1,4 @@
-// The connections to watched members, and the ports of suspects, on real sockets.
+// The connections to sentinels, and the ports of suspects, on real sockets.
 
 import TestHelpers
 import NIOCore
@@ -15,7 +15,7 @@ import UnumCore
   /// A notifier that keeps other connections for no time at all.
   private func make(answer: TimeAmount = .seconds(60)) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
-    var times = Notifier.Times()
+    var times = NotifyTimes()
     (times.connect, times.answer, times.idle) = (.seconds(60), answer, .zero)
     return (
       Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) { events.add($0) },
@@ -23,7 +23,7 @@ import UnumCore
     )
   }
 
-  @Test func `the connection to a watched member is kept, and its end is reported`() async throws {
+  @Test func `the connection to a sentinel is kept, and its end is reported`() async throws {
     let server = try await RawHTTPServer(answer: Self.empty)
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])

@@ -104,26 +104,12 @@ package final class NameResolver: Sendable {
     }
     return .success(Array(usable.prefix(NameResolver.maximumAddresses)))
   }
-}
 
-/// Why a name gave no address, in words.
-package struct LookupFailure: Error, Equatable {
-  package let reason: String
-  init(_ reason: String) { self.reason = reason }
-}
-
-extension NameResolver {
   /// All addresses of a host, in the system's order of preference. A numeric one is returned at once.
   package static func lookUp(_ host: HostPort, on loop: any EventLoop, threads: NIOThreadPool = .singleton)
     -> EventLoopFuture<[Address]>
   {
     if let numeric = Address(ip: host.host, port: host.port) { return loop.makeSucceededFuture([numeric]) }
-    return threads.runIfActive(eventLoop: loop) {
-      do throws(NameLookup.Failure) {
-        return try NameLookup.addresses(of: host.host, port: host.port)
-      } catch {
-        throw LookupFailure(error.reason)
-      }
-    }
+    return threads.runIfActive(eventLoop: loop) { try NameLookup.addresses(of: host.host, port: host.port) }
   }
 }

@@ -36,15 +36,17 @@ extension Agent {
 
   /// Opens the disk, binds the socket, and finds the advertised address.
   static func open(
-    _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, log: NodeLog
+    _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
+    shown: Published
   ) async throws -> Agent {
+    let log = NodeLog(seeds: configuration.seeds, logger: logger, shown: shown, loop: loop)
     var disk: Disk?
     if let path = configuration.given.dataDirectory {
       disk = try await threads.runIfActive(eventLoop: loop) {
         try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.given.forgetsMembers)
       }.get()
     }
-    if let disk { log.shown.change(.value) { $0.publish(disk.restored.stamp, retractions: 0) } }
+    if let disk { shown.change(.value) { $0.publish(disk.restored.stamp, retractions: 0) } }
     var bound: Datagrams?
     do {
       let datagrams = try await bind(configuration.bind, on: loop)
@@ -59,7 +61,7 @@ extension Agent {
         lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogLines.noAddressYet) })
       return Agent(
         configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
-        advertised: advertised)
+        shown: shown, advertised: advertised)
     } catch {
       await bound?.close()
       await disk?.close(with: nil, within: diskTime, on: loop)
@@ -106,25 +108,21 @@ extension Agent {
       self?.received(bytes, from: sender, moreFollow: moreFollow)
     }
     handle(.timePassed)
-    loop.execute { [self] in
-      summarise(DropSummary(), 0)
-      tendDisk()
-      AddressWatcher(agent: self, resolver: resolver).watch(advertised)
-    }
+    loop.execute { [self] in beginUpkeep(at: advertised, resolver) }
   }
 
   private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, isOpen: Bool) {
-    eventLog.use(advertised)
-    log(
+    log.use(advertised)
+    log.write(
       LogLines.started(
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
         settings: configuration.settings))
     let keys = configuration.given.keys?.ring
     if let open = LogLines.openToAll(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
-      log(open)
+      log.write(open)
     }
-    if let keys { log(LogLines.sealing(with: keys)) }
-    if let disk { for line in LogLines.restored(disk) { log(line) } }
+    if let keys { log.write(LogLines.sealing(with: keys)) }
+    if let disk { for line in LogLines.restored(disk) { log.write(line) } }
   }
 
   /// Switches to these keys.
@@ -136,8 +134,8 @@ extension Agent {
     }
     seal.change(keys)
     workers?.notifier.sign(with: signatures)
-    log(LogLines.sealing(with: keys))
-    if old?.areRequired == true, !signatures.areRequired { log(LogLines.keysOpen) }
+    log.write(LogLines.sealing(with: keys))
+    if old?.areRequired == true, !signatures.areRequired { log.write(LogLines.keysOpen) }
   }
 
   /// Says that the node is not ready, and goes on as before for this long, so that load balancers notice.
@@ -146,10 +144,10 @@ extension Agent {
     shown.change(.readiness) { $0.show(.leaving) }
     guard bindings.withLockedValue({ $0.workers != nil }) else { return }
     if time > .zero {
-      logger.info("Leaving: not ready any more, but serving for another \(time.inWords)")
+      log.logger.info("Leaving: not ready any more, but serving for another \(time.inWords)")
       try? await Task.sleep(for: time)
     }
-    logger.info("Leaving: finishing requests, then telling the members")
+    log.logger.info("Leaving: finishing requests, then telling the members")
   }
 
   /// Tells the members, and closes everything. It ignores cancellation, and may be called only once.
@@ -171,9 +169,9 @@ extension Agent {
       timer.value?.cancel()
       timer.value = nil
     }
-    eventLog.logHeldBack()
+    log.writeHeldBack()
     stopped.open()
-    if workers != nil { logger.info("Stopped") }
+    if workers != nil { log.logger.info("Stopped") }
   }
 
   /// Lets the node say goodbye. The node itself bounds the time; this timer is a backstop in case it fails to.
@@ -213,36 +211,5 @@ extension Agent {
           value: Double(workers.resolver.failures)))
     }
     return metrics + tracer.metrics + (disk?.metrics ?? [])
-  }
-
-  /// Logs what was dropped since the last call in one line, and schedules itself again. Runs on the loop.
-  private func summarise(_ last: DropSummary, _ lastRebinds: UInt64) {
-    guard !stopped.isOpen else { return }
-    let summary = DropSummary(status()?.counters ?? Counters())
-    let counts = datagrams.currentCounts
-    if let line = summary.line(since: last, over: summaryInterval) { log(line) }
-    if counts.rebinds > lastRebinds {
-      logger.warning("The datagram socket was lost and bound again (since the start: \(counts.rebinds))")
-    }
-    loop.assumeIsolated().scheduleTask(in: .microseconds(summaryInterval.microseconds)) { [weak self] in
-      self?.summarise(summary, counts.rebinds)
-    }
-  }
-
-  /// Checks that the disk still has the stamp, stores the members' addresses there, and schedules itself again. Runs on
-  /// the loop.
-  private func tendDisk() {
-    guard let disk, !stopped.isOpen else { return }
-    // Even if nobody writes, this node keeps telling others that its stamp is on disk.
-    disk.check { [weak self] in self?.handle(.storeFailed($0)) }
-    disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
-    // A crash loses the members that joined since then.
-    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.tendDisk() }
-  }
-
-  /// The interval of the other periodic lines, or a minute if those are turned off.
-  private var summaryInterval: Duration {
-    let interval = configuration.settings.reportInterval
-    return interval > .zero ? interval : .seconds(60)
   }
 }

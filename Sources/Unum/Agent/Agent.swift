@@ -5,7 +5,6 @@
 // needs no hop to another thread. Rejected: an actor (a hop and an allocation for each datagram, and `/set` would wait
 // behind them) and confining the node to its loop (each write would cross threads twice).
 
-import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
@@ -19,10 +18,7 @@ final class Agent: Sendable {
   let loop: any EventLoop
   /// For calls that block.
   let threads: NIOThreadPool
-  let logger: Logger
-  let nodeLog: NodeLog
-  let lines: LogLines
-  let eventLog: EventLog
+  let log: NodeLog
   let tracer: Tracer
   let datagrams: Datagrams
   let joinPorts: JoinPorts
@@ -39,19 +35,17 @@ final class Agent: Sendable {
 
   init(
     configuration: AgentConfiguration, datagrams: Datagrams, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
-    advertised: AdvertisedAddress
+    shown: Published, advertised: AdvertisedAddress
   ) {
     (self.configuration, self.datagrams, self.disk, self.threads) = (configuration, datagrams, disk, threads)
-    (nodeLog, logger, shown) = (log, log.logger, log.shown)
+    (self.log, self.shown) = (log, shown)
     let keys = configuration.given.keys?.ring
     seal = DatagramSeal(keys, cluster: configuration.cluster)
     core = NIOLockedValueBox(AgentCore(recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
-    lines = LogLines(seeds: configuration.seeds)
-    eventLog = EventLog(lines: lines, log: log, loop: datagrams.loop)
-    tracer = Tracer(lines: lines, log: log)
+    tracer = Tracer(log: log)
     let identity = Identity(address: advertised.address, name: configuration.name, httpPort: 0)
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
     bindings = NIOLockedValueBox(Bindings(identity: identity, found: advertised, signatures: signatures))
@@ -143,7 +137,7 @@ extension Agent {
   private func give(_ answer: Answer, to client: AgentCore.Client?, _ retractions: UInt64) {
     if case .accepted(let stamp) = answer {
       publish(stamp, retractions)
-      if client?.isWrite == true { eventLog.record(.written(stamp), .valueWritten) }
+      if client?.isWrite == true { log.write(accepted: stamp) }
     }
     client?.answer(answer)
   }
@@ -173,7 +167,7 @@ extension Agent {
         disk?.store(stamp, lineage) { [weak self] failure in self?.handle(failure.map { .storeFailed($0) } ?? .stored) }
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .readiness: showPresent(.readiness) { $0.show($1.readinessState) }
-      case .report(let report): writeToLog(report)
+      case .report(let report): log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
       case .left: left.open()
       }
     }
@@ -213,16 +207,6 @@ extension Agent {
     }
     for bell in bells ?? [] { bell.yield() }
   }
-
-  private func writeToLog(_ report: Report) {
-    if let kind = LineKind(report) { return eventLog.record(.report(report), kind) }
-    let isNews = if case .summary = report { false } else { true }
-    for line in lines.lines(for: report, unresolved: workers?.resolver.unresolved ?? [:]) {
-      nodeLog.write(line, isNews: isNews)
-    }
-  }
-
-  func log(_ line: LogLine) { nodeLog.write(line) }
 }
 
 // MARK: Time

@@ -18,10 +18,9 @@ final class Tracer: Sendable {
   }
 
   fileprivate let state = NIOLockedValueBox(State())
-  private let lines: LogLines
   fileprivate let log: NodeLog
 
-  init(lines: LogLines, log: NodeLog) { (self.lines, self.log) = (lines, log) }
+  init(log: NodeLog) { self.log = log }
 
   /// Starts a replay of the last stretch of time.
   /// - Parameters:
@@ -39,7 +38,8 @@ final class Tracer: Sendable {
       state.withLockedValue { $0.isRunning = false }
       throw .off
     }
-    return Trace(playback, of: node, ReplayText(about: about, status: node.status(at: .system), log: lines), by: self)
+    let text = ReplayText(about: about, status: node.status(at: .system), log: log.text)
+    return Trace(playback, of: node, text, by: self)
   }
 
   /// How many replays ended in the node's own state, and how many did not.

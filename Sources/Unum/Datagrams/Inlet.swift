@@ -7,7 +7,7 @@ import UnumCore
 final class Inlet: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
-  private let receiver: Datagrams.Receiver
+  private let receiver: ([UInt8], Address, Bool) -> Void
   private let isGreeting: ([UInt8]) -> Bool
   private let noteError: () -> Void
   private let closed: () -> Void
@@ -15,7 +15,7 @@ final class Inlet: ChannelInboundHandler {
   private var last: (bytes: [UInt8], sender: Address)?
 
   init(
-    receiver: @escaping Datagrams.Receiver, isGreeting: @escaping ([UInt8]) -> Bool,
+    receiver: @escaping ([UInt8], Address, Bool) -> Void, isGreeting: @escaping ([UInt8]) -> Bool,
     noteError: @escaping () -> Void, closed: @escaping () -> Void
   ) {
     self.receiver = receiver

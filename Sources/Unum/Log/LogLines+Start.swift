@@ -1,4 +1,4 @@
-// Log lines about how a node starts. They are separate from `LogLines.swift` because they do not come from reports.
+// The lines about sockets, keys and the disk, which do not come from the core's reports.
 
 import Logging
 package import SystemPackage
@@ -79,6 +79,15 @@ extension LogLines {
       "Unum \(UnumNode.version): \(ForeignText.name(identity.name)) at \(identity.address) (\(found.words)), "
         + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
         + "cluster \(ForeignText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")")
+  }
+
+  /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let a
+  /// stranger flood the log.
+  static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
+    let news = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
+    guard !news.isEmpty else { return nil }
+    let list = news.map { "\(now.dropped($0) - last.dropped($0)) \($0.rawValue)" }.joined(separator: ", ")
+    return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)")
   }
 
   /// New keys let in datagrams that the old ones kept out.

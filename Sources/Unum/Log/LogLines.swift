@@ -5,19 +5,8 @@
 // one. Rejected: writing the reports only as structured metadata, because the log's first reader is a person at a
 // terminal.
 
-package import Logging
+import Logging
 package import UnumCore
-
-/// One line of the log.
-package struct LogLine: Equatable, Sendable {
-  package var level: Logger.Level
-  package var message: String
-
-  package init(_ level: Logger.Level, _ message: String) {
-    self.level = level
-    self.message = message
-  }
-}
 
 /// Turns reports into lines.
 package struct LogLines: Sendable {

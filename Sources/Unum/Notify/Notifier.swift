@@ -26,25 +26,13 @@ package final class Notifier: Sendable {
     case dropped = "dropped"
   }
 
-  /// How long each step of a post may take. Tests change these, so that they do not fail when the machine is busy.
-  package struct Times: Sendable {
-    /// A peer in the same network accepts a connection in milliseconds; a lost SYN is sent again after a second.
-    package var connect: TimeAmount = .milliseconds(1500)
-    /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
-    package var answer: TimeAmount = .seconds(2)
-    /// A kept connection is closed after this time, before the 60 s after which servers close idle ones themselves.
-    package var idle: TimeAmount = .seconds(10)
-
-    package init() {}
-  }
-
   private let loop: any EventLoop
   private let threads: NIOThreadPool
   private let peers: [HostPort?]
   private let name: String
   /// Says who posts. It names the cluster, because a member's address may have gone to a node of another one.
   private let query: String
-  private let times: Times
+  private let times: NotifyTimes
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
   private let counts = NIOLockedValueBox([Outcome: UInt64]())
@@ -52,8 +40,8 @@ package final class Notifier: Sendable {
   private struct State {
     var signatures: NotifySignatures?
     var peers: [Key: Peer] = [:]
-    /// Members whose connections are kept for as long as they last (see `Effect.watch`).
-    var watched: [Key] = []
+    /// Members whose connections are kept for as long as they last, because their end may mean a death.
+    var sentinels: [Key] = []
     var isClosed = false
   }
 
@@ -106,7 +94,7 @@ package final class Notifier: Sendable {
   ///   - report: called when a member's port refuses, and when a member answers.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
-    times: Times = Times(),
+    times: NotifyTimes = NotifyTimes(),
     signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
@@ -135,9 +123,9 @@ package final class Notifier: Sendable {
   /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
   package func keepConnections(to members: [Address]) {
     loop.execute { [self] in
-      let others = state.value.watched
-      state.value.watched = members.map { .member($0) }
-      for key in state.value.watched { state.value.peers[key]?.idle?.cancel() }
+      let others = state.value.sentinels
+      state.value.sentinels = members.map { .member($0) }
+      for key in state.value.sentinels { state.value.peers[key]?.idle?.cancel() }
       for key in others where state.value.peers[key]?.isBusy == false { keepIdle(key) }
     }
   }
@@ -281,7 +269,7 @@ extension Notifier {
 
   /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.
   private func keepIdle(_ key: Key) {
-    if state.value.watched.contains(key), state.value.peers[key]?.connection != nil { return }
+    if state.value.sentinels.contains(key), state.value.peers[key]?.connection != nil { return }
     let kept = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
     guard state.value.peers[key]?.connection != nil, kept <= Notifier.keptConnections else { return forget(key) }
     state.value.peers[key]?.idle = loop.assumeIsolated().scheduleTask(in: times.idle) { [weak self] in
@@ -296,9 +284,9 @@ extension Notifier {
     reportEnd(key)
   }
 
-  /// A peer ended its connection. If we watch it, that may mean that its process ended.
+  /// A peer ended its connection. If it is a sentinel, that may mean that its process ended.
   private func reportEnd(_ key: Key) {
-    if case .member(let member) = key, state.value.watched.contains(key) { report(.connectionEnded(member)) }
+    if case .member(let member) = key, state.value.sentinels.contains(key) { report(.connectionEnded(member)) }
   }
 
   private func forget(_ key: Key) {

@@ -3,11 +3,23 @@
 // It reads an answer to its end, within limits, before it uses the connection again. If an answer breaks a limit, or
 // arrives without a request, the connection ends.
 
-import NIOCore
+package import NIOCore
 import NIOHTTP1
 import NIOPosix
 import SystemPackage
 import UnumCore
+
+/// How long each step of a post may take. Tests change these, so that they do not fail when the machine is busy.
+package struct NotifyTimes: Sendable {
+  /// A peer in the same network accepts a connection in milliseconds; a lost SYN is sent again after a second.
+  package var connect: TimeAmount = .milliseconds(1500)
+  /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
+  package var answer: TimeAmount = .seconds(2)
+  /// A kept connection is closed after this time, before the 60 s after which servers close idle ones themselves.
+  package var idle: TimeAmount = .seconds(10)
+
+  package init() {}
+}
 
 /// A connection. Use it only on its loop.
 final class NotifyConnection: Sendable {
@@ -29,7 +41,7 @@ final class NotifyConnection: Sendable {
 
   /// Connects to the first of the addresses that accepts.
   static func open(
-    _ addresses: [Address], on loop: any EventLoop, times: Notifier.Times
+    _ addresses: [Address], on loop: any EventLoop, times: NotifyTimes
   ) -> EventLoopFuture<NotifyConnection> {
     let usable = addresses.filter(\.isReachable).prefix(maximumAddresses)
     guard let first = usable.first else { return loop.makeFailedFuture(NotifyFailure.noAddress) }
@@ -39,7 +51,7 @@ final class NotifyConnection: Sendable {
   }
 
   private static func open(
-    _ address: Address, on loop: any EventLoop, times: Notifier.Times
+    _ address: Address, on loop: any EventLoop, times: NotifyTimes
   ) -> EventLoopFuture<NotifyConnection> {
     var limits = NIOHTTPDecoderLimitConfiguration()
     limits.maxHeaderFieldSize = 8 << 10

@@ -1,6 +1,6 @@
 // Turns names into addresses with the system's resolver.
 
-package import UnumCore
+import UnumCore
 
 #if canImport(Glibc)
   import Glibc
@@ -10,15 +10,16 @@ package import UnumCore
   import Darwin
 #endif
 
-package enum NameLookup {
-  /// Why a name gave no address, in the system's words.
-  package struct Failure: Error {
-    package let reason: String
-  }
+/// Why a name gave no address, in words.
+struct LookupFailure: Error, Equatable {
+  let reason: String
+  init(_ reason: String) { self.reason = reason }
+}
 
+enum NameLookup {
   /// All addresses of a host, each with this port, in the system's order of preference. It blocks, possibly for a long
   /// time.
-  package static func addresses(of host: String, port: UInt16) throws(Failure) -> [Address] {
+  static func addresses(of host: String, port: UInt16) throws(LookupFailure) -> [Address] {
     var hints = unsafe addrinfo()
     // Name one kind of socket, or each address is listed three times.
     #if canImport(Glibc)
@@ -30,7 +31,7 @@ package enum NameLookup {
     let status = unsafe getaddrinfo(host, nil, &hints, &list)
     guard status == 0 else {
       let reason = unsafe gai_strerror(status).map { unsafe String(cString: $0) } ?? "error \(status)"
-      throw Failure(reason: reason)
+      throw LookupFailure(reason)
     }
     defer { unsafe freeaddrinfo(list) }
     var found: [Address] = []

@@ -1,4 +1,4 @@
-// The one form of JSON that Unum writes. FoundationEssentials does the work.
+// The one way in which Unum writes JSON. FoundationEssentials does the work.
 
 import UnumCore
 

@@ -7,13 +7,14 @@
 // the script.
 
 import HTTPTypes
+import Logging
 import Unum
 
 /// The page and the summary.
 enum PageText {
   /// The page.
   /// - Parameter lines: the last lines of the log, oldest first.
-  static func page(_ status: StatusSnapshot, _ lines: [LoggedLine]) -> Reply {
+  static func page(_ status: StatusSnapshot, _ lines: [LogLine]) -> Reply {
     let own = status.members.first(where: \.isSelf)
     return page([
       "name": escaped(own.map { ForeignText.visible($0.name) } ?? ""),
@@ -79,8 +80,8 @@ enum PageText {
       + cell(member.isSelf ? "this node" : member.convergence?.rawValue)
   }
 
-  private static func item(_ line: LoggedLine) -> String {
-    "<li class=\"\(line.level)\"><time>\(Timestamp.text(microseconds: line.time))</time>\(escaped(line.message))"
+  private static func item(_ line: LogLine) -> String {
+    "<li class=\"\(line.level.rawValue)\"><time>\(Timestamp.text(microseconds: line.time))</time>\(escaped(line.message))"
   }
 
   /// Escapes text for the page, so that a stranger's name cannot become a tag.

@@ -7,6 +7,7 @@
 // are lone lines, which become part of the next block.
 
 import Hummingbird
+import Logging
 import NIOConcurrencyHelpers
 import Unum
 
@@ -64,8 +65,8 @@ struct EventStream: Sendable {
     if topics.contains(.log) {
       for line in node.recentLines where line.number > shownLine {
         shownLine = line.number
-        text += event(
-          "log", ["time": Timestamp.text(microseconds: line.time), "level": line.level, "message": line.message])
+        let time = Timestamp.text(microseconds: line.time)
+        text += event("log", ["time": time, "level": line.level.rawValue, "message": line.message])
       }
     }
     return text

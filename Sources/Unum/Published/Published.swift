@@ -32,7 +32,7 @@ final class Published: Sendable {
   var stamp: Stamp { state.withLockedValue { $0.shown.stamp } }
   var readiness: ReadinessState { state.withLockedValue { $0.shown.readiness } }
   var memberChanges: UInt64 { state.withLockedValue { $0.shown.memberChanges } }
-  var lines: [LoggedLine] { state.withLockedValue { $0.shown.lines } }
+  var lines: [LogLine] { state.withLockedValue { $0.shown.lines } }
 
   /// Changes the state, and wakes those who wait for this topic.
   func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {

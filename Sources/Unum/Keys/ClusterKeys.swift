@@ -19,26 +19,26 @@ public struct ClusterKeys: Sendable {
   /// A new key from the system's random generator: 32 bytes, in base64.
   public static func generate() -> String { Base64.text(ClusterKey.random()) }
 
-  private static let form = "write one key per line, as unum keygen prints it"
+  private static let remedy = "write one key per line, as unum keygen prints it"
 
   package static func ring(in text: [UInt8], mode: SealMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
     var keys: [ClusterKey] = []
     var mode = mode
     for (number, words) in SecretText.lines(in: text) {
-      guard words.count == 1 else { throw SecretProblem(problem: "line \(number) is not a single word", remedy: form) }
+      guard words.count == 1 else { throw SecretProblem(problem: "line \(number) is not a single word", remedy: remedy) }
       if let named = SealMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
         mode = named
         continue
       }
       guard let key = Base64.bytes(words[0]).flatMap({ ClusterKey($0) }) else {
-        throw SecretProblem(problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: form)
+        throw SecretProblem(problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: remedy)
       }
       guard !keys.contains(key) else {
         throw SecretProblem(problem: "line \(number) repeats a key", remedy: "leave it out")
       }
       keys.append(key)
     }
-    guard let ring = KeyRing(keys, mode: mode) else { throw SecretProblem(problem: "has no key", remedy: form) }
+    guard let ring = KeyRing(keys, mode: mode) else { throw SecretProblem(problem: "has no key", remedy: remedy) }
     return ring
   }
 }

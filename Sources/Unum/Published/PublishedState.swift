@@ -3,7 +3,6 @@
 // It has its own lock, which is held only for nanoseconds, so that `/get` never waits for the protocol. The price is
 // that two threads may carry out effects in a different order than the node decided. Each rule here deals with that.
 
-import Logging
 import UnumCore
 
 /// The value and the readiness as last published.
@@ -15,7 +14,7 @@ struct PublishedState {
   /// How often the members have changed.
   var memberChanges: UInt64 = 0
   /// The last lines of the log, oldest first.
-  private(set) var lines: [LoggedLine] = []
+  private(set) var lines: [LogLine] = []
 
   /// Publishes a stamp that the node held after this number of retractions. This merges, because an older stamp may
   /// come later; a stamp from before a published retraction comes too late.
@@ -36,9 +35,11 @@ struct PublishedState {
 
   /// Keeps a line of the log for a while.
   mutating func add(_ line: LogLine, at wall: UInt64) {
-    let number = (lines.last?.number ?? 0) + 1
+    var line = line
+    line.number = (lines.last?.number ?? 0) + 1
+    line.time = wall
     if lines.count == PublishedState.keptLines { lines.removeFirst() }
-    lines.append(LoggedLine(number: number, time: wall, level: line.level.rawValue, message: line.message))
+    lines.append(line)
   }
 
   /// As many lines as a page shows. That is enough for a whole partition of a typical cluster; more would only take

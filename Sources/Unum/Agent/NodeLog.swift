@@ -1,0 +1,75 @@
+// The log of one node. Its lines go to the application's logger, and to clients that watch the node over HTTP.
+//
+// Any thread may log. What others can cause at any rate stays within `LineLimits`. That decision takes a short lock, and
+// the text is only made for lines that are written, so a flood costs next to nothing here. A timer is set only while an
+// entry is pending, so that the last value of a burst appears even if nothing happens after it.
+
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import UnumCore
+
+/// Writes the lines of one node.
+final class NodeLog: Sendable {
+  let logger: Logger
+  private let shown: Published
+  private let loop: any EventLoop
+  private let wording: NIOLockedValueBox<LogLines>
+  private let limits = NIOLockedValueBox(LineLimits())
+
+  /// - Parameter loop: for the timers.
+  init(seeds: [String], logger: Logger, shown: Published, loop: any EventLoop) {
+    self.logger = logger
+    self.shown = shown
+    self.loop = loop
+    wording = NIOLockedValueBox(LogLines(seeds: seeds))
+  }
+
+  /// Puts reports into words.
+  var text: LogLines { wording.withLockedValue { $0 } }
+
+  /// Notes the node's address, for the lines about it.
+  func use(_ advertised: AdvertisedAddress) { wording.withLockedValue { $0.advertised = advertised } }
+
+  /// - Parameter isNews: false for lines that are logged periodically even if nothing happened. They would push out the
+  ///   real news.
+  func write(_ line: LogLine, isNews: Bool = true) {
+    logger.log(level: line.level, "\(line.message)")
+    if isNews { shown.change(.log) { $0.add(line, at: Now.timeOfDay) } }
+  }
+
+  /// Logs a report, now or within a second.
+  /// - Parameter unresolved: why each seed currently has no address, by seed number.
+  func write(_ report: Report, unresolved: @autoclosure () -> [Int: String]) {
+    if let kind = LineKind(report) { return limit(.report(report), kind) }
+    let isNews = if case .summary = report { false } else { true }
+    for line in text.lines(for: report, unresolved: unresolved()) { write(line, isNews: isNews) }
+  }
+
+  /// Logs a write that this node accepted, now or within a second.
+  func write(accepted stamp: Stamp) { limit(.written(stamp), .valueWritten) }
+
+  /// Logs all pending entries. Once a node has ended, there is no reason to hold them back.
+  func writeHeldBack() {
+    for kind in LineKind.allCases { release(kind) }
+  }
+
+  private func limit(_ entry: LogEntry, _ kind: LineKind) {
+    switch limits.withLockedValue({ $0.add(entry, kind, at: Instant.sinceBoot) }) {
+    case .log: write(entry, others: 0)
+    case .wait(let time):
+      let wait = time - Instant.sinceBoot
+      loop.scheduleTask(in: .microseconds(wait.microseconds)) { [self] in release(kind) }
+    case .join: break
+    }
+  }
+
+  private func release(_ kind: LineKind) {
+    let sum = limits.withLockedValue { $0.release(kind, at: Instant.sinceBoot) }
+    if let sum { write(sum.last, others: sum.others) }
+  }
+
+  private func write(_ entry: LogEntry, others: UInt64) {
+    for line in text.lines(for: entry, others: others) { write(line) }
+  }
+}
