@@ -5,7 +5,7 @@
 public import UnumCore
 
 extension ClusterClient {
-  /// The forms in which a node writes an answer.
+  /// The formats in which a node writes an answer.
   public enum Format: Sendable {
     /// For people.
     case text

@@ -71,7 +71,7 @@ public final class UnumRoutes: Sendable {
       for path in route == .set || route == .notify ? [route.path, route.path + "/**"] : [route.path] {
         for method in methods {
           router.on(RouterPath(path), method: method) { [self] request, context in
-            let client = (context as? ServerContext)?.client ?? UnumRoutes.client(of: context)
+            let client = UnumRoutes.client(of: context)
             return await respond(to: Call(route, request, arguments: context.parameters.getCatchAll(), client: client))
           }
         }
@@ -96,7 +96,8 @@ public final class UnumRoutes: Sendable {
   }
 
   private static func client(of context: some RequestContext) -> Client {
-    Client(address: (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) })
+    if let context = context as? any ClientContext { return context.client }
+    return Client(address: (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) })
   }
 
   private func respond(to call: Call) async -> Response {

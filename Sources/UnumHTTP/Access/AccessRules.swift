@@ -8,10 +8,7 @@
 import HTTPTypes
 import Unum
 
-/// What a token is for. Each scope includes those before it.
-package enum AccessScope: String, CaseIterable, Sendable {
-  case read, write, admin
-
+extension AccessScope {
   fileprivate var rights: AccessRights {
     switch self {
     case .read: [.read]
@@ -30,26 +27,6 @@ struct AccessRights: OptionSet, Equatable, Sendable {
   static let write = AccessRights(rawValue: 4)
   static let admin = AccessRights(rawValue: 8)
   static let all: AccessRights = [.read, .notify, .write, .admin]
-}
-
-/// A token, with what it allows.
-package struct AccessToken: Equatable, Sendable {
-  package var scope: AccessScope
-  package var bytes: [UInt8]
-
-  package init(_ scope: AccessScope, _ bytes: [UInt8]) { (self.scope, self.bytes) = (scope, bytes) }
-
-  /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
-  static let shortestSecret = 16
-  /// The length of the shortest secret in base64.
-  package static let shortest = 22
-  /// The longest token. Longer ones would only make requests longer.
-  package static let longest = 256
-}
-
-/// Printing a configuration must not reveal the tokens.
-extension AccessToken: CustomReflectable {
-  package var customMirror: Mirror { Mirror(self, children: ["scope": scope]) }
 }
 
 /// The tokens of one node, and what clients may do without one.

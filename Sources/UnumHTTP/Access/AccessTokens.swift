@@ -2,6 +2,31 @@
 
 public import Unum
 
+/// What a token is for. Each scope includes those before it.
+package enum AccessScope: String, CaseIterable, Sendable {
+  case read, write, admin
+}
+
+/// A token, with what it allows.
+package struct AccessToken: Equatable, Sendable {
+  package var scope: AccessScope
+  package var bytes: [UInt8]
+
+  package init(_ scope: AccessScope, _ bytes: [UInt8]) { (self.scope, self.bytes) = (scope, bytes) }
+
+  /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
+  static let shortestSecret = 16
+  /// The length of the shortest secret in base64.
+  package static let shortest = 22
+  /// The longest token. Longer ones would only make requests longer.
+  package static let longest = 256
+}
+
+/// Printing a configuration must not reveal the tokens.
+extension AccessToken: CustomReflectable {
+  package var customMirror: Mirror { Mirror(self, children: ["scope": scope]) }
+}
+
 /// The secrets that clients send as `Authorization: Bearer <token>` (RFC 6750).
 public struct AccessTokens: Sendable {
   package let all: [AccessToken]
@@ -18,14 +43,14 @@ public struct AccessTokens: Sendable {
     return String(decoding: best?.bytes ?? [], as: UTF8.self)
   }
 
-  private static let form = "write a scope (read, write or admin), a space and a token on each line"
+  private static let remedy = "write a scope (read, write or admin), a space and a token on each line"
 
   /// The tokens in the text, in order.
   package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {
     var tokens: [AccessToken] = []
     for (number, words) in SecretText.lines(in: text) {
       guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), words.count == 2 else {
-        throw SecretProblem(problem: "line \(number) is not a scope and a token", remedy: form)
+        throw SecretProblem(problem: "line \(number) is not a scope and a token", remedy: remedy)
       }
       let token = Array(words[1])
       guard token.allSatisfy(isPossible) else {
@@ -47,7 +72,7 @@ public struct AccessTokens: Sendable {
       }
       tokens.append(AccessToken(scope, token))
     }
-    guard !tokens.isEmpty else { throw SecretProblem(problem: "has no token", remedy: form) }
+    guard !tokens.isEmpty else { throw SecretProblem(problem: "has no token", remedy: remedy) }
     return tokens
   }
 

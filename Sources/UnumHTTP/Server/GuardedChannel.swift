@@ -10,7 +10,7 @@ import NIOHTTP1
 import Unum
 
 /// The context of `UnumServer`'s own router.
-struct ServerContext: RequestContext {
+struct ServerContext: RequestContext, ClientContext {
   struct Source: RequestContextSource {
     let logger: Logger
     let client: Client

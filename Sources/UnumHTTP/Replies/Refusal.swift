@@ -68,3 +68,15 @@ extension Refusal: Encodable {
     try problem.encode(reason, forKey: .reason)
   }
 }
+
+extension Reply {
+  /// An error: a sentence, or problem details (RFC 9457) for programs.
+  init(_ refusal: Refusal, _ format: Format) {
+    switch format {
+    case .text: self.init(refusal.sentence + "\n", type: Reply.plainText)
+    case .json: self.init(JSON.text(refusal) + "\n", type: "application/problem+json")
+    }
+    status = refusal.status
+    fields += refusal.fields
+  }
+}

@@ -37,16 +37,6 @@ struct Reply: Sendable {
     }
   }
 
-  /// An error: a sentence, or problem details (RFC 9457) for programs.
-  init(_ refusal: Refusal, _ format: Format) {
-    switch format {
-    case .text: self.init(refusal.sentence + "\n", type: Reply.plainText)
-    case .json: self.init(JSON.text(refusal) + "\n", type: "application/problem+json")
-    }
-    status = refusal.status
-    fields += refusal.fields
-  }
-
   /// The same answer with another status and no body.
   func emptied(_ status: HTTPResponse.Status) -> Reply {
     var reply = self
