@@ -145,11 +145,11 @@ extension UnumRoutes {
         "Only this node's own machine may ask for traces, and not through a proxy; start the node with --trace-from any "
           + "(TRACE_FROM) to show them to all.")
     }
-    // A minute is what people mean by "just now", and a node remembers ten.
-    let last = try call.time("last", longest: .seconds(600)) ?? .seconds(60)
+    // A minute is what people mean by "just now".
+    let last = try call.time("last", longest: WaitTime.longestTrace) ?? .seconds(60)
     guard last > .zero else { throw .badRequest("last= is a time above 0, as in 60s.") }
     do {
-      return TraceText.reply(try node.trace(last: last, about: call["about"]), call.format)
+      return TraceText.reply(try node.trace(last: last, about: call["about"]), about: call["about"], call.format)
     } catch {
       switch error {
       case .busy:

@@ -74,12 +74,20 @@ import Testing
     let trace = try await run("trace", node.http)
     #expect(trace.status == 0 && trace.standardOutput.contains(": set 5\n"), "\(trace)")
     #expect(trace.standardOutput.hasSuffix("the replay ended in the node's own state.\n"))
-    let documented = try await run("trace", node.http, "--about", "n3", "--last", "4s")
-    #expect(documented.status == 0 && documented.standardOutput.hasSuffix("the node's own state.\n"), "\(documented)")
+    let recent = try await run("trace", node.http, "--about", "n3", "--last", "4s")
+    #expect(recent.status == 0 && recent.standardOutput.hasSuffix("the node's own state.\n"), "\(recent)")
     let about = try await run("trace", node.http, "--about", "n3", "--last", "600s", "--json")
     #expect(about.standardOutput.hasPrefix("{\"lines\":") && about.standardOutput.contains("\"exact\":true"))
-    let wrong = try await run("trace", node.http, "--last", "1h")
-    #expect(wrong.status == 1 && wrong.standardError.contains("last= is a time"))
+    let nobody = try await run("trace", node.http, "--about", "n9")
+    #expect(nobody.standardOutput.hasPrefix("Nothing in this time mentions n9; "), "\(nobody)")
+    #expect(!trace.standardOutput.contains("Nothing in this time"))
+  }
+
+  @Test(arguments: [("trace", "--last", 600), ("set 5 --wait all", "--timeout", 300)])
+  func `a time that no node takes is refused with the limit`(command: String, flag: String, limit: Int) async throws {
+    let outcome = try await Running.run(command.split(separator: " ").map(String.init) + [flag, "1h"])
+    #expect(outcome.status == 64)
+    #expect(outcome.standardError.hasPrefix("unum: \(flag) 1h: not a time of at most \(limit) s; "))
   }
 
   @Test func `without a terminal, top prints the members once`() async throws {

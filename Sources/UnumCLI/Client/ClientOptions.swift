@@ -146,9 +146,11 @@ extension ClientError {
 
 extension Quantity {
   /// The time of an option that goes to a node, which reads a bare number as seconds.
-  static func time(_ flag: String, _ text: String) throws(ConfigurationError) -> Duration {
-    guard let time = time(text) ?? time(text + "s") else {
-      throw ConfigurationError(given: "\(flag) \(text)", problem: "not a time", remedy: "give one such as 500ms or 30s")
+  static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
+    guard let time = time(text) ?? time(text + "s"), time <= longest else {
+      throw ConfigurationError(
+        given: "\(flag) \(text)", problem: "not a time of at most \(longest.inWords)",
+        remedy: "give one such as 500ms or 30s")
     }
     return time
   }

@@ -3,6 +3,7 @@
 import ArgumentParser
 import UnumClient
 import UnumCore
+import UnumHTTP
 
 /// Writes a value.
 struct SetCommand: AsyncParsableCommand {
@@ -35,7 +36,7 @@ struct SetCommand: AsyncParsableCommand {
       throw ConfigurationError(
         given: words.first ?? "", problem: "not a value", remedy: "give a 64-bit integer first, as in unum set 5")
     }
-    let (goal, time) = (try goal(), try Quantity.time("--timeout", timeout ?? "2s"))
+    let (goal, time) = (try goal(), try Quantity.time("--timeout", timeout ?? "2s", atMost: WaitTime.longest))
     try await options.withClient(Array(words.dropFirst())) { client in
       let line: String
       do {

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import UnumClient
+import UnumHTTP
 
 /// Prints a node's last minutes.
 struct TraceCommand: AsyncParsableCommand {
@@ -22,7 +23,7 @@ struct TraceCommand: AsyncParsableCommand {
   @Flag(help: "Print JSON, as the node sends it.") var json = false
 
   func run() async throws {
-    let time = try Quantity.time("--last", last)
+    let time = try Quantity.time("--last", last, atMost: WaitTime.longestTrace)
     try await ClusterClient.run(addresses) { client in
       for try await line in try await client.trace(last: time, about: about, as: json ? .json : .text) {
         guard try Terminal.answer(line) else { return }

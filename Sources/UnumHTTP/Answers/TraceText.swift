@@ -5,11 +5,11 @@ import Unum
 
 /// Writes traces out.
 enum TraceText {
-  static func reply(_ trace: Trace, _ format: Format) -> Reply {
+  static func reply(_ trace: Trace, about member: String?, _ format: Format) -> Reply {
     var reply = Reply(type: format == .text ? Reply.plainText : "application/json")
     reply.stream = { writer in
       switch format {
-      case .text: try await writeText(of: trace, to: &writer)
+      case .text: try await writeText(of: trace, about: member, to: &writer)
       case .json: try await writeJSON(of: trace, to: &writer)
       }
       try await writer.finish(nil)
@@ -17,13 +17,21 @@ enum TraceText {
     return reply
   }
 
-  @concurrent private static func writeText(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
+  @concurrent private static func writeText(
+    of trace: Trace, about member: String?, to writer: inout any ResponseBodyWriter
+  ) async throws {
+    var isEmpty = true
     while let lines = trace.nextLines() {
+      isEmpty = isEmpty && lines.isEmpty
       let text = lines.map { line in
         let mark = line.mark.isEmpty ? "  " : line.mark
         return "\(Timestamp.text(microseconds: line.time)) \(mark) \(ForeignText.visible(line.text, limit: .max))\n"
       }
       try await writer.write(text: text.joined())
+    }
+    if isEmpty, let member {
+      try await writer.write(
+        text: "Nothing in this time mentions \(ForeignText.name(member)); /members lists the names and addresses.\n")
     }
     let summary = trace.finish()
     let end =

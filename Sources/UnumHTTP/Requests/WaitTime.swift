@@ -1,9 +1,11 @@
 // How long a client is willing to wait for an answer.
 
 /// Reads the times of `?wait=`, `?timeout=` and `Prefer: wait=`.
-enum WaitTime {
+package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but not so long that nobody remembers who asked.
-  static let longest: Duration = .seconds(300)
+  package static let longest: Duration = .seconds(300)
+  /// How far back a trace may reach: a node remembers ten minutes.
+  package static let longestTrace: Duration = .seconds(600)
 
   private static let units: [(name: String, milliseconds: Int64)] = [("ms", 1), ("s", 1000), ("m", 60_000)]
 
