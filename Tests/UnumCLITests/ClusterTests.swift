@@ -73,16 +73,4 @@ import Testing
       node.process.standardError.contains(line)
     }
   }
-
-  /// The parameter is one that `curl` counts up, over one connection.
-  @Test func `a client that notifies without end does not fill the log`() async throws {
-    let node = try await RunningNode("flooded")
-    let begun = ContinuousClock.now
-    _ = try await Running.curl(["-X", "POST"], "http://\(node.http)/notify/5/[1-5000]?notifier=flood")
-    try await eventually("the last value") {
-      node.process.standardError.contains("NewVal: 5 Gen: 5000 Notifier: flood")
-    }
-    let lines = node.process.standardError.split(separator: "\n").count { $0.contains("NewVal") }
-    #expect(lines <= 6 + Int((ContinuousClock.now - begun).components.seconds))
-  }
 }

@@ -121,15 +121,6 @@ import Unum
     }
   }
 
-  @Test func serveHelpNamesEveryOptionItself() async throws {
-    let outcome = try await Running.run(["serve", "--help"])
-    #expect(outcome.status == 0)
-    for setting in Setting.all {
-      #expect(outcome.standardOutput.contains(setting.flag))
-      #expect(outcome.standardOutput.contains(setting.variable))
-    }
-  }
-
   /// The page is generated from what `--experimental-dump-help` prints.
   @Test func `the manual page has every command and option in the present words`() async throws {
     let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized

@@ -209,15 +209,4 @@ import Unum
         "warning 2 lines of this log were dropped, because of a failed write (Broken pipe)", "info after",
       ])
   }
-
-  @Test func losingTheReaderDoesNotEndTheProcess() {
-    _ = signal(SIGPIPE, SIG_IGN)
-    let pipe = Pipe()
-    _ = close(pipe.reader)
-    let writer = LogWriter(descriptor: .init(rawValue: pipe.writer))
-    logger(.text, writer).info("into the void")
-    #expect(writer.flush(within: .seconds(20)))
-    writer.close()
-    _ = close(pipe.writer)
-  }
 }

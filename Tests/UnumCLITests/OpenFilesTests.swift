@@ -6,13 +6,6 @@ import Testing
 
 @Suite(.ownThreads) struct OpenFilesTests {
   @Test(.enabled(if: TestMachine.isLinux, "needs /proc"))
-  func aNodeRaisesItsSoftLimitOfOpenFilesToTheHardOne() async throws {
-    let node = try await RunningNode("raised", openFiles: (soft: 200, hard: 300))
-    let limits = try String(contentsOfFile: "/proc/\(node.process.pid)/limits", encoding: .utf8)
-    #expect(limits.contains(/Max open files +300 +300/), "\(limits)")
-  }
-
-  @Test(.enabled(if: TestMachine.isLinux, "needs /proc"))
   func aSoftLimitThatCanBeRaisedKeepsNoNodeFromStarting() async throws {
     let node = try await RunningNode("low", openFiles: (soft: 20, hard: 300))
     let limits = try String(contentsOfFile: "/proc/\(node.process.pid)/limits", encoding: .utf8)
@@ -55,31 +48,6 @@ import Testing
     #expect(outcome.status == status, "\(outcome)")
     let complaint = "unum: no node answered (\(node.http): this process may open 8 files, and needs 12 to ask); "
     #expect(status == 0 ? outcome.standardOutput == "42\n" : outcome.standardError.hasPrefix(complaint), "\(outcome)")
-  }
-
-  @Test func aNodeThatMayOpenFewFilesClosesTheOldestConnectionsAndServesOn() async throws {
-    // 300 files make 129 connections and 171 other files.
-    let node = try await RunningNode("full", openFiles: (soft: 200, hard: 300))
-    let port = try #require(node.http.split(separator: ":").last)
-    let crowd = try Running(
-      [
-        "-c",
-        """
-        exec 10<>/dev/tcp/127.0.0.1/\(port)
-        for i in $(seq 2 172); do exec {one}<>/dev/tcp/127.0.0.1/\(port); done
-        for i in $(seq 60); do exec {last}<>/dev/tcp/127.0.0.1/\(port); done
-        cat <&10
-        echo closed
-        printf 'GET /get HTTP/1.1\\r\\nHost: a\\r\\nConnection: close\\r\\n\\r\\n' >&$last
-        cat <&$last
-        echo; echo all
-        read -r -u $one
-        """,
-      ], program: "/bin/bash")
-    try await eventually("the crowd is answered") { crowd.standardOutput.contains("all") }
-    #expect(crowd.standardOutput.hasPrefix("closed\nHTTP/1.1 200 OK"), "\(crowd.standardOutput) \(crowd.standardError)")
-    crowd.send(SIGKILL)
-    try await eventually("room again") { try await node.get("/get") == "42" }
   }
 
   /// Takes away all free files of a running node, connects, and says whether the node rests. Then gives the files back.

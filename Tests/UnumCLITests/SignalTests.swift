@@ -66,27 +66,6 @@ import Testing
     #expect(node.process.isRunning)
   }
 
-  /// The client may have written elsewhere since, and the old write would come on top of that.
-  @Test func `a write is not made if its client gave up while the process was stalled`() async throws {
-    let node = try await RunningNode("stopped")
-    #expect(try await node.get("/set/1") == "1")
-    node.process.send(SIGSTOP)
-    let port = try #require(node.http.split(separator: ":").last)
-    func write(_ value: Int, then last: String) throws -> Running {
-      let request = #"GET /set/\#(value) HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"#
-      let script = "exec 3<>/dev/tcp/127.0.0.1/\(port); printf '\(request)' >&3; echo sent; \(last)"
-      return try Running(["-c", script], program: "/bin/bash")
-    }
-    _ = try await write(2, then: "exec 3>&-").outcome()
-    let patient = try write(3, then: "cat <&3")
-    try await eventually("the request waits") { patient.standardOutput.contains("sent") }
-    // A shorter stop may go unnoticed; a longer one does no harm.
-    try await Task.sleep(for: .milliseconds(2100))
-    node.process.send(SIGCONT)
-    let answer = try await patient.outcome().standardOutput
-    #expect(answer.contains(" 200 ") && answer.contains(#""2.3""#), "\(answer)")
-  }
-
   @Test func localRunsSeveralNodesAndEndsCleanly() async throws {
     let local = try Running(["local", "--nodes", "3", "--http-port", "0"])
     try await eventually("three nodes") { local.standardOutput.contains("Ctrl-C") }

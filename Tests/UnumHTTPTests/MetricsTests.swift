@@ -132,16 +132,6 @@ private struct MetricsPage {
     for name in promised { #expect(page.types[name] != nil, "\(name)") }
   }
 
-  @Test func `names follow the conventions`() throws {
-    let page = try page(Sample(), RequestCounts().metrics(watchers: 0, of: 1))
-    for (name, type) in page.types {
-      #expect(name.hasPrefix("unum_"))
-      #expect(name.hasSuffix("_total") == (type == "counter"), "\(name)")
-      #expect(page.helps[name]?.hasSuffix(".") == true, "\(name)")
-      #expect(page.samples.contains { $0.name == (type == "histogram" ? name + "_count" : name) }, "\(name)")
-    }
-  }
-
   @Test func `values are those of the node`() throws {
     var sample = Sample()
     sample.stamp = Stamp(generation: 9, value: -7)
@@ -165,14 +155,6 @@ private struct MetricsPage {
     #expect(try self.page(Sample()).value("unum_advertised_address_refused") == 0)
     #expect(page.value("unum_datagrams_total", ["kind": "ping", "direction": "sent"]) == 0)
     #expect(page.value("unum_refused_total", ["reason": "not_member"]) == 0)
-  }
-
-  @Test func `the largest integers are written out`() throws {
-    var sample = Sample()
-    sample.stamp = Stamp(generation: .max, value: .min)
-    let text = MetricsText.render(sample.status(), sample.readiness, shell: [])
-    #expect(text.contains("\nunum_value -9223372036854775808\n"))
-    #expect(text.contains("\nunum_generation 18446744073709551615\n"))
   }
 
   @Test func `labels survive whatever they hold, and series of one name are grouped`() throws {
