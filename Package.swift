@@ -98,7 +98,8 @@ let package = Package(
     .testTarget(name: "TestHelpers", dependencies: [locks, logging], swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
-      name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"], exclude: ["LEDGER.md"],
+      name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"],
+      exclude: ["LEDGER.md"],
       swiftSettings: strict),
     .testTarget(
       name: "UnumTests",
@@ -107,7 +108,8 @@ let package = Package(
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio, nioPosix,
+        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio,
+        nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(
@@ -116,7 +118,8 @@ let package = Package(
     .testTarget(
       name: "UnumCLITests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio, nioPosix,
+        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio,
+        nioPosix,
         system,
       ],
       swiftSettings: strict),

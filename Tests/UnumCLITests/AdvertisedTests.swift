@@ -1,7 +1,7 @@
 // Real processes that join a cluster but advertise an address that leads to nobody, or to somebody else.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct AdvertisedTests {

@@ -1,7 +1,7 @@
 // `unum get`, `set`, `watch` and `members` as somebody at a shell uses them.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct ClientCommandTests {

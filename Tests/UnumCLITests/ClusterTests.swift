@@ -1,7 +1,7 @@
 // Real processes as a cluster, which the tests write to, kill and restart.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct ClusterTests {

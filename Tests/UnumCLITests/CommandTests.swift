@@ -1,7 +1,7 @@
 // The program from outside: what it prints, where, and the status with which it ends.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import Unum
 

@@ -1,7 +1,7 @@
 // Presses Tab in real shells.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "completes paths in /proc"))

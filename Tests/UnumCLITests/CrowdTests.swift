@@ -1,7 +1,7 @@
 // A node and a crowd of clients that hold connections without using them.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct CrowdTests {

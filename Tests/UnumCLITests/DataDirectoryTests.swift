@@ -1,7 +1,7 @@
 // What people do to a data directory: they copy it, and they remove or restore it under a running node.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) final class DataDirectoryTests {

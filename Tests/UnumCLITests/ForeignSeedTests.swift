@@ -1,9 +1,9 @@
 // Nodes whose seeds they cannot understand, as processes: another cluster's, and another version's.
 
-import TestHelpers
 import Foundation
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import UnumCore
 

@@ -1,7 +1,7 @@
 // SIGHUP: the terminal has closed, or the operator wants files to be read again.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct HangUpTests {

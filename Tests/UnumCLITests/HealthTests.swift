@@ -1,7 +1,7 @@
 // `unum health` with a node, with nobody, and with something that is not a node.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import Unum
 import UnumCore

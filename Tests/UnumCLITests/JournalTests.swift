@@ -1,7 +1,7 @@
 // The log of a node whose standard error leads to systemd's journal, with a file in its place.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs /proc and GNU stat"))
@@ -9,7 +9,10 @@ struct JournalTests {
   /// Starts a node with this `JOURNAL_STREAM`, stops it once it is ready, and returns its whole log.
   private func log(stream: String, _ options: [String] = []) async throws -> [Substring] {
     let node = try Running(
-      ["-c", "JOURNAL_STREAM=\(stream) exec \"$0\" \"$@\"", Running.unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0"]
+      [
+        "-c", "JOURNAL_STREAM=\(stream) exec \"$0\" \"$@\"", Running.unum, "--bind", "127.0.0.1:0", "--http",
+        "127.0.0.1:0",
+      ]
         + options,
       program: "/bin/bash")
     try await eventually("readiness") { node.standardError.contains("Ready: ") }

@@ -1,7 +1,7 @@
 // A node that is told to stop, and that serves on until load balancers have noticed.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct LameDuckTests {

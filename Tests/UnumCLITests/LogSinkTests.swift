@@ -1,8 +1,8 @@
-import TestHelpers
 import Logging
 import NIOCore
 import NIOPosix
 import SystemPackage
+import TestHelpers
 import Testing
 import Unum
 

@@ -1,8 +1,8 @@
 // A node on a machine without a network, or whose network comes later: in a network namespace with nothing but
 // loopback.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs network namespaces"))
@@ -82,7 +82,8 @@ struct NoNetworkTests {
   func `a node that cannot send a datagram to itself says why, and goes on`() async throws {
     let node = try Running(
       [
-        "--user", "--map-root-user", "--net", Running.unum, "serve", "--bind", "0.0.0.0:0", "--advertise", "10.0.0.9:7946",
+        "--user", "--map-root-user", "--net", Running.unum, "serve", "--bind", "0.0.0.0:0", "--advertise",
+        "10.0.0.9:7946",
         "--http", "0.0.0.0:0",
       ], program: "/usr/bin/unshare")
     let text = try await waitFor("the node is ready") {

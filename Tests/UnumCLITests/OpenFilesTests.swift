@@ -1,7 +1,7 @@
 // A node and the number of files that the system lets it open.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct OpenFilesTests {

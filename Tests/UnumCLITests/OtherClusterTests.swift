@@ -1,7 +1,7 @@
 // A request that names a cluster is only for nodes of that cluster, and every notify of a node names its own.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct OtherClusterTests {

@@ -1,7 +1,7 @@
 // All options as a table: what is given, and what results.
 
-import TestHelpers
 import Logging
+import TestHelpers
 import Testing
 import Unum
 import UnumCore
@@ -59,7 +59,9 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   /// The others describe their default in words, or may be given only together with another option.
-  @Test(arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "seal", "connections-per-client"]).sorted())
+  @Test(
+    arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "seal", "connections-per-client"])
+      .sorted())
   func `the default that the help names is the one that applies`(name: String) throws {
     let text = Setting.named(name).defaultText
     guard text != "none" else { return }
@@ -106,7 +108,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     switch try #require(try agent(["advertise": text, "bind": bind]).advertise) {
     case .literal(let literal): #expect("\(literal)" == address)
     case .network(let network, let port): #expect("\(network) \(port)" == address)
-    case "name"(let name): #expect("\(name.host) \(name.port)" == address)
+    case .name(let name): #expect("\(name.host) \(name.port)" == address)
     }
   }
 
@@ -195,7 +197,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   @Test(arguments: [
-    ("log-level", "loud"), ("log-level", ""), ("log-format", "xml"), ("report-interval", "-1"), ("report-interval", "0.5"),
+    ("log-level", "loud"), ("log-level", ""), ("log-format", "xml"), ("report-interval", "-1"),
+    ("report-interval", "0.5"),
     ("report-interval", "86401"), ("report-interval", "5s"), ("report-interval", "9223372036854775808"),
     ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "1m"), ("connections-per-client", "0"),
     ("connections-per-client", "6%"), ("watchers", "0"), ("allowed-host", "unum.example:8080"),

@@ -4,8 +4,8 @@
 // Rejected: Foundation's Process. It leaks a descriptor or two for each process, and crashes the test runner once a
 // test that polls has started a thousand of them.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 /// What a program printed, and how it ended.

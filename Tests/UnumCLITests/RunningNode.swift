@@ -1,7 +1,7 @@
 // A node as a process, which tests query over HTTP with `curl`, the client that people use.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 /// `unum serve` on free loopback ports, with the addresses that its first line names.

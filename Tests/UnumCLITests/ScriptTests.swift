@@ -1,8 +1,8 @@
 // Scripts of faults for simulated nodes and for real processes. Both must reach what the design says, the same stamps
 // and the same statuses, at every point at which the cluster agrees.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation

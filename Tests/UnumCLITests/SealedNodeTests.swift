@@ -1,7 +1,7 @@
 // Nodes with keys as processes: the first key, a rotation, a wrong key.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct SealedNodeTests {

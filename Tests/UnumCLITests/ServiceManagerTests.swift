@@ -1,7 +1,7 @@
 // What systemd hears of a node, with a socket in its place.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import UnumCLI

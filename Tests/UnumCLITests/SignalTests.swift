@@ -1,7 +1,7 @@
 // How a process ends.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct SignalTests {

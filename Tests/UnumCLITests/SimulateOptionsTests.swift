@@ -1,7 +1,7 @@
 // The options of `unum simulate`, as tables.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 

@@ -1,7 +1,7 @@
 // What `unum simulate` prints and draws, and whether it is true.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import UnumCLI

@@ -1,7 +1,7 @@
 // What `unum simulate --trials` accepts, runs and prints.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation

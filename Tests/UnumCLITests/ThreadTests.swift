@@ -1,8 +1,8 @@
 // A node has a handful of threads, however many processors there are. Services and containers limit their number, and a
 // process that cannot start one ends.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs /proc")) struct ThreadTests {

@@ -1,7 +1,7 @@
 // A node that wants tokens.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct TokenTests {
@@ -29,7 +29,8 @@ import Testing
     let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
     let node = try Running(
       [
-        "-c", script, Running.unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", "guarded", "--token-file",
+        "-c", script, Running.unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", "guarded",
+        "--token-file",
         shell.folder.appendingPathComponent("tokens").path,
       ], program: "/usr/bin/python3")
     let http = try await waitFor("the start") {

@@ -1,7 +1,7 @@
 // `unum top`: in a real terminal of the usual size, and as lines alone.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import UnumClient
 import UnumCore

@@ -1,7 +1,7 @@
 // A process whose standard error is a full pipe that nobody reads must still end.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct UnreadLogTests {

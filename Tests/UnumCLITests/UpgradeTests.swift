@@ -1,8 +1,8 @@
 // A real cluster that is upgraded node by node, under writes, to a made-up later version: the relay adds to each
 // datagram of an upgraded node whatever a later version may add.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct UpgradeTests {

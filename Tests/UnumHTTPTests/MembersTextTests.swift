@@ -1,7 +1,7 @@
 // What people and programs see: the list of members, as a table and as JSON.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 import Unum
 

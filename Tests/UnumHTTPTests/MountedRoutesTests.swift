@@ -1,11 +1,11 @@
 // The routes in somebody else's router. `Tests/System` has what they answer, as the program serves them.
 
-import TestHelpers
 import HTTPTypes
 import Hummingbird
 import HummingbirdTesting
 import Logging
 import NIOCore
+import TestHelpers
 import Testing
 import Unum
 

@@ -1,11 +1,11 @@
 // How a server starts, and how it shares out its places. `Tests/System` has what clients see of it.
 
-import TestHelpers
 import Dispatch
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import Unum
 

@@ -1,7 +1,7 @@
-import TestHelpers
 import NIOCore
 import NIOPosix
 import SystemPackage
+import TestHelpers
 import Testing
 import UnumCore
 

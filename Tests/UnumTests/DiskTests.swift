@@ -1,8 +1,8 @@
 // A node's file on a real disk. Killed processes and failing system calls are for `Tests/Disk/run`.
 
-import TestHelpers
 import Foundation
 import NIOPosix
+import TestHelpers
 import Testing
 import UnumCore
 

@@ -1,8 +1,8 @@
 // The short-lived sockets from which joins leave.
 
-import TestHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import UnumCore
 

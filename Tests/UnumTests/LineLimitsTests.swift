@@ -1,7 +1,7 @@
 // A flood of events becomes a few lines, the last of which comes by itself.
 
-import TestHelpers
 import NIOConcurrencyHelpers
+import TestHelpers
 import Testing
 import UnumCore
 

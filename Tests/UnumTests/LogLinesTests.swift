@@ -1,5 +1,5 @@
-import TestHelpers
 import Logging
+import TestHelpers
 import Testing
 import Unum
 import UnumCore

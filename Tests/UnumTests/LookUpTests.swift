@@ -1,8 +1,8 @@
 // A start must not hang if its name server hangs.
 
-import TestHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import Unum
 import UnumCore

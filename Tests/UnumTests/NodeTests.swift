@@ -1,12 +1,12 @@
 // A node inside an application, on real sockets, as far as possible through what the library makes public.
 
-import TestHelpers
 import Dispatch
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import ServiceLifecycle
+import TestHelpers
 import Testing
 import UnumCore
 

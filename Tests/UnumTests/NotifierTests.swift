@@ -1,6 +1,6 @@
-import TestHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import UnumCore
 

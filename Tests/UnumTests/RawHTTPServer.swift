@@ -1,7 +1,7 @@
-import TestHelpers
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import Unum
 import UnumCore

@@ -1,7 +1,7 @@
 // Sealed datagrams with real cryptography: what they look like, and which are dropped.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import Unum

@@ -1,8 +1,8 @@
 // The connections to sentinels, and the ports of suspects, on real sockets.
 
-import TestHelpers
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import UnumCore
 

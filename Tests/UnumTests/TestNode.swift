@@ -1,9 +1,9 @@
 // Nodes and plain sockets on loopback, for the tests of the library.
 
-import TestHelpers
 import Logging
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import Unum
 import UnumCore
@@ -51,7 +51,8 @@ struct TestNode {
 
   /// Starts a node, with these changes to the usual configuration.
   static func start(
-    _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(), on loops: any EventLoopGroup = Loopback.group,
+    _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(),
+    on loops: any EventLoopGroup = Loopback.group,
     _ change: (inout UnumNode.Configuration) -> Void = { _ in }
   ) async throws -> TestNode {
     var configuration = configuration(name, joining: seed)

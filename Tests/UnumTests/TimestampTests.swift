@@ -1,7 +1,7 @@
 // Times as text, checked against Foundation, which the program does without.
 
-import TestHelpers
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import Unum

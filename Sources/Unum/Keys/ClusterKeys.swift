@@ -25,13 +25,16 @@ public struct ClusterKeys: Sendable {
     var keys: [ClusterKey] = []
     var mode = mode
     for (number, words) in SecretText.lines(in: text) {
-      guard words.count == 1 else { throw SecretProblem(problem: "line \(number) is not a single word", remedy: remedy) }
+      guard words.count == 1 else {
+        throw SecretProblem(problem: "line \(number) is not a single word", remedy: remedy)
+      }
       if let named = SealMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
         mode = named
         continue
       }
       guard let key = Base64.bytes(words[0]).flatMap({ ClusterKey($0) }) else {
-        throw SecretProblem(problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: remedy)
+        throw SecretProblem(
+          problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: remedy)
       }
       guard !keys.contains(key) else {
         throw SecretProblem(problem: "line \(number) repeats a key", remedy: "leave it out")

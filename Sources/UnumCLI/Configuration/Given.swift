@@ -76,7 +76,8 @@ struct Given {
   func hostNames() throws(ConfigurationError) -> [String] {
     let names = try hosts()
     for name in names where name.contains(":") || !HostPort.isPlausible(name, defaultPort: DefaultPort.http) {
-      throw error("'\(name)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
+      throw error(
+        "'\(name)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
     }
     return names
   }

@@ -78,7 +78,8 @@ extension Setting {
       configuration.secrets.seal = try given.choice(of: SealMode.self)
       // Settings are applied in the order of this list, so the file of keys is known by now.
       guard configuration.secrets.keys == nil else { return }
-      throw given.error("there are no keys", remedy: "name a file of them with --key-file (KEY_FILE), or leave this out")
+      throw given.error(
+        "there are no keys", remedy: "name a file of them with --key-file (KEY_FILE), or leave this out")
     },
   ]
 

@@ -93,7 +93,9 @@ struct GivenOptions {
   /// an option and leaves its value empty has made a mistake, but compose files and manifests set empty variables all
   /// the time.
   func given(_ setting: Setting) -> Given? {
-    if let text = flags[setting.name] { return Given(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret) }
+    if let text = flags[setting.name] {
+      return Given(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
+    }
     guard let text = environment[setting.variable], !text.isEmpty else { return nil }
     return Given(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
   }

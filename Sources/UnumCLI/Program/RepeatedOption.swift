@@ -10,7 +10,9 @@ enum RepeatedOption {
     var seen: Set<Substring> = []
     for word in arguments.prefix(while: { $0 != "--" }) where word.hasPrefix("--") {
       let option = word.prefix { $0 != "=" }
-      guard !seen.insert(option).inserted, !Setting.all.contains(where: { $0.isList && $0.flag == option }) else { continue }
+      guard !seen.insert(option).inserted, !Setting.all.contains(where: { $0.isList && $0.flag == option }) else {
+        continue
+      }
       // The values are left out, because one of them may be a secret.
       throw ConfigurationError(given: String(option), problem: "given more than once", remedy: "give it only once")
     }

@@ -7,6 +7,7 @@
 import ArgumentParser
 import Logging
 import ServiceLifecycle
+import SystemPackage
 import Unum
 import UnumCore
 import UnumHTTP

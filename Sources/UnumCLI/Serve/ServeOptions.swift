@@ -70,7 +70,8 @@ extension Setting {
 
   /// All settings, two lines each: the usage with a remark from column 38 on, and then what it does.
   static var table: String {
-    all.map { "  \($0.usage.padded(to: 35)) \($0.variable) (\($0.defaultText))\n      \($0.help)" }.joined(separator: "\n")
+    all.map { "  \($0.usage.padded(to: 35)) \($0.variable) (\($0.defaultText))\n      \($0.help)" }.joined(
+      separator: "\n")
   }
 }
 
