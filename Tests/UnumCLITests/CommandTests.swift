@@ -125,7 +125,7 @@ import Unum
   @Test func `the manual page has every command and option in the present words`() async throws {
     let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized
     let page = try String(contentsOf: root.appendingPathComponent("deploy/unum.1"), encoding: .utf8)
-      .replacing("\n", with: " ")
+      .replacing("\n", with: " ").replacing("\\%", with: "")
     let help = try await Running.run(["--experimental-dump-help"]).standardOutput
     let texts = try help.matches(of: /"abstract" : (".*")/).map {
       try JSONDecoder().decode(String.self, from: Data($0.output.1.utf8))

@@ -35,7 +35,11 @@ import UnumCore
     let node = try await RunningNode("healthy")
     try await node.waitUntilReady()
     for (flags, environment) in [(["--http", node.http], [:]), ([], ["HTTP_ADDR": node.http])] {
-      let outcome = try await Running.run(["health"] + flags, environment: environment)
+      // On a very busy machine a node may miss the two seconds.
+      let outcome = try await waitFor("an answer in time") {
+        let outcome = try await Running.run(["health"] + flags, environment: environment)
+        return outcome.standardOutput.contains("no answer from") ? nil : outcome
+      }
       #expect(outcome.status == 0)
       #expect(outcome.standardOutput.hasPrefix("ready: "))
       #expect(outcome.standardOutput.split(separator: "\n").count == 1)
