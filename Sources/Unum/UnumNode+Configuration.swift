@@ -5,6 +5,9 @@ package import UnumCore
 
 extension UnumNode {
   /// The settings of a node. The program `unum` has an option for each.
+  ///
+  /// Log lines name those options when they give advice: `--join` is ``seeds``, `--alone` is ``startsAlone``,
+  /// `--key-file` is ``keys``, and the others have the names of their settings.
   public struct Configuration: Sendable {
     /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
     /// name with several addresses stands for all of them, and is looked up again on each attempt.

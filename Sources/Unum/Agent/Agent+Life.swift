@@ -54,11 +54,11 @@ extension Agent {
       if let failure = await datagrams.sendToItself() {
         // Without access to the socket we can never send. Other failures may affect only this machine's own addresses.
         guard failure != .socketNotConnected else { throw StartError.cannotSend(datagrams.localAddress) }
-        log.write(LogLines.ownDatagramRefused(at: datagrams.localAddress, failure))
+        log.write(LogText.ownDatagramRefused(at: datagrams.localAddress, failure))
       }
       let advertised = try await AdvertisedAddress.find(
         configured: configuration.advertise, bound: datagrams.localAddress, seeds: configuration.seeds, loop: loop,
-        lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogLines.noAddressYet) })
+        lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogText.noAddressYet) })
       return Agent(
         configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
         shown: shown, advertised: advertised)
@@ -114,15 +114,15 @@ extension Agent {
   private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, isOpen: Bool) {
     log.use(advertised)
     log.write(
-      LogLines.started(
+      LogText.started(
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
         settings: configuration.settings))
     let keys = configuration.given.keys?.ring
-    if let open = LogLines.openToAll(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
+    if let open = LogText.openToAll(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
       log.write(open)
     }
-    if let keys { log.write(LogLines.sealing(with: keys)) }
-    if let disk { for line in LogLines.restored(disk) { log.write(line) } }
+    if let keys { log.write(LogText.sealing(with: keys)) }
+    if let disk { for line in LogText.restored(disk) { log.write(line) } }
   }
 
   /// Switches to these keys.
@@ -134,8 +134,8 @@ extension Agent {
     }
     seal.change(keys)
     workers?.notifier.sign(with: signatures)
-    log.write(LogLines.sealing(with: keys))
-    if old?.areRequired == true, !signatures.areRequired { log.write(LogLines.keysOpen) }
+    log.write(LogText.sealing(with: keys))
+    if old?.areRequired == true, !signatures.areRequired { log.write(LogText.keysOpen) }
   }
 
   /// Says that the node is not ready, and goes on as before for this long, so that load balancers notice.

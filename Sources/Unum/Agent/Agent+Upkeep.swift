@@ -19,7 +19,7 @@ extension Agent {
     guard !stopped.isOpen else { return }
     let counters = status()?.counters ?? Counters()
     let counts = datagrams.currentCounts
-    if let line = LogLines.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
+    if let line = LogText.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
     if counts.rebinds > lastRebinds {
       log.logger.warning("The datagram socket was lost and bound again (since the start: \(counts.rebinds))")
     }
@@ -96,7 +96,7 @@ extension Agent {
       address: new.address, name: configuration.name, httpPort: new.httpPort(of: bindings.withLockedValue { $0.http }))
     bindings.withLockedValue { $0.identity = identity }
     log.use(new)
-    log.write(LogLines.moved(from: old, to: new, because: reason))
+    log.write(LogText.moved(from: old, to: new, because: reason))
     handle(.moved(to: identity))
   }
 }

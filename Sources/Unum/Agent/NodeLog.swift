@@ -1,6 +1,6 @@
 // The log of one node. Its lines go to the application's logger, and to clients that watch the node over HTTP.
 //
-// Any thread may log. What others can cause at any rate stays within `LineLimits`. That decision takes a short lock, and
+// Any thread may log. What others can cause at any rate stays within `LogLimits`. That decision takes a short lock, and
 // the text is only made for lines that are written, so a flood costs next to nothing here. A timer is set only while an
 // entry is pending, so that the last value of a burst appears even if nothing happens after it.
 
@@ -14,19 +14,19 @@ final class NodeLog: Sendable {
   let logger: Logger
   private let shown: Published
   private let loop: any EventLoop
-  private let wording: NIOLockedValueBox<LogLines>
-  private let limits = NIOLockedValueBox(LineLimits())
+  private let wording: NIOLockedValueBox<LogText>
+  private let limits = NIOLockedValueBox(LogLimits())
 
   /// - Parameter loop: for the timers.
   init(seeds: [String], logger: Logger, shown: Published, loop: any EventLoop) {
     self.logger = logger
     self.shown = shown
     self.loop = loop
-    wording = NIOLockedValueBox(LogLines(seeds: seeds))
+    wording = NIOLockedValueBox(LogText(seeds: seeds))
   }
 
   /// Puts reports into words.
-  var text: LogLines { wording.withLockedValue { $0 } }
+  var text: LogText { wording.withLockedValue { $0 } }
 
   /// Notes the node's address, for the lines about it.
   func use(_ advertised: AdvertisedAddress) { wording.withLockedValue { $0.advertised = advertised } }
@@ -41,7 +41,7 @@ final class NodeLog: Sendable {
   /// Logs a report, now or within a second.
   /// - Parameter unresolved: why each seed currently has no address, by seed number.
   func write(_ report: Report, unresolved: @autoclosure () -> [Int: String]) {
-    if let kind = LineKind(report) { return limit(.report(report), kind) }
+    if let kind = LogLimits.Kind(report) { return limit(.report(report), kind) }
     let isNews = if case .summary = report { false } else { true }
     for line in text.lines(for: report, unresolved: unresolved()) { write(line, isNews: isNews) }
   }
@@ -51,10 +51,10 @@ final class NodeLog: Sendable {
 
   /// Logs all pending entries. Once a node has ended, there is no reason to hold them back.
   func writeHeldBack() {
-    for kind in LineKind.allCases { release(kind) }
+    for kind in LogLimits.Kind.allCases { release(kind) }
   }
 
-  private func limit(_ entry: LogEntry, _ kind: LineKind) {
+  private func limit(_ entry: LogLimits.Entry, _ kind: LogLimits.Kind) {
     switch limits.withLockedValue({ $0.add(entry, kind, at: Instant.sinceBoot) }) {
     case .log: write(entry, others: 0)
     case .wait(let time):
@@ -64,12 +64,12 @@ final class NodeLog: Sendable {
     }
   }
 
-  private func release(_ kind: LineKind) {
+  private func release(_ kind: LogLimits.Kind) {
     let sum = limits.withLockedValue { $0.release(kind, at: Instant.sinceBoot) }
     if let sum { write(sum.last, others: sum.others) }
   }
 
-  private func write(_ entry: LogEntry, others: UInt64) {
+  private func write(_ entry: LogLimits.Entry, others: UInt64) {
     for line in text.lines(for: entry, others: others) { write(line) }
   }
 }

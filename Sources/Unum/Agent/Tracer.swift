@@ -111,7 +111,7 @@ package final class Trace: Sendable {
     // A description includes every field of every part, even fields that are added later.
     let isExact = String(describing: playback.node) == String(describing: node)
     tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
-    if !isExact { tracer.log.write(LogLines.replayDiffers) }
+    if !isExact { tracer.log.write(LogText.replayDiffers) }
     release()
     return (events, .sinceBoot - began, isExact)
   }
@@ -121,12 +121,12 @@ package final class Trace: Sendable {
 struct ReplayText {
   /// A line is shown only if it mentions one of these names; nil shows all lines.
   private let names: [String]?
-  private let log: LogLines
+  private let log: LogText
 
   /// - Parameters:
   ///   - about: a member's name or address.
   ///   - status: knows which names belong to which addresses.
-  init(about: String?, status: StatusSnapshot, log: LogLines) {
+  init(about: String?, status: StatusSnapshot, log: LogText) {
     self.log = log
     names = about.map { about in
       let members = status.members.filter { $0.name == about || "\($0.address)" == about }

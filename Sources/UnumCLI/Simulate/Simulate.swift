@@ -56,7 +56,7 @@ struct Simulate: AsyncParsableCommand {
   /// Runs trials and prints the result.
   private func run(_ plan: TrialPlan) async throws {
     if options.trace {
-      let telling = Trace.Telling { LogLines(seeds: $1).lines(for: $0).map(\.message) }
+      let telling = Trace.Telling { LogText(seeds: $1).lines(for: $0).map(\.message) }
       try Terminal.answer(plan.trial(0).run(telling: telling).trace.lines.joined(separator: "\n"))
     }
     var bar = ProgressBar(isShown: FileDescriptor.standardError.isTerminal, startedAt: .now)

@@ -4,7 +4,7 @@ import Logging
 package import SystemPackage
 package import UnumCore
 
-extension LogLines {
+extension LogText {
   /// The seeds are on other machines, and no address of this one leads there.
   package static let noAddressYet = LogLine(
     .warning,

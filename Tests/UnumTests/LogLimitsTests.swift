@@ -7,18 +7,18 @@ import UnumCore
 
 @testable import Unum
 
-@Suite(.ownThreads) struct LineLimitsTests {
+@Suite(.ownThreads) struct LogLimitsTests {
   private static let start = Instant(microseconds: 1_000_000_000)
   private static let member = Address(ipv4: 0x0A00_0002, port: 7946)
 
-  private static func newValue(_ generation: UInt64) -> LogEntry {
+  private static func newValue(_ generation: UInt64) -> LogLimits.Entry {
     .report(.valueChanged(from: .initial, to: Stamp(generation: generation, value: 5), notifier: "n2"))
   }
 
   /// Plays events at these times, calls `release` when the limits ask for it, and returns the lines: when, the last
   /// generation, and how many others it stands for.
   private static func play(_ times: [Duration]) -> [(time: Duration, generation: UInt64, others: UInt64)] {
-    var limits = LineLimits()
+    var limits = LogLimits()
     var lines: [(Duration, UInt64, UInt64)] = []
     var due: Instant?
     func release(until time: Instant) {
@@ -45,20 +45,20 @@ import UnumCore
 
   @Test func `a value now and then is logged at once, for ever`() {
     let times = (0..<1000).map { Duration.seconds($0) }
-    let lines = LineLimitsTests.play(times)
+    let lines = LogLimitsTests.play(times)
     #expect(lines.map(\.time) == times)
     #expect(lines.allSatisfy { $0.others == 0 })
   }
 
   @Test func `the last value of a burst is logged within a second, though nothing follows`() throws {
-    let lines = LineLimitsTests.play((0..<2318).map { .microseconds($0 * 40) })
+    let lines = LogLimitsTests.play((0..<2318).map { .microseconds($0 * 40) })
     #expect(lines.map(\.generation) == [1, 2, 3, 4, 5, 2318])
     #expect(lines.map(\.others) == [0, 0, 0, 0, 0, 2312])
     #expect(try #require(lines.last).time <= .seconds(1))
   }
 
   @Test func `a flood becomes a line a second, and no value is uncounted`() {
-    let lines = LineLimitsTests.play((0..<100_000).map { .milliseconds($0) })
+    let lines = LogLimitsTests.play((0..<100_000).map { .milliseconds($0) })
     #expect((100...106).contains(lines.count))
     #expect(lines.reduce(0) { $0 + 1 + $1.others } == 100_000)
     #expect(lines.last?.generation == 100_000)
@@ -68,33 +68,33 @@ import UnumCore
   @Test func `after a flood, a single value is logged at once again`() {
     let flood = (0..<1000).map { Duration.milliseconds($0) }
     // The last line of the flood comes after two seconds.
-    #expect(LineLimitsTests.play(flood + [.seconds(3)]).last?.time == .seconds(3))
+    #expect(LogLimitsTests.play(flood + [.seconds(3)]).last?.time == .seconds(3))
   }
 
   /// Two threads may bring values in the wrong order.
   @Test func `the greatest of the values that wait is shown`() {
-    var limits = LineLimits()
+    var limits = LogLimits()
     for generation: UInt64 in [1, 2, 3, 4, 5, 8, 7, 6] {
-      _ = limits.add(LineLimitsTests.newValue(generation), .valueChanged, at: LineLimitsTests.start)
+      _ = limits.add(LogLimitsTests.newValue(generation), .valueChanged, at: LogLimitsTests.start)
     }
-    let sum = limits.release(.valueChanged, at: LineLimitsTests.start)
-    #expect(sum == LineLimits.Sum(last: LineLimitsTests.newValue(8), others: 2))
+    let sum = limits.release(.valueChanged, at: LogLimitsTests.start)
+    #expect(sum == LogLimits.Sum(last: LogLimitsTests.newValue(8), others: 2))
   }
 
   @Test func `a flood of values hides no lost write, no death and no write of this node`() {
-    var limits = LineLimits()
+    var limits = LogLimits()
     let stamp = Stamp(generation: 1, value: 5)
     for generation in 0..<1000 {
-      _ = limits.add(LineLimitsTests.newValue(UInt64(generation)), .valueChanged, at: LineLimitsTests.start)
+      _ = limits.add(LogLimitsTests.newValue(UInt64(generation)), .valueChanged, at: LogLimitsTests.start)
     }
-    #expect(limits.add(.written(stamp), .valueWritten, at: LineLimitsTests.start) == .log)
+    #expect(limits.add(.written(stamp), .valueWritten, at: LogLimitsTests.start) == .log)
     let death = Reason.suspicionExpired(unansweredPings: 4)
     let rare: [Report] = [
       .writeOverwritten(stamp, by: stamp),
-      .memberChanged(name: "n2", LineLimitsTests.member, from: .suspect, to: .dead, because: death),
+      .memberChanged(name: "n2", LogLimitsTests.member, from: .suspect, to: .dead, because: death),
     ]
     for report in rare {
-      #expect(LineKind(report).map { limits.add(.report(report), $0, at: LineLimitsTests.start) } == .log)
+      #expect(LogLimits.Kind(report).map { limits.add(.report(report), $0, at: LogLimitsTests.start) } == .log)
     }
   }
 

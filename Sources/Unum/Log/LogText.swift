@@ -9,7 +9,7 @@ import Logging
 package import UnumCore
 
 /// Turns reports into lines.
-package struct LogLines: Sendable {
+package struct LogText: Sendable {
   private let seeds: [String]
   /// The node's address, if it is known. What to do about a wrong one depends on where it came from.
   package var advertised: AdvertisedAddress?
@@ -18,11 +18,11 @@ package struct LogLines: Sendable {
   package init(seeds: [String]) { self.seeds = seeds }
 
   /// The lines for an entry. With `others`, its line also stands for that many entries of its kind before it.
-  package func lines(for entry: LogEntry, others: UInt64 = 0) -> [LogLine] {
+  package func lines(for entry: LogLimits.Entry, others: UInt64 = 0) -> [LogLine] {
     var lines: [LogLine]
     switch entry {
     case .report(let report): lines = self.lines(for: report)
-    case .written(let stamp): lines = [LogLines.newValueLine(stamp, notifier: LogLines.ourselves)]
+    case .written(let stamp): lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves)]
     }
     if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
     return lines
@@ -34,7 +34,7 @@ package struct LogLines: Sendable {
     if case .noSeedAnswered(let attempts) = report { return [silenceLine(attempts, unresolved)] }
     if case .summary(let members, let active, let stamp) = report {
       return [
-        LogLines.membersLine(members, active: active),
+        LogText.membersLine(members, active: active),
         LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)"),
       ]
     }
@@ -44,19 +44,19 @@ package struct LogLines: Sendable {
   private func line(for report: Report) -> LogLine {
     switch report {
     case .valueChanged(_, let to, let notifier):
-      LogLines.newValueLine(to, notifier: LogLines.notifier(notifier))
+      LogText.newValueLine(to, notifier: LogText.notifier(notifier))
     case .concurrentWrites(let kept, let dropped):
       LogLine(
         .notice,
         "Concurrent writes in generation \(kept.generation): \(kept.value) stays, \(dropped.value) is dropped")
-    case .writeOverwritten(let write, let winner): LogLines.overwrittenLine(write, winner)
-    case .writesUnknown(let count, let stamp): LogLines.unknownLine(count, stamp)
+    case .writeOverwritten(let write, let winner): LogText.overwrittenLine(write, winner)
+    case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
-      LogLines.givenUpLine(stamp, other)
+      LogText.givenUpLine(stamp, other)
     case .clocksDiffer(let name, let address, let duration):
-      LogLines.clockLine(name, address, duration)
+      LogText.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
-      LogLines.changeLine(name, address, from, to, reason)
+      LogText.changeLine(name, address, from, to, reason)
     case .memberElsewhere(let name, let address, let source):
       LogLine(.info, "Member: \(ForeignText.name(name)) \(address) sends from \(source) instead, which is harmless")
     case .memberForgotten(let name, let address):
@@ -64,7 +64,7 @@ package struct LogLines: Sendable {
     case .ready(let readiness):
       readyLine(readiness)
     case .summary(let members, let active, _):
-      LogLines.membersLine(members, active: active)
+      LogText.membersLine(members, active: active)
     case .stalled(let duration):
       LogLine(.warning, "This process did not run for \(duration.inWords); no member is suspected because of it")
     case .advertisedAddressRefused(let member, let why):
@@ -79,10 +79,10 @@ package struct LogLines: Sendable {
     case .noSeedAnswered(let attempts): silenceLine(attempts, [:])
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady)
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone)
-    case .withoutMajority(let met, let needed): LogLines.majorityLine(met, needed)
-    case .sizeTooSmall(let size): LogLines.sizeLine(size)
-    case .answersOnlyHTTP(let name, let address): LogLines.blockedLine(name, address)
-    case .storeFailed(let reason): LogLines.diskLine(reason)
+    case .withoutMajority(let met, let needed): LogText.majorityLine(met, needed)
+    case .sizeTooSmall(let size): LogText.sizeLine(size)
+    case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
+    case .storeFailed(let reason): LogText.diskLine(reason)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
     }
@@ -242,7 +242,7 @@ package struct LogLines: Sendable {
   }
 }
 
-extension LogLines {
+extension LogText {
   /// The line for a replay that did not end in the node's own state.
   static let replayDiffers = LogLine(
     .error,
