@@ -117,7 +117,7 @@ def break_one_after_the_other(prometheus, nodes, directory):
     assert nodes[0].write(1) and nodes[2].write(2)
     for node in nodes:
         node.host.drop()
-    prometheus.expect("UnumWritesLost")
+    prometheus.expect("UnumWritesOverwritten")
     nodes[4].start(ADVERTISE_ADDR="10.0.0.99")
     prometheus.expect("UnumAddressRefused", "UnumNotReady")
     # A clock that is more than two days ahead is reported, and this one stays that far ahead for only 15 s.

@@ -1,5 +1,6 @@
 // Nothing that somebody types is dropped: repeated lists add up, and any other repeated option is an error.
 
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct RepeatedOptionTests {
@@ -7,7 +8,7 @@ import Testing
     ("--name a --name b", "--name"), ("serve --size=3 --size 3", "--size"), ("--alone --alone", "--alone"),
     ("--log-level info --name a --log-level=debug", "--log-level"), ("local --nodes 2 --nodes=3", "--nodes"),
     ("get --json --json", "--json"), ("set -5 --wait all --wait 1", "--wait"), ("watch --json --json", "--json"),
-    ("simulate --period 1s --period 2s", "--period"), ("health --http=:1 --http=:2", "--http"),
+    ("simulate --kill 1 --kill 2", "--kill"), ("health --http=:1 --http=:2", "--http"),
   ])
   func `an option that is given twice is refused`(line: String, option: String) async throws {
     let outcome = try await Running.run(line.split(separator: " ").map(String.init))
@@ -32,7 +33,7 @@ import Testing
     let node = try await RunningNode("newcomer", options: options)
     #expect(try await seed.get("/set/5") == "5")
     for other in [node] + peers {
-      _ = try await eventually("5 on \(other.name)") { try await other.get("/get") == "5" ? true : nil }
+      try await eventually("5 on \(other.name)") { try await other.get("/get") == "5" }
     }
   }
 }

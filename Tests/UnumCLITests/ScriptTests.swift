@@ -2,6 +2,7 @@
 // and the same statuses, at every point at which the cluster agrees.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumCore
 import UnumSimulation
@@ -134,10 +135,10 @@ private struct Disagreement: Error, CustomStringConvertible {
       }
     } agree: { numbers, expected in
       var seen: [ScriptView] = []
-      _ = try? await eventually("agreement", within: ScriptTests.timeLimit) {
+      try? await eventually("agreement", within: ScriptTests.timeLimit) {
         seen = []
         for number in numbers { if let view = try await nodes[number]?.view() { seen.append(view) } }
-        return seen == expected ? true : nil
+        return seen == expected
       }
       return seen
     }

@@ -1,6 +1,7 @@
 // `unum top`: in a real terminal of the usual size, and as lines alone.
 
 import Foundation
+import TestHelpers
 import Testing
 import UnumClient
 import UnumCore
@@ -36,9 +37,8 @@ import UnumCore
     """
 
   private func top(_ address: String, until text: String, then end: String) async throws -> [String] {
-    let program = Running.products.appendingPathComponent("unum").path
     let outcome = try await Running(
-      ["-c", Self.terminal, text, end, program, "top", address], program: "/usr/bin/python3"
+      ["-c", Self.terminal, text, end, Running.unum, "top", address], program: "/usr/bin/python3"
     ).outcome(within: .seconds(300))
     #expect(outcome.standardError == "")
     return outcome.standardOutput.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map(String.init)
@@ -47,7 +47,7 @@ import UnumCore
   @Test func `a small terminal has the value, the members and the log, and q ends it`() async throws {
     let first = try await RunningNode("first")
     let second = try await RunningNode("second", join: [first.gossip])
-    _ = try await eventually("two members") { try await second.members().count == 2 ? true : nil }
+    try await eventually("two members") { try await second.members().count == 2 }
     _ = try await first.get("/set/-5")
     let wanted = "live;|Value -5, generation 1, brought by first|2 of 2 active| ms  current| NewVal: -5"
     let lines = try await top(second.http, until: wanted, then: "q")
@@ -79,7 +79,7 @@ import UnumCore
   private func picture(_ members: [String]) throws -> ClusterPicture {
     var picture = ClusterPicture(of: "node", at: .now)
     let rest =
-      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"contested_writes":1,"lost_writes":1,"restored_writes":0,"unknown_writes":1,"local_health":2"#
+      #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"overwritten_writes":1,"unknown_writes":2,"local_health":2"#
     let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)}"
     picture.take(try JSONDecoder().decode(MemberList.self, from: Data(list.utf8)), at: .now)
     for second in 10...30 {
@@ -98,7 +98,7 @@ import UnumCore
     #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 80 })
     #expect(lines[1] == "Value 5, generation 7")
     #expect(lines[2] == "49 of 50 active members hold it")
-    #expect(lines.contains { $0.hasSuffix("3, 1 to 3 lost") })
+    #expect(lines.contains { $0.hasSuffix("1 to 3 of 3") })
     #expect(
       lines.contains { $0.hasPrefix("n41 ") && $0.contains(" suspect ") && $0.contains(" 41 ms ") })
     #expect(lines.contains { $0.hasPrefix("n44 ") && $0.hasSuffix("behind") }, "\(lines)")

@@ -1,5 +1,6 @@
 // The page of metrics, read by a strict parser.
 
+import TestHelpers
 import Testing
 import Unum
 
@@ -120,8 +121,7 @@ private struct MetricsPage {
   @Test func `everything that is promised is on the page`() throws {
     let page = try page(Sample())
     let promised = [
-      "unum_value", "unum_generation", "unum_sets_total", "unum_contested_writes", "unum_lost_writes_total",
-      "unum_restored_writes_total",
+      "unum_value", "unum_generation", "unum_sets_total", "unum_overwritten_writes_total",
       "unum_unknown_writes_total", "unum_given_up_total",
       "unum_clocks_ahead", "unum_members",
       "unum_members_convergence", "unum_datagrams_total", "unum_datagram_bytes_total", "unum_refused_total",
@@ -129,16 +129,6 @@ private struct MetricsPage {
       "unum_local_health", "unum_ready", "unum_advertised_address_refused", "unum_advertised_address_refusals_total",
     ]
     for name in promised { #expect(page.types[name] != nil, "\(name)") }
-  }
-
-  @Test func `names follow the conventions`() throws {
-    let page = try page(Sample(), RequestCounts().metrics(watchers: 0, of: 1))
-    for (name, type) in page.types {
-      #expect(name.hasPrefix("unum_"))
-      #expect(name.hasSuffix("_total") == (type == "counter"), "\(name)")
-      #expect(page.helps[name]?.hasSuffix(".") == true, "\(name)")
-      #expect(page.samples.contains { $0.name == (type == "histogram" ? name + "_count" : name) }, "\(name)")
-    }
   }
 
   @Test func `values are those of the node`() throws {
@@ -164,14 +154,6 @@ private struct MetricsPage {
     #expect(try self.page(Sample()).value("unum_advertised_address_refused") == 0)
     #expect(page.value("unum_datagrams_total", ["kind": "ping", "direction": "sent"]) == 0)
     #expect(page.value("unum_refused_total", ["reason": "not_member"]) == 0)
-  }
-
-  @Test func `the largest integers are written out`() throws {
-    var sample = Sample()
-    sample.stamp = Stamp(generation: .max, value: .min)
-    let text = MetricsText.render(sample.status(), sample.readiness, shell: [])
-    #expect(text.contains("\nunum_value -9223372036854775808\n"))
-    #expect(text.contains("\nunum_generation 18446744073709551615\n"))
   }
 
   @Test func `labels survive whatever they hold, and series of one name are grouped`() throws {

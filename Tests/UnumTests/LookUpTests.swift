@@ -2,13 +2,14 @@
 
 import NIOCore
 import NIOPosix
+import TestHelpers
 import Testing
 import Unum
 import UnumCore
 
 @Suite(.ownThreads) struct LookUpTests {
   private let any = Address(ipv4: 0, port: 7000)
-  private let loop = Support.group.next()
+  private let loop = Loopback.group.next()
   private let seeds = (0..<100).map { "seed-\($0)" }
 
   /// Finds an address while no look-up is answered, and then answers them.

@@ -1,6 +1,7 @@
 // Sealed datagrams with real cryptography: what they look like, and which are dropped.
 
 import Foundation
+import TestHelpers
 import Testing
 
 @testable import Unum

@@ -19,15 +19,14 @@ struct Figures: Sendable {
   private var roundTrips: [Duration] = []
   private var health = 0
   private var writes: UInt64 = 0
-  /// How many writes are lost; a range if some are in doubt.
-  private var lost = "0"
+  /// How many writes were overwritten; a range if the node cannot tell of some.
+  private var overwritten = "0"
 
   mutating func take(_ list: MemberList) {
     roundTrips = list.members.filter(\.isActive).compactMap(\.roundTrip).sorted()
     (health, writes) = (list.localHealth, list.sets)
-    let least = list.lostWrites - min(list.restoredWrites, list.lostWrites)
-    let most = least &+ list.contestedWrites &+ list.unknownWrites
-    lost = most > least ? "\(least) to \(most)" : "\(least)"
+    let (least, most) = (list.overwrittenWrites, list.overwrittenWrites &+ list.unknownWrites)
+    overwritten = most > least ? "\(least) to \(most)" : "\(least)"
   }
 
   mutating func take(metrics text: String, at now: ContinuousClock.Instant) {
@@ -53,19 +52,15 @@ struct Figures: Sendable {
     return [
       Figures.line("Round trips", trips, "Local health", "\(health) (0 is healthy)"),
       Figures.line(
-        "Pings unanswered", unanswered, "Writes here", "\(writes), \(lost) lost"
+        "Pings unanswered", unanswered, "Overwritten", "\(overwritten) of \(writes)"
       ),
       Figures.line("Datagrams a second", rates, "", ""),
     ]
   }
 
   private static func line(_ name: String, _ figure: String, _ second: String, _ other: String) -> String {
-    let left = padded(name, 20) + figure
-    return second.isEmpty ? left : padded(left, 48) + padded(second, 14) + other
-  }
-
-  private static func padded(_ text: String, _ width: Int) -> String {
-    text + String(repeating: " ", count: max(width - text.count, 1))
+    let left = name.padded(to: 20) + figure
+    return second.isEmpty ? left : left.padded(to: 48) + second.padded(to: 14) + other
   }
 
   private var unanswered: String {

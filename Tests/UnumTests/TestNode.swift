@@ -1,0 +1,77 @@
+// Nodes and plain sockets on loopback, for the tests of the library.
+
+import Logging
+import NIOCore
+import NIOPosix
+import TestHelpers
+import Testing
+import Unum
+import UnumCore
+
+enum Loopback {
+  static let address = Address(ipv4: 0x7F00_0001, port: 0)
+
+  /// A loopback address that only one test uses. A port that was freed there stays free, whatever ports parallel tests
+  /// take at 127.0.0.1.
+  static func own(_ number: UInt8) -> Address { Address(ipv4: 0x7F00_0100 | UInt32(number), port: 0) }
+  static let group = MultiThreadedEventLoopGroup.singleton
+
+  /// A UDP socket for tests that sends raw bytes.
+  static func send(_ bytes: [UInt8], to address: Address) async throws {
+    let any = address.isIPv4 ? "127.0.0.1" : "::1"
+    let channel = try await DatagramBootstrap(group: group).bind(host: any, port: 0).get()
+    let envelope = AddressedEnvelope(
+      remoteAddress: try SocketAddress(address), data: ByteBuffer(bytes: bytes))
+    try await channel.writeAndFlush(envelope)
+    try await channel.close()
+  }
+}
+
+/// A node and the task that runs it.
+struct TestNode {
+  let node: UnumNode
+  let address: Address
+  let running: Task<Void, any Error>
+
+  func stop() async throws {
+    running.cancel()
+    try await running.value
+  }
+
+  /// A node on loopback, which waits for its seeds and its goodbyes as long as a busy machine needs.
+  static func configuration(_ name: String = "n1", joining seed: TestNode? = nil) -> UnumNode.Configuration {
+    var configuration = UnumNode.Configuration(
+      seeds: seed.map { ["\($0.address)"] } ?? [], name: name, bind: "127.0.0.1:0")
+    configuration.tuning.joinTimeout = .seconds(60)
+    // Without seeds, writes wait this long for somebody who knows more.
+    configuration.tuning.firstStampTimeout = .milliseconds(100)
+    configuration.leaveTime = .seconds(60)
+    return configuration
+  }
+
+  /// Starts a node, with these changes to the usual configuration.
+  static func start(
+    _ name: String = "n1", joining seed: TestNode? = nil, log: Log = Log(),
+    on loops: any EventLoopGroup = Loopback.group,
+    _ change: (inout UnumNode.Configuration) -> Void = { _ in }
+  ) async throws -> TestNode {
+    var configuration = configuration(name, joining: seed)
+    change(&configuration)
+    let node = UnumNode(configuration: configuration, eventLoopGroup: loops, logger: log.logger)
+    let running = Task { try await node.run() }
+    try await node.waitUntilStarted()
+    return TestNode(node: node, address: try #require(node.address), running: running)
+  }
+
+  /// Two nodes that know each other.
+  static func pair(log: Log = Log(), _ change: (inout UnumNode.Configuration) -> Void = { _ in }) async throws -> (
+    TestNode, TestNode
+  ) {
+    let one = try await start("n1", change)
+    let two = try await start("n2", joining: one, log: log, change)
+    try await eventually("they know each other") {
+      [one, two].allSatisfy { $0.node.members.count == 2 && $0.node.state == .ready }
+    }
+    return (one, two)
+  }
+}
