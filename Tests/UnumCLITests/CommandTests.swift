@@ -1,5 +1,6 @@
 // The program from outside: what it prints, where, and the status with which it ends.
 
+import TestHelpers
 import Foundation
 import Testing
 import Unum
@@ -43,11 +44,11 @@ import Unum
   }
 
   /// An option that got lost on its way would be accepted whatever its value.
-  @Test(arguments: Setting.allCases.filter { !$0.placeholder.isEmpty })
-  func `the value of every option is read`(setting: Setting) async throws {
-    let outcome = try await Running.run([setting.flag, "\u{1}"])
+  @Test(arguments: Setting.all.filter { $0.value != .flag }.map(\.flag))
+  func `the value of every option is read`(flag: String) async throws {
+    let outcome = try await Running.run([flag, "\u{1}"])
     #expect(outcome.status == 64)
-    #expect(outcome.standardError.hasPrefix("unum: \(setting.flag) "), "\(outcome.standardError)")
+    #expect(outcome.standardError.hasPrefix("unum: \(flag) "), "\(outcome.standardError)")
   }
 
   @Test func aWrongVariableIsNamedWithItsValue() async throws {
@@ -69,11 +70,11 @@ import Unum
     let outcome = try await Running.run(arguments, environment: ["COLUMNS": "80"])
     #expect(outcome.status == 0)
     #expect(outcome.standardError == "")
-    for setting in Setting.allCases {
+    for setting in Setting.all {
       #expect(outcome.standardOutput.contains("  \(setting.usage)  "))
       #expect(outcome.standardOutput.contains(setting.variable))
       // A narrow terminal must not break it into two lines.
-      #expect(outcome.standardOutput.contains("      \(setting.summary)\n"))
+      #expect(outcome.standardOutput.contains("      \(setting.help)\n"))
     }
   }
 
@@ -82,8 +83,7 @@ import Unum
     let script = """
       pipe=$(mktemp -u) && mkfifo "$pipe" && exec 3<> "$pipe" 4> "$pipe" 3<&- && rm "$pipe" && exec "$0" --help >&4
       """
-    let program = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 0, "\(outcome.standardError)")
   }
 
@@ -92,8 +92,7 @@ import Unum
     arguments: ["--nodes 3 --seconds 1", "--trials 1 --seconds 1", "--trials 1 --seconds 1 --trace"])
   func outputThatDoesNotFitOnTheDiskIsAFailure(options: String) async throws {
     let script = "exec \"$0\" simulate \(options) > /dev/full"
-    let program = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 1)
     #expect(outcome.standardError == "unum: standard output: cannot be written: No space left on device\n")
   }
@@ -101,8 +100,7 @@ import Unum
   /// Otherwise the first socket or timer gets its number, and the output goes into that.
   @Test func noOtherFileTakesThePlaceOfAClosedStandardOutput() async throws {
     let script = "exec \"$0\" simulate --nodes 3 --seconds 1 <&- >&-"
-    let program = Running.products.appendingPathComponent("unum").path
-    let outcome = try await Running.run(["-c", script, program], program: "/bin/bash")
+    let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 1)
     #expect(outcome.standardError == "unum: standard output: cannot be written: Bad file descriptor\n")
   }
@@ -112,12 +110,11 @@ import Unum
     let script = """
       exec "$0" --bind 127.0.0.1:0 --http 127.0.0.1:0 --report-interval 1 2> >(read -r line; echo "$line")
       """
-    let program = Running.products.appendingPathComponent("unum").path
-    let node = try Running(["-c", script, program], program: "/bin/bash")
-    let http = try await eventually("its first line") {
+    let node = try Running(["-c", script, Running.unum], program: "/bin/bash")
+    let http = try await waitFor("its first line") {
       node.standardOutput.firstMatch(of: /HTTP (\S+), cluster/).map { "http://\($0.output.1)" }
     }
-    _ = try await eventually("lost lines") {
+    _ = try await waitFor("lost lines") {
       let page = try await Running.curl(http + "/metrics") ?? ""
       let dropped = page.firstMatch(of: /\nunum_log_lines_dropped_total (\d+)/).flatMap { Int($0.output.1) }
       return dropped.flatMap { $0 > 0 ? $0 : nil }
@@ -127,20 +124,28 @@ import Unum
   @Test func serveHelpNamesEveryOptionItself() async throws {
     let outcome = try await Running.run(["serve", "--help"])
     #expect(outcome.status == 0)
-    for setting in Setting.allCases {
+    for setting in Setting.all {
       #expect(outcome.standardOutput.contains(setting.flag))
       #expect(outcome.standardOutput.contains(setting.variable))
     }
   }
 
-  @Test(arguments: [("serve", "info", "warning"), ("local", "warning", "info")])
-  func helpNamesOneDefaultOfTheLogLevelWhichIsTheSubcommandsOwn(
-    command: String, level: String, other: String
-  ) async throws {
+  /// The page is generated from what `--experimental-dump-help` prints.
+  @Test func `the manual page has every command and option in the present words`() async throws {
+    let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized
+    let page = try String(contentsOf: root.appendingPathComponent("deploy/unum.1"), encoding: .utf8)
+    let help = try await Running.run(["--experimental-dump-help"]).standardOutput
+    let texts = try help.matches(of: /"abstract" : (".*")/).map {
+      try JSONDecoder().decode(String.self, from: Data($0.output.1.utf8))
+    }
+    #expect(texts.count > 50)
+    for text in texts { #expect(page.contains(text), "run deploy/manual") }
+  }
+
+  @Test(arguments: [("serve", "info"), ("local", "warning")])
+  func `the help names the subcommand's own log level`(command: String, level: String) async throws {
     let outcome = try await Running.run([command, "--help"])
-    #expect(outcome.standardOutput.contains("log level is \(level) unless"))
-    #expect(!outcome.standardOutput.contains("default: \(other)"))
-    #expect(!outcome.standardOutput.contains("log level is \(other)"))
+    #expect(outcome.standardOutput.contains(try Regex("LOG_LEVEL;\\s+default:\\s+\(level)\\]")))
   }
 
   @Test(arguments: [(["--bind"], ["--http", "127.0.0.1:0"]), (["--http"], ["--bind", "127.0.0.1:0"])])

@@ -1,5 +1,6 @@
 // `unum health` with a node, with nobody, and with something that is not a node.
 
+import TestHelpers
 import Foundation
 import Testing
 import Unum
@@ -8,27 +9,31 @@ import UnumCore
 @testable import UnumCLI
 
 @Suite(.ownThreads) struct HealthTests {
+  private func target(flag: String?, environment: [String: String]) throws -> Address {
+    try Health.target(GivenOptions(flags: flag.map { ["http": $0] } ?? [:], environment: environment))
+  }
+
   @Test func aNodeIsAskedWhereItListens() throws {
     let loopback = Address(ipv4: 0x7F00_0001, port: 8080)
-    #expect(try Health.target(flag: nil, environment: [:]) == loopback)
-    #expect(try Health.target(flag: nil, environment: ["HTTP_ADDR": ""]) == loopback)
-    #expect(try Health.target(flag: nil, environment: ["HTTP_ADDR": ":9000"]) == loopback.with(port: 9000))
-    #expect(try Health.target(flag: nil, environment: ["HTTP_ADDR": "[::]:9000"]) == loopback.with(port: 9000))
-    #expect("\(try Health.target(flag: nil, environment: ["HTTP_ADDR": "10.0.0.1:80"]))" == "10.0.0.1:80")
-    #expect("\(try Health.target(flag: "[fd00::1]:81", environment: ["HTTP_ADDR": "x"]))" == "[fd00::1]:81")
-    #expect("\(try Health.target(flag: nil, environment: ["HTTP_ADDR": "[::1]:80"]))" == "[::1]:80")
+    #expect(try target(flag: nil, environment: [:]) == loopback)
+    #expect(try target(flag: nil, environment: ["HTTP_ADDR": ""]) == loopback)
+    #expect(try target(flag: nil, environment: ["HTTP_ADDR": ":9000"]) == loopback.with(port: 9000))
+    #expect(try target(flag: nil, environment: ["HTTP_ADDR": "[::]:9000"]) == loopback.with(port: 9000))
+    #expect("\(try target(flag: nil, environment: ["HTTP_ADDR": "10.0.0.1:80"]))" == "10.0.0.1:80")
+    #expect("\(try target(flag: "[fd00::1]:81", environment: ["HTTP_ADDR": "x"]))" == "[fd00::1]:81")
+    #expect("\(try target(flag: nil, environment: ["HTTP_ADDR": "[::1]:80"]))" == "[::1]:80")
   }
 
   @Test func anAddressThatCannotBeAskedIsAWrongOption() throws {
     for text in ["nonsense", "10.0.0.300", "127.0.0.1:0"] {
-      #expect(throws: ConfigurationError.self) { try Health.target(flag: text, environment: [:]) }
-      #expect(throws: ConfigurationError.self) { try Health.target(flag: nil, environment: ["HTTP_ADDR": text]) }
+      #expect(throws: ConfigurationError.self) { try target(flag: text, environment: [:]) }
+      #expect(throws: ConfigurationError.self) { try target(flag: nil, environment: ["HTTP_ADDR": text]) }
     }
   }
 
   @Test func aReadyNodeIsHealthyBothByOptionAndByEnvironment() async throws {
     let node = try await RunningNode("healthy")
-    _ = try await eventually("readiness") { try await node.get("/readyz") }
+    try await node.waitUntilReady()
     for (flags, environment) in [(["--http", node.http], [:]), ([], ["HTTP_ADDR": node.http])] {
       let outcome = try await Running.run(["health"] + flags, environment: environment)
       #expect(outcome.status == 0)

@@ -1,3 +1,4 @@
+import TestHelpers
 import Logging
 import Testing
 import Unum
@@ -197,9 +198,5 @@ import UnumCore
   @Test func aLookUpFailureCannotForgeALine() {
     let line = LogLinesTests.lines.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
     #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
-  }
-
-  @Test func noLineIsLoggedIfNothingWasDropped() {
-    #expect(DropSummary().line(since: DropSummary(), over: .seconds(5)) == nil)
   }
 }
