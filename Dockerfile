@@ -27,7 +27,7 @@ RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     deploy/build --product unum --cache-path /var/cache/swiftpm && \
     cp .build/release/unum /unum && \
     install -D --strip /unum /image/usr/bin/unum
-# The files that a package of the program would also install. "Containers" in deploy/README.md says how to copy them out.
+# The files that a package of the program would also install. CommandLine.md of the guide says how to copy them out.
 COPY deploy/unum.1 /image/usr/share/man/man1/
 RUN share=/image/usr/share && \
     mkdir -p $share/bash-completion/completions $share/zsh/site-functions $share/fish/vendor_completions.d && \

@@ -122,7 +122,7 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "FuzzTests", dependencies: fuzzed, path: "Tests/Fuzz",
-      exclude: ["Corpus", "Program", "README.md", "dictionary", "run"], sources: ["Targets", "Replay"],
+      exclude: ["Corpus", "Program", "dictionary", "run"], sources: ["Targets", "Replay"],
       swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]

@@ -4,7 +4,7 @@
 #   unum keygen | install -m 600 /dev/stdin deploy/kubernetes-sealed/keys
 #   kubectl apply -k deploy/kubernetes-sealed
 #
-# Git ignores the file `keys`. deploy/README.md says how to change the key, and how a running cluster gets its first.
+# Git ignores the file `keys`. deploy/README.md says how to change the key.
 #
 # This folder is next to its base, not in it, because kustomize refuses a base that contains the overlay.
 apiVersion: kustomize.config.k8s.io/v1beta1
