@@ -1,4 +1,4 @@
-"""The figures of `http`. Each part is a generator of names and texts. README.md beside this file explains them."""
+"""The figures of `http`. Each part is a generator of names and texts."""
 
 import contextlib
 import glob

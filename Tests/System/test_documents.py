@@ -32,7 +32,7 @@ ELSEWHERE = {
     r"swift (build|test)|\.ci/run|\.build-system/bin/pytest": "CI",
     r"Tests/(Fuzz|Mutation)/run|docker build --target test": "CI, each night",
     r"Tests/Benchmarks/": "people, on a quiet machine; CI runs `counters`",
-    r"docker (build|network|run|compose)": "test_containers.py and test_monitoring.py",
+    r"docker (build|network|run|compose)": "test_containers.py",
     r"kubectl|unum keygen .* deploy/kubernetes-sealed": "test_manifests.py, which validates what they would apply",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r"deploy/chaos": "test_chaos.py",
@@ -77,7 +77,7 @@ def parse(path):
 def blocks(path):
     """The commands of each block."""
     tokens = parse(path)
-    for token, following in zip(tokens, [*tokens[1:], tokens[-1]], strict=True):
+    for token, following in zip(tokens, [*tokens[1:], tokens[-1]]):
         if token.info == "sh":
             commands = [Command(re.sub(r"\s+# .*", "", line)) for line in token.content.splitlines()]
             commands[-1].shown = following.content if following.info == "text" else None
@@ -140,7 +140,7 @@ class Reader:
             (self.start if command.starts_nodes else self.run)(command)
         # A write to a node that has just started might wait for too long on a busy machine.
         for _, log in self.nodes:
-            until(lambda log=log: re.search("Ready|Not ready|Ctrl-C", log.read_text()))
+            until(lambda: re.search("Ready|Not ready|Ctrl-C", log.read_text()))
 
     def start(self, command):
         log = self.directory / f"node{len(self.nodes)}.log"
