@@ -1,4 +1,4 @@
-// A node's file on a real disk. Killed processes and failing system calls are for `Tests/Disk/run`.
+// A node's file on a real disk. Killed processes and failing system calls are for `Tests/System`.
 
 import Foundation
 import NIOPosix

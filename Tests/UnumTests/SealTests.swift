@@ -74,7 +74,7 @@ final class SealedNode {
 }
 
 @Suite(.ownThreads) struct SealTests {
-  /// `Tests/Seal/open.py`, which has another library, opens the same bytes.
+  /// `Tests/System/test_seals.py`, which has another library, opens the same bytes.
   @Test func `the format has not changed`() throws {
     let node = SealedNode(try Sealing.ring(1))
     let sealed = try node.send(salt: 0x0102_0304)
