@@ -17,6 +17,7 @@ def chaos(tmp_path, monkeypatch):
     return lambda *options: run([ROOT / "deploy/chaos", *options], within=600).splitlines()[-1]
 
 
+@pytest.mark.alone
 def test_containers_with_disks_and_keys_hold(image, chaos):
     assert chaos("--data", "--sealed").startswith("OK ")
 

@@ -48,6 +48,7 @@ def write_to_random_nodes(nodes, seconds, rate=48):
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_behind_port_mappings_nobody_is_suspected_and_few_writes_are_lost(network):
     addresses, nodes = [f"10.0.0.{number}" for number in range(1, 25)], []
     seeds = ",".join(f"{address}:17946" for address in addresses[:3])
