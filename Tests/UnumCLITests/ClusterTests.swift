@@ -5,12 +5,6 @@ import TestHelpers
 import Testing
 
 @Suite(.ownThreads) struct ClusterTests {
-  private func expect(_ value: String, on nodes: [RunningNode]) async throws {
-    for node in nodes {
-      try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value }
-    }
-  }
-
   private func expect(_ statuses: [String: String], on nodes: [RunningNode]) async throws {
     for node in nodes {
       try await eventually("\(statuses) on \(node.name)") { try await node.members() == statuses }
@@ -27,18 +21,18 @@ import Testing
     // It has peers now, so it must not say that there are none.
     #expect(try await one.get("/readyz") == "ready: has the cluster's value")
     #expect(try await one.get("/set/5") == "5")
-    try await expect("5", on: [one, two, three])
+    try await expectValue("5", on: [one, two, three])
 
     two.process.send(SIGKILL)
     try await expect(alive.merging(["two": "dead"]) { $1 }, on: [one, three])
     #expect(try await three.get("/set/-6") == "-6")
-    try await expect("-6", on: [one, three])
+    try await expectValue("-6", on: [one, three])
 
     let again = try await RunningNode("two", join: [one.gossip], gossip: two.gossip, http: two.http)
-    try await expect("-6", on: [again])
+    try await expectValue("-6", on: [again])
     try await expect(alive, on: [one, again, three])
     #expect(try await again.get("/set/8") == "8")
-    try await expect("8", on: [one, again, three])
+    try await expectValue("8", on: [one, again, three])
   }
 
   /// The others keep connections to it, and try its port when these end. Without that, they would only miss its

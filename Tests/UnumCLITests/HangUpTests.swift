@@ -7,11 +7,8 @@ import Testing
 @Suite(.ownThreads) struct HangUpTests {
   private static let addresses = ["--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--cluster", "program tests"]
 
-  /// The test runner may have a terminal, and this process must not.
   @Test func `without a terminal SIGHUP ends nothing`() async throws {
-    let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
-    let node = try Running(
-      ["-c", script, Running.unum, "--name", "service"] + Self.addresses, program: "/usr/bin/python3")
+    let node = try await RunningNode("service", isService: true).process
     try await eventually("the start") { node.standardError.contains("Ready: ") }
     node.send(SIGHUP)
     try await eventually("the signal is heard") {

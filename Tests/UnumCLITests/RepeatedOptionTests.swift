@@ -32,8 +32,6 @@ import Testing
     let options = ["--join", seed.gossip, "--join=127.0.0.1:1"] + peers.flatMap { ["--notify", $0.http] }
     let node = try await RunningNode("newcomer", options: options)
     #expect(try await seed.get("/set/5") == "5")
-    for other in [node] + peers {
-      try await eventually("5 on \(other.name)") { try await other.get("/get") == "5" }
-    }
+    try await expectValue("5", on: [node] + peers)
   }
 }

@@ -12,10 +12,11 @@ final class RunningNode {
   let http: String
 
   /// Starts a node, with these limits on open files if any, and waits for its start-up line.
+  /// - Parameter isService: whether it runs without the test runner's terminal, so that SIGHUP does not end it.
   init(
     _ name: String, join: [String] = [], gossip: String = "127.0.0.1:0", advertise: String? = nil,
     http: String = "127.0.0.1:0", cluster: String = "program tests", options: [String] = [],
-    environment: [String: String] = [:], openFiles: (soft: Int, hard: Int)? = nil
+    environment: [String: String] = [:], openFiles: (soft: Int, hard: Int)? = nil, isService: Bool = false
   ) async throws {
     self.name = name
     var program: String?
@@ -27,6 +28,9 @@ final class RunningNode {
       let limits = "ulimit -Sn \(openFiles.soft) && ulimit -Hn \(openFiles.hard) && exec \"$0\" \"$@\""
       arguments = ["-c", limits, Running.unum] + arguments
       program = "/bin/bash"
+    } else if isService {
+      arguments = ["-c", "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])", Running.unum] + arguments
+      program = "/usr/bin/python3"
     }
     let process = try Running(
       arguments, environment: environment.merging(["HTTP_ADDR": http, "CLUSTER_NAME": cluster]) { $1 },
@@ -59,4 +63,9 @@ final class RunningNode {
     let list = try JSONDecoder().decode(List.self, from: Data(text.utf8))
     return Dictionary(list.members.map { ($0.name, $0.status) }) { first, _ in first }
   }
+}
+
+/// Waits until each of these nodes has the value.
+func expectValue(_ value: String, on nodes: [RunningNode]) async throws {
+  for node in nodes { try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value } }
 }

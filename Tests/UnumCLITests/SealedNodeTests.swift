@@ -9,25 +9,18 @@ import Testing
   private final class Node {
     let process: Running
     let keys: URL
-    private(set) var (gossip, http) = ("", "")
+    let gossip: String
+    let http: String
 
     /// - Parameter lines: of its file of keys.
     init(_ name: String, _ lines: [String], join: [String] = [], gossip: String = "127.0.0.1:0", options: [String] = [])
       async throws
     {
       keys = FileManager.default.temporaryDirectory.appendingPathComponent("unum-keys-\(UUID().uuidString)")
-      let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
-      let arguments =
-        [
-          "--bind", gossip, "--http", "127.0.0.1:0", "--name", name, "--key-file", keys.path, "--report-interval", "1",
-          "--join", join.isEmpty ? "none" : join.joined(separator: ","),
-        ] + options
       try Node.write(lines, to: keys)
-      process = try Running(["-c", script, Running.unum] + arguments, program: "/usr/bin/python3")
-      let line = try await waitFor("the start of \(name)") {
-        process.standardError.firstMatch(of: /at (?<gossip>\S+) .*, HTTP (?<http>\S+), cluster/)
-      }
-      (self.gossip, http) = (String(line.gossip), String(line.http))
+      let node = try await RunningNode(
+        name, join: join, gossip: gossip, options: ["--key-file", keys.path] + options, isService: true)
+      (process, self.gossip, http) = (node.process, node.gossip, node.http)
     }
 
     deinit { try? FileManager.default.removeItem(at: keys) }

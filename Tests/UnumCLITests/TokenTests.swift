@@ -24,25 +24,13 @@ import Testing
     try await shell.run("cut -d ' ' -f 2 tokens").standardOutput.trimmingCharacters(in: .newlines)
   }
 
-  /// A node without a terminal, as a service manager starts it, so that SIGHUP does not end it.
-  private func start(_ shell: Shell) async throws -> (Running, http: String) {
-    let script = "import os, sys; os.setsid(); os.execv(sys.argv[1], sys.argv[1:])"
-    let node = try Running(
-      [
-        "-c", script, Running.unum, "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", "guarded",
-        "--token-file",
-        shell.folder.appendingPathComponent("tokens").path,
-      ], program: "/usr/bin/python3")
-    let http = try await waitFor("the start") {
-      node.standardError.contains("Ready: ") ? node.standardError.firstMatch(of: /HTTP (\S+), cluster/)?.output.1 : nil
-    }
-    return (node, String(http))
-  }
-
   @Test func `commands send their token, and a change of tokens counts at once`() async throws {
     let shell = try Shell()
     #expect(try await shell.run("(umask 077; echo write abcdefghijklmnopqrstuvwxyz > tokens)").status == 0)
-    let (node, http) = try await start(shell)
+    let guarded = try await RunningNode(
+      "guarded", options: ["--token-file", shell.folder.path + "/tokens"], isService: true)
+    try await guarded.waitUntilReady()
+    let (node, http) = (guarded.process, guarded.http)
     #expect(try await shell.run("UNUM_TOKEN_FILE=tokens unum set 6", at: http).standardOutput == "6\n")
     #expect(try await shell.run("unum set 7", at: http).status == 1)
     #expect(try await shell.run("unum get", at: http).standardOutput == "6\n")

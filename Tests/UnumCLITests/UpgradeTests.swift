@@ -11,14 +11,14 @@ import Testing
     let relay = try Relay(names: (0..<5).map { "n\($0)" }, number: 14)
     var nodes: [RunningNode] = []
     for node in 0..<5 { nodes.append(try await start(node, relay)) }
-    try await expect("42", on: nodes)
+    try await expectValue("42", on: nodes)
     var value = 0
     for node in 0..<5 {
       let other = nodes[(node + 1) % 5]
       value += 1
       #expect(try await other.get("/set/\(value)") == "\(value)")
       // The others get it before the only node that has it may go.
-      try await expect("\(value)", on: nodes)
+      try await expectValue("\(value)", on: nodes)
       nodes[node].process.send(SIGTERM)
       #expect(try await nodes[node].process.outcome().status == 0)
       value += 1
@@ -27,7 +27,7 @@ import Testing
       nodes[node] = try await start(node, relay)
       try await nodes[node].waitUntilReady()
       #expect(try await nodes[node].get("/get") == "\(value)", "n\(node) as soon as it is ready")
-      try await expect("\(value)", on: nodes)
+      try await expectValue("\(value)", on: nodes)
     }
     for node in nodes {
       let list = Dictionary(uniqueKeysWithValues: (0..<5).map { ("n\($0)", "alive") })
@@ -43,11 +43,5 @@ import Testing
     try await RunningNode(
       "n\(node)", join: relay.advertised.indices.filter { $0 != node }.map { relay.advertised[$0] },
       gossip: relay.listening[node], advertise: relay.advertised[node], http: relay.http[node])
-  }
-
-  private func expect(_ value: String, on nodes: [RunningNode]) async throws {
-    for node in nodes {
-      try await eventually("\(value) on \(node.name)") { try await node.get("/get") == value }
-    }
   }
 }

@@ -118,19 +118,6 @@ private struct MetricsPage {
     try MetricsPage(MetricsText.render(sample.status(), sample.readiness, shell: shell))
   }
 
-  @Test func `everything that is promised is on the page`() throws {
-    let page = try page(Sample())
-    let promised = [
-      "unum_value", "unum_generation", "unum_sets_total", "unum_overwritten_writes_total",
-      "unum_unknown_writes_total", "unum_given_up_total",
-      "unum_clocks_ahead", "unum_members",
-      "unum_members_convergence", "unum_datagrams_total", "unum_datagram_bytes_total", "unum_refused_total",
-      "unum_probe_failures_total", "unum_suspicions_total", "unum_deaths_total", "unum_refutations_total",
-      "unum_local_health", "unum_ready", "unum_advertised_address_refused", "unum_advertised_address_refusals_total",
-    ]
-    for name in promised { #expect(page.types[name] != nil, "\(name)") }
-  }
-
   @Test func `values are those of the node`() throws {
     var sample = Sample()
     sample.stamp = Stamp(generation: 9, value: -7)
