@@ -38,11 +38,14 @@ final class FakeNode: Sendable {
   static let cluster = "a &+"
   /// Nobody listens here.
   static let nobody = "127.0.0.1:1"
+  /// For the fake nodes and the client. NIO's shared loops run the nodes of other tests, which may keep them for longer
+  /// than a stream may be silent.
+  private static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   /// Like the shared client it would follow redirects, but it gives up a refused connection at once.
   static let httpClient = {
     var configuration = HTTPClient.Configuration(redirectConfiguration: .follow(max: 5, allowCycles: false))
     configuration.connectionPool.retryConnectionEstablishment = false
-    return HTTPClient(eventLoopGroup: MultiThreadedEventLoopGroup.singleton, configuration: configuration)
+    return HTTPClient(eventLoopGroup: loop, configuration: configuration)
   }()
 
   let address: String
@@ -63,7 +66,7 @@ final class FakeNode: Sendable {
   init(_ reply: @escaping @Sendable (String) -> Reply) async throws {
     let (closings, closed) = AsyncStream.makeStream(of: Void.self)
     self.closings = closings
-    listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+    listener = try await ServerBootstrap(group: FakeNode.loop)
       .childChannelInitializer { [received] channel in
         channel.closeFuture.whenComplete { _ in closed.yield() }
         return channel.eventLoop.makeCompletedFuture {
