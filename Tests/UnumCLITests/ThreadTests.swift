@@ -2,6 +2,7 @@
 // process that cannot start one ends.
 
 import Foundation
+import TestHelpers
 import Testing
 
 @Suite(.ownThreads, .enabled(if: TestMachine.isLinux, "needs /proc")) struct ThreadTests {
