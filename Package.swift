@@ -99,7 +99,6 @@ let package = Package(
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
       name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"],
-      exclude: ["LEDGER.md"],
       swiftSettings: strict),
     .testTarget(
       name: "UnumTests",

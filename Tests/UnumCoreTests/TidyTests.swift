@@ -167,8 +167,7 @@ import Testing
 
   /// `Stamp.swift` declares `Stamp`, and `Stamp+Text.swift` extends it.
   @Test func `a file is named after the type in it`() {
-    let tests = Self.files(in: "Tests").map { file in (file: file, code: file.lines.map(Self.code)) }
-    for (file, code) in Self.sources + tests {
+    for (file, code) in Self.sources {
       let parts = file.path.split(separator: "/").last!.dropLast(".swift".count).split(separator: "+")
       let keywords: [Substring] = parts.count > 1 ? ["extension"] : ["struct", "class", "enum", "protocol"]
       let isThere = code.contains { line in

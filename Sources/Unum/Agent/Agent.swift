@@ -153,7 +153,7 @@ extension Agent {
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client)
       case .notify(let target, let stamp, let lineage): workers?.notifier.post(stamp, lineage, to: target)
-      case .watch(let members): workers?.notifier.keepConnections(to: members)
+      case .keepConnections(let members): workers?.notifier.keepConnections(to: members)
       case .dial(let member, let http):
         PortDialer.dial(http, on: loop).whenSuccess { [weak self] isOpen in
           self?.handle(.portAnswered(member, isOpen: isOpen))

@@ -62,7 +62,7 @@ package struct Node: Equatable, Sendable {
   ///   the last event, so that the node neither judges a member nor pushes a stamp before it has read its input.
   package mutating func handle(_ event: Event, at real: Now, moreFollow: Bool = false) -> [Effect] {
     let changes = context.members.changes
-    setClock(to: real)
+    setTime(to: real)
     replica.checkCeiling(&context, into: &outbox)
     dispatch(event)
     catchUp()
@@ -77,7 +77,7 @@ package struct Node: Equatable, Sendable {
   ///
   /// This comes first in every event: after a stop, waiting datagrams arrive before timers, and would be judged by
   /// deadlines that passed while this process could not act.
-  private mutating func setClock(to real: Now) {
+  private mutating func setTime(to real: Now) {
     // The process was running at the last event, even if a timer was still due afterwards.
     let stall = real.monotonic - max(nextDeadline, context.time + stalled)
     if stall > context.settings.stallThreshold {
