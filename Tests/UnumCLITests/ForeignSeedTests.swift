@@ -67,12 +67,13 @@ import UnumCore
 
 /// Answers every datagram with the header of version 200 and nothing else, as a node of such a version would.
 private final class OtherVersion {
+  /// A node waits only three seconds for its seed, and NIO's shared loops are busy with the nodes of other tests.
+  private static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   private let channel: any Channel
   let address: String
 
   init() async throws {
-    let loop = MultiThreadedEventLoopGroup.singleton.any()
-    channel = try await DatagramBootstrap(group: loop).channelInitializer { channel in
+    channel = try await DatagramBootstrap(group: OtherVersion.loop).channelInitializer { channel in
       channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(Answerer()) }
     }.bind(host: "127.0.0.1", port: 0).get()
     address = "127.0.0.1:\(try #require(channel.localAddress?.port))"
