@@ -13,9 +13,9 @@ let strict: [SwiftSetting] = [
 ]
 
 /// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
-/// four. `-Xswiftc -Onone` turns this off. A debugger needs that, and so does ThreadSanitizer: once the optimiser has
-/// inlined reference counting, it no longer sees that only an array's last owner writes to it.
-let optimised: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
+/// four. Their assertions stay on. `-Xswiftc -Onone` turns the optimiser off. A debugger needs that, and so does
+/// ThreadSanitizer: once reference counting is inlined, it no longer sees that only an array's last owner writes to it.
+let optimised: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
 /// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
 /// library.
@@ -147,5 +147,7 @@ if Context.environment["UNUM_FUZZ"] != nil {
       linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])]),
   ]
   // These flags do not reach libraries, so the release build's can be reused.
-  for target in package.targets { target.swiftSettings?.append(.unsafeFlags(["-sanitize=fuzzer", "-enable-testing"])) }
+  for target in package.targets {
+    target.swiftSettings?.append(.unsafeFlags(["-sanitize=fuzzer", "-enable-testing", "-assert-config", "Debug"]))
+  }
 }

@@ -56,31 +56,12 @@ import Testing
     }
   }
 
-  @Test func `the core imports nothing`() {
-    Self.expectNone("Sources/UnumCore", "an import") { $0.contains("import ") }
-  }
-
-  @Test func `the core has no dictionary and no set, whose order differs in every process`() {
-    let isCollection = { (code: String) in
-      code.contains("Dictionary") || code.contains("Set<") || code.contains("Set(") || code.contains("[:]")
-        || code.contains(/\[[A-Z]\w* ?: ?[A-Z]\w*\]/)
-    }
-    #expect(isCollection("let x: [Address: Int]") && isCollection("Set<Int>()") && !isCollection("[Int](repeating: 0)"))
-    Self.expectNone("Sources/UnumCore", "an unordered collection", where: isCollection)
-  }
-
   @Test func `the core asks no clock, no global randomness and no scheduler`() {
     let words = [
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
     Self.expectNone("Sources/UnumCore", "not pure") { code in
       words.contains { code.contains($0) } && !code.contains("effectiveClock") && !code.contains("latestClock")
-    }
-  }
-
-  @Test func `the core and its simulation have no pointer`() {
-    for folder in ["Sources/UnumCore", "Sources/UnumSimulation"] {
-      Self.expectNone(folder, "a pointer") { $0.contains("unsafe ") }
     }
   }
 

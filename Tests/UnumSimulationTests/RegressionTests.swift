@@ -22,8 +22,10 @@ private let fourth = third + [.oddNames, .falseNames]
     expectHolds(Trial(seed: 11))
   }
 
-  /// A restarted node had met all members but the one that had written on top of its write.
-  @Test func `a roll call does not end in the middle of a heal`() { expectHolds(Sweep.trial(6252)) }
+  /// A bug: nodes that started within a partition stopped following writes that all of their members held.
+  @Test(arguments: [2337, 3192] as [UInt64]) func `no write is lost in silence`(seed: UInt64) {
+    expectHolds(Sweep.trial(seed))
+  }
 
   /// Not a bug in the protocol: one step answered both a notify and a waiting write, and the rule mixed the two answers
   /// up.

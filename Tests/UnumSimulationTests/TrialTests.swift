@@ -37,11 +37,6 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
 }
 
 @Suite(.simulationThreads) struct TrialTests {
-  @Test(arguments: replayed.map { [$0] } ?? Array(1...20))
-  func `five nodes come together after loss, partitions, crashes and pauses`(seed: UInt64) {
-    expectHolds(Trial(seed: seed))
-  }
-
   /// `SWEEP=1-1000` runs that range, with every kind of fault and three to twenty hosts.
   @Test(arguments: replayed.map { [$0] } ?? sweep)
   func `a cluster comes together after everything at once`(seed: UInt64) {

@@ -31,10 +31,6 @@ import UnumCore
         .init(.info, "NewVal: 5 Gen: 1 Notifier: n2")
       ),
       (
-        .concurrentWrites(kept: Stamp(generation: 2, value: 9), dropped: Stamp(generation: 2, value: 3)),
-        .init(.notice, "Concurrent writes in generation 2: 9 stays, 3 is dropped")
-      ),
-      (
         .writeOverwritten(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         .init(
           .warning,

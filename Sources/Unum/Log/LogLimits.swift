@@ -96,7 +96,7 @@ extension LogLimits {
 
   /// The lines that share a budget. Writes on this node show up in the log even if others write much more.
   package enum Kind: Int, CaseIterable, Sendable {
-    case valueWritten, valueChanged, concurrentWrites, writeOverwritten, writesUnknown
+    case valueWritten, valueChanged, writeOverwritten, writesUnknown
     case alive, suspect, dead, left, replaced, forgotten, elsewhere
     case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
 
@@ -104,7 +104,6 @@ extension LogLimits {
     package init?(_ report: Report) {
       switch report {
       case .valueChanged: self = .valueChanged
-      case .concurrentWrites: self = .concurrentWrites
       case .writeOverwritten: self = .writeOverwritten
       case .writesUnknown: self = .writesUnknown
       case .memberChanged(_, _, _, let status, _): self = Kind(status)

@@ -45,10 +45,6 @@ package struct LogText: Sendable {
     switch report {
     case .valueChanged(_, let to, let notifier):
       LogText.newValueLine(to, notifier: LogText.notifier(notifier))
-    case .concurrentWrites(let kept, let dropped):
-      LogLine(
-        .notice,
-        "Concurrent writes in generation \(kept.generation): \(kept.value) stays, \(dropped.value) is dropped")
     case .writeOverwritten(let write, let winner): LogText.overwrittenLine(write, winner)
     case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):

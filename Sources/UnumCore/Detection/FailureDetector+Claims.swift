@@ -103,6 +103,7 @@ extension FailureDetector {
       if !isOwnWord, generator.chance(16 / Double(context.members.activeCount)) {
         outbox.tell(.doubt(record.address, by: nil))
       }
+    // It was dead or had left already, and died in a later incarnation.
     default: change(to: record, because: .told(by: sender), &context, using: &generator, into: &outbox)
     }
   }
@@ -151,7 +152,6 @@ extension FailureDetector {
     record.state = .alive
     _ = context.members.insert(MemberEntry(record: record, since: context.time))
     becameActive(record.address, context, using: &generator, into: &outbox)
-    outbox.tell(.member(record.address, from: nil, to: .alive))
     outbox.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason))
     outbox.tell(.rumour(Rumour(record, accuser: nil), .newcomer))
   }
@@ -169,11 +169,12 @@ extension FailureDetector {
     if record.state == .alive { probe.cancel(record.address) }
     if record.state >= .dead {
       sentinels.listChanged(context)
+      outbox.tell(.gone(record.address, isDead: record.state == .dead))
     } else if held.state >= .dead {
       becameActive(record.address, context, using: &generator, into: &outbox)
+    } else if held.state != record.state || held.incarnation != record.incarnation {
+      outbox.tell(.changed(record.address))
     }
-    guard held.state != record.state || held.incarnation != record.incarnation else { return }
-    outbox.tell(.member(record.address, from: held.state, to: record.state))
     guard held.state != record.state else { return }
     outbox.report(
       .memberChanged(
@@ -183,6 +184,7 @@ extension FailureDetector {
   private mutating func becameActive(
     _ address: Address, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
+    outbox.tell(.arrived(address))
     probe.added(address, using: &generator)
     sentinels.listChanged(context)
     if let size = context.settings.size, context.members.activeCount == size + 1 {
@@ -198,7 +200,7 @@ extension FailureDetector {
     // After a move, our address may be that of a member which a probe or a sentinel still has in mind.
     guard claim.address != context.ourselves, let index = context.members.index(of: claim.address) else { return }
     suspicions.begin(of: context.members[index], incarnation: claim.incarnation, accusation, context, using: &generator)
-    outbox.counters.count(.suspicion)
+    outbox.counters.suspicions += 1
     var record = claim
     record.state = .suspect
     change(to: record, because: reason, &context, using: &generator, into: &outbox)
@@ -237,7 +239,7 @@ extension FailureDetector {
     guard let record = refutation.take(own: own, at: context.time, context.settings) else { return false }
     own.incarnation = record.incarnation + 1
     context.members.update(at: context.ownIndex, to: own, since: context.time)
-    outbox.counters.count(.refutation)
+    outbox.counters.refutations += 1
     if record.state == .suspect || record.state == .dead { probe.worsenHealth(by: 1, context.settings) }
     outbox.report(.refuted(record.state.status, incarnation: own.incarnation))
     spread(Rumour(own, accuser: nil), context, into: &outbox)

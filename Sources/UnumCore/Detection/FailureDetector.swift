@@ -74,7 +74,7 @@ struct FailureDetector: Equatable, Sendable {
       guard var record = context.record(of: address), let suspicion = suspicions[address] else { continue }
       assert(record.state == .suspect, "a suspicion ends when its member's state changes")
       record.state = .dead
-      outbox.counters.count(.death)
+      outbox.counters.deaths += 1
       change(to: record, because: suspicion.reasonForDeath, &context, using: &generator, into: &outbox)
       spread(
         Rumour(record, accuser: context.ourselves, hasEvidence: suspicion.evidence == .seen), context, into: &outbox)
@@ -86,7 +86,7 @@ struct FailureDetector: Equatable, Sendable {
     after failure: Probe.Failure, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard let record = context.record(of: failure.target) else { return }
-    outbox.counters.count(.failedProbe)
+    outbox.counters.failedProbes += 1
     guard record.state == .alive else { return confirm(record.address, by: context.ourselves, context, into: &outbox) }
     let accusation = Suspicions.Accusation(accuser: context.ourselves, unanswered: failure.pings, isOurs: true)
     suspect(record, accusation, because: .probeFailed, &context, using: &generator, into: &outbox)

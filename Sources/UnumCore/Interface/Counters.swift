@@ -8,23 +8,20 @@ package enum Direction: String, CaseIterable, Sendable {
 
 /// All counters of one node. They only grow.
 package struct Counters: Equatable, Sendable {
-  /// What is counted besides datagrams.
-  enum Moment { case failedProbe, refutation, suspicion, death, stall, addressNotice }
-
   private var datagrams = [UInt64](repeating: 0, count: Message.Kind.allCases.count * Direction.allCases.count)
   private var drops = [UInt64](repeating: 0, count: DropReason.allCases.count)
   /// Probes that ended without an answer, direct or indirect.
-  package private(set) var failedProbes: UInt64 = 0
+  package internal(set) var failedProbes: UInt64 = 0
   /// Accusations of ourselves that we outbid.
-  package private(set) var refutations: UInt64 = 0
+  package internal(set) var refutations: UInt64 = 0
   /// Suspicions that we raised or passed on.
-  package private(set) var suspicions: UInt64 = 0
+  package internal(set) var suspicions: UInt64 = 0
   /// Deaths that we declared.
-  package private(set) var deaths: UInt64 = 0
+  package internal(set) var deaths: UInt64 = 0
   /// Stalls of this process that we noticed.
-  package private(set) var stalls: UInt64 = 0
+  package internal(set) var stalls: UInt64 = 0
   /// How often another process said that our advertised address does not lead to us.
-  package private(set) var addressNotices: UInt64 = 0
+  package internal(set) var addressNotices: UInt64 = 0
   /// Pulls that we sent.
   package var pulls: UInt64 { datagrams(.pull, .sent) }
   /// Bytes of datagrams, without UDP and IP headers.
@@ -49,17 +46,6 @@ package struct Counters: Equatable, Sendable {
     switch direction {
     case .sent: bytesSent += UInt64(bytes)
     case .received: bytesReceived += UInt64(bytes)
-    }
-  }
-
-  mutating func count(_ moment: Moment) {
-    switch moment {
-    case .failedProbe: failedProbes += 1
-    case .refutation: refutations += 1
-    case .suspicion: suspicions += 1
-    case .death: deaths += 1
-    case .stall: stalls += 1
-    case .addressNotice: addressNotices += 1
     }
   }
 

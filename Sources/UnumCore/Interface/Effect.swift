@@ -64,8 +64,6 @@ package enum Effect: Equatable, Sendable {
 package enum Report: Equatable, Sendable {
   /// We adopted a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
   case valueChanged(from: Stamp, to: Stamp, notifier: String)
-  /// Two values were written in one generation and the greater one stayed.
-  case concurrentWrites(kept: Stamp, dropped: Stamp)
   /// We replaced a stamp that no clock allows with another one: our clock was wrong by years and has been set right.
   case stampGivenUp(Stamp, for: Stamp)
   /// This member's claim is so far above our clock that one of the two clocks is wrong by more than we tolerate.

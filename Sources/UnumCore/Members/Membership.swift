@@ -178,12 +178,6 @@ extension Membership {
     return everyone
   }
 
-  /// Whether all others hold exactly this stamp, as far as we know; false if there are none. A member that left holds
-  /// nothing.
-  func allHold(_ stamp: Stamp, except ourselves: Int) -> Bool {
-    list.count > 1 && list.indices.allSatisfy { $0 == ourselves || list[$0].state == .left || list[$0].stamp == stamp }
-  }
-
   /// Whether we may list one more member on the word of others alone: at most a quarter of the others, or a single one
   /// in a small cluster. So a liar cannot fill the list with ghosts.
   var mayListUnreached: Bool {

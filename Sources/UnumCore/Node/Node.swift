@@ -82,7 +82,7 @@ package struct Node: Equatable, Sendable {
     let stall = real.monotonic - max(nextDeadline, context.time + stalled)
     if stall > context.settings.stallThreshold {
       stalled += stall
-      outbox.counters.count(.stall)
+      outbox.counters.stalls += 1
       outbox.report(.stalled(stall))
       detector.stalled(for: stall, context.settings)
       // By now the others have forgotten us.
@@ -201,13 +201,16 @@ package struct Node: Equatable, Sendable {
   /// Who hears what.
   private mutating func passOn(_ news: News) {
     switch news {
-    case .member(let address, let old, let new):
-      let isArrival = new < .dead && old.map { $0 >= .dead } ?? true
-      summaries.changed(address)
-      guard isArrival || new >= .dead else { return }
-      presence.memberChanged(address, to: new, context, using: &generator)
-      gossip.membersChanged(byArrival: isArrival, context)
-      if isArrival { replica.copies.memberJoined(at: context.time) }
+    case .arrived(let member):
+      presence.memberArrived()
+      gossip.membersChanged(byArrival: true, context)
+      replica.copies.memberJoined(at: context.time)
+      summaries.changed(member)
+    case .gone(let member, let isDead):
+      presence.memberGone(member, isDead: isDead, context, using: &generator)
+      gossip.membersChanged(byArrival: false, context)
+      summaries.changed(member)
+    case .changed(let member): summaries.changed(member)
     case .rumour(let rumour, let cause): gossip.spread(rumour, because: cause, context)
     case .hint(let record, let teller): admission.verify(record, toldBy: teller, context, into: &outbox)
     case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context)

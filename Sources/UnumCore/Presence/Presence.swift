@@ -1,4 +1,6 @@
 // This node's own place in the cluster: it finds the others, becomes ready, checks that they can reach it, and leaves.
+//
+// These belong together because each of them can take readiness away, and `state` is the one place that ranks them.
 
 /// Joining, readiness and leaving.
 struct Presence: Equatable, Sendable {
@@ -107,21 +109,17 @@ struct Presence: Equatable, Sendable {
   /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
   /// because acks go to the source of our `join`.
   mutating func noticed(_ refused: RefusedAddress, by sender: Address, _ context: Context, into outbox: inout Outbox) {
-    outbox.counters.count(.addressNotice)
+    outbox.counters.addressNotices += 1
     if reachability.noticed(refused, by: sender, among: context.others, at: context.time) {
       outbox.report(.advertisedAddressRefused(by: sender, refused))
     }
   }
 
+  mutating func memberArrived() { book.stopJoining() }
+
   /// We keep contacting a dead member, but not one that said goodbye.
-  mutating func memberChanged(
-    _ address: Address, to state: Record.State, _ context: Context, using generator: inout Generator
-  ) {
-    switch state {
-    case .alive, .suspect: book.stopJoining()
-    case .dead: book.add(address, at: context.time, context.settings, using: &generator)
-    case .left: book.remove(address)
-    }
+  mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context, using generator: inout Generator) {
+    if isDead { book.add(address, at: context.time, context.settings, using: &generator) } else { book.remove(address) }
   }
 
   // MARK: Seeds

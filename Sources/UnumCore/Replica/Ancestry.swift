@@ -10,6 +10,8 @@ struct Ancestry: Equatable, Sendable {
   /// The generation of the first hash.
   private var first: UInt64 = 0
   private var hashes: [UInt16] = []
+  /// The generation since which there has been no gap. Hashes between it and `first` were dropped for their age.
+  private var origin: UInt64 = 0
 
   init(of write: Write) { follow(write) }
 
@@ -19,6 +21,9 @@ struct Ancestry: Equatable, Sendable {
 
   /// The same for a stamp of which we know only the hash.
   func contains(_ other: UInt16, in generation: UInt64) -> Bool? { hash(of: generation).map { $0 == other } }
+
+  /// The same for a stamp that was among the ancestors before the last change. Age alone does not change that.
+  func stillContains(_ stamp: Stamp) -> Bool? { (origin..<first).contains(stamp.generation) ? true : contains(stamp) }
 
   /// This write is the latest now. We keep what we knew up to the last ancestor that its lineage shares with us.
   mutating func follow(_ write: Write) {
@@ -31,6 +36,7 @@ struct Ancestry: Equatable, Sendable {
       let ancestor = distance <= write.generation ? write.lineage.entry(distance) : 0
       guard ancestor != 0 else {
         first = write.generation + 1 - distance
+        origin = first
         hashes.removeAll()
         break
       }

@@ -2,13 +2,13 @@
 //
 // A write that loses to a concurrent one vanishes without a trace from the value itself. That cannot be helped where the
 // greatest stamp wins, but it can be told: the write is no longer among the ancestors of our stamp (`Ancestry`). If the
-// new stamp's lineage does not reach back to the write, we cannot tell. That is worth saying only if some member was
-// not known to hold the write.
+// new stamp's lineage does not reach back to the write, we cannot tell.
 //
 // We say so at once, and never take it back, although somebody may have written on top of an overwritten write, and
 // that branch may win in the end. The exact number of lost writes is all accepted writes minus the rise of the
-// generation. Rejected: asking all members before calling a write lost. That took up to a minute, and needed six words
-// for a write's fate, on none of which anybody could act.
+// generation. Rejected: asking all members before calling a write lost, which took up to a minute, and no longer
+// following a write once all members hold it. A node that started within a partition does not know all members, and
+// would lose its writes in silence.
 
 /// The account of a node's own writes. Its counts only grow, and no write is in both.
 package struct OwnWrites: Equatable, Sendable {
@@ -21,39 +21,34 @@ package struct OwnWrites: Equatable, Sendable {
   package private(set) var accepted: UInt64 = 0
   package private(set) var overwritten: UInt64 = 0
   package private(set) var unknown: UInt64 = 0
-  /// The last stamp that all members were known to hold.
-  package private(set) var settled = Stamp.initial
 
   /// Our latest writes that led to the present stamp, oldest first.
   private var recent: [Stamp] = []
-  /// How many unsettled writes led to the oldest of those. No lineage names them, so they share one fate.
+  /// How many writes led to the oldest of those. No lineage names them, so they share one fate.
   private var older: UInt64 = 0
-
-  /// Whether some member is not known to hold our last write.
-  var isUnsettled: Bool { recent.last.map { $0 > settled } ?? false }
 
   /// A client's write is accepted.
   mutating func accept(_ write: Stamp) {
     assert(recent.last.map { $0 < write } ?? true, "writes are accepted in the order of their stamps")
     accepted += 1
     // A stamp can name a write of its own generation, and those of its lineage.
-    if recent.count > Lineage.reach, recent.removeFirst() > settled { older += 1 }
+    if recent.count > Lineage.reach {
+      recent.removeFirst()
+      older += 1
+    }
     recent.append(write)
   }
-
-  /// All members hold this stamp, which our writes led to.
-  mutating func settle(_ stamp: Stamp) { (settled, older) = (stamp, 0) }
 
   /// Gives a verdict on the writes that are no longer known to lead to the present stamp, and forgets them.
   /// - Parameter isAncestor: whether a write led to it; nil if we cannot tell.
   mutating func judge(_ isAncestor: (Stamp) -> Bool?) -> Verdict {
     var verdict = Verdict()
     if let oldest = recent.first, isAncestor(oldest) != true { (verdict.unknown, older) = (older, 0) }
-    recent.removeAll { [settled] write in
+    recent.removeAll { write in
       switch isAncestor(write) {
       case true?: return false
       case false?: verdict.overwritten.append(write)
-      case nil: if write > settled { verdict.unknown += 1 }
+      case nil: verdict.unknown += 1
       }
       return true
     }

@@ -14,8 +14,6 @@ package struct Register: Equatable, Sendable {
   private(set) var ancestry: Ancestry
   /// How often this node gave up a stamp that no clock allows.
   package private(set) var retractions: UInt64 = 0
-  /// The last generation for which two values were reported.
-  private var tiedGeneration: UInt64?
   /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
   private var hidden: Write?
 
@@ -74,30 +72,14 @@ package struct Register: Equatable, Sendable {
   }
 
   /// What the changes since the last verdict did to our own writes.
-  mutating func judge() -> OwnWrites.Verdict { ownWrites.judge { ancestry.contains($0) } }
-
-  /// All members hold our stamp.
-  mutating func settle() {
-    assert(hidden == nil, "a write that waits is not on top of what members hold")
-    ownWrites.settle(stamp)
-  }
+  mutating func judge() -> OwnWrites.Verdict { ownWrites.judge { ancestry.stillContains($0) } }
 
   /// Holds this stamp in place of a greater one. Nobody can say what led to either.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Verdict {
     hold(Write(other), at: now)
     (ancestry, hidden) = (Ancestry(of: held), nil)
     retractions += 1
-    defer { ownWrites.settle(.initial) }
     return ownWrites.judge { _ in nil }
-  }
-
-  /// Whether this stamp shows a second value in our generation that was not reported yet.
-  mutating func isNewTie(_ other: Stamp) -> Bool {
-    guard other.generation == stamp.generation, other.value != stamp.value, other.generation != 0,
-      tiedGeneration != other.generation
-    else { return false }
-    tiedGeneration = other.generation
-    return true
   }
 
   private mutating func hold(_ write: Write, at now: Instant) {

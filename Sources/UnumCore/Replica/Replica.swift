@@ -154,7 +154,6 @@ package struct Replica: Equatable, Sendable {
         Write(message.stamp, message.lineage),
         from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause, at: now,
         into: &outbox)
-      if message.stamp == register.stamp { settle(context) }
     } else {
       outbox.counters.drop(.stamp)
       if member != nil { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
@@ -186,7 +185,6 @@ package struct Replica: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     let (held, stamp) = (register.stamp, write.stamp)
-    if register.isNewTie(stamp) { outbox.report(.concurrentWrites(kept: max(stamp, held), dropped: min(stamp, held))) }
     guard register.merge(write, at: now) else { return }
     report(register.judge(), into: &outbox)
     outbox.emit(.publish(stamp))
@@ -198,14 +196,6 @@ package struct Replica: Equatable, Sendable {
   private func report(_ verdict: OwnWrites.Verdict, into outbox: inout Outbox) {
     for write in verdict.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
     if verdict.unknown > 0 { outbox.report(.writesUnknown(verdict.unknown, since: register.stamp)) }
-  }
-
-  /// Notes when all members hold our writes. One that waits for the disk is not among them yet.
-  private mutating func settle(_ context: Context) {
-    guard register.ownWrites.isUnsettled, writes.count == 0,
-      context.members.allHold(register.stamp, except: context.ownIndex)
-    else { return }
-    register.settle()
   }
 
   // MARK: Time

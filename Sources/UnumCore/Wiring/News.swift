@@ -5,8 +5,12 @@
 
 /// A finding of one part.
 enum News: Equatable, Sendable {
-  /// A member's record was added (`from` is nil) or replaced.
-  case member(Address, from: Record.State?, to: Record.State)
+  /// A member became active.
+  case arrived(Address)
+  /// A member is dead, or has left.
+  case gone(Address, isDead: Bool)
+  /// An active member has another state or incarnation.
+  case changed(Address)
   /// The other members should hear this claim.
   case rumour(Rumour, PushCause)
   /// A member says that a node runs at an address that we do not list as active.

@@ -136,8 +136,7 @@ package struct Cluster {
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
       host: host, event: event, effects: effects, stamp: nodes[host].replica.register.stamp,
-      latest: nodes[host].replica.register.latest.stamp, settled: nodes[host].replica.register.ownWrites.settled,
-      isOverdue: isOverdue,
+      latest: nodes[host].replica.register.latest.stamp, isOverdue: isOverdue,
       time: time, wall: now.wall,
       heldBefore: heldBefore)
     violation = nodes.read(host) { [surroundings] in invariants.check(step, $0, slots: owners.count, surroundings) }
@@ -273,9 +272,9 @@ package struct Cluster {
 
   // MARK: What is kept
 
-  /// How many writes a host's process lost, if all nodes hold its stamp, and how many of those it must have counted. Nil
-  /// if two stamps share a hash, as one pair in 65,535 does: then the process may be wrong.
-  package func losses(of host: Int) -> (all: Int, toCount: Int)? { invariants.losses(of: host) }
+  /// How many writes a host's process lost, if all nodes hold its stamp. Nil if two stamps share a hash, as one pair in
+  /// 65,535 does: then the process may be wrong.
+  package func losses(of host: Int) -> Int? { invariants.losses(of: host) }
 
   /// What running nodes say about their writes: how many were overwritten, and of how many they cannot tell.
   package var reportedLosses: (overwritten: Int, unknown: Int) {

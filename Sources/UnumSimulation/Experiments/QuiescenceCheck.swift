@@ -20,8 +20,7 @@ package enum QuiescenceCheck {
     if cluster.violation == nil { checkGoodbye(&cluster) }
   }
 
-  /// All agree on one stamp, so every write that did not lead to it was lost. Each process has counted those of its own,
-  /// unless it knew all of its members to hold them.
+  /// All agree on one stamp, so every write that did not lead to it was lost. Each process has counted those of its own.
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
@@ -31,9 +30,9 @@ package enum QuiescenceCheck {
       if counted > reported {
         cluster.breaks(.lossesAreReal, host, "counts \(counted) overwritten writes, and reported \(reported)")
       }
-      if counted < reported || counted + Int(status.unknownWrites) < real.toCount {
+      if counted < reported || counted + Int(status.unknownWrites) < real {
         let known = "\(counted) overwritten writes and \(status.unknownWrites) unknown ones"
-        cluster.breaks(.lossesAreCounted, host, "counts \(known), reported \(reported), and lost \(real.toCount)")
+        cluster.breaks(.lossesAreCounted, host, "counts \(known), reported \(reported), and lost \(real)")
       }
     }
   }

@@ -104,7 +104,7 @@ struct Invariants {
   func published(_ host: Int) -> Stamp { processes[host].stamps.published }
 
   /// How many writes of the host's process were lost if it holds the last stamp (see `Cluster.losses`).
-  func losses(of host: Int) -> (all: Int, toCount: Int)? {
+  func losses(of host: Int) -> Int? {
     history.hasCollision ? nil : processes[host].stamps.losses(history)
   }
 

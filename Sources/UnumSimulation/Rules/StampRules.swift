@@ -9,8 +9,6 @@ struct StampRules {
   /// The accepted writes, and which of them were reported as overwritten.
   private var accepted: Set<Stamp> = []
   private(set) var overwritten: Set<Stamp> = []
-  /// The stamps that the node knew all of its members to hold, in order.
-  private var settled: [Stamp] = [.initial]
   /// What the writes that wait for the disk were made on top of, by generation.
   private var grounds: [UInt64: Stamp] = [:]
   /// Generations whose write was made in one step with the one before, and on top of it.
@@ -26,7 +24,6 @@ struct StampRules {
   /// - Parameter released: the setting from which the node derives its ceiling.
   mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
     noteGround(step)
-    if step.settled != settled.last { settled.append(step.settled) }
     var before = published
     for effect in step.effects {
       switch effect {
@@ -95,16 +92,10 @@ struct StampRules {
     if !history.wasWritten(stamp) { findings.broken(.stampsAreWritten, "nobody wrote \(stamp)") }
   }
 
-  /// The accepted writes that did not lead to the published stamp, and how many of those the node must have counted: all
-  /// but those that it knew all of its members to hold.
-  func losses(_ history: WriteHistory) -> (all: Int, toCount: Int) {
+  /// How many accepted writes certainly did not lead to the published stamp.
+  func losses(_ history: WriteHistory) -> Int {
     let way = history.way(to: published)
-    let lost = accepted.filter { way.passes($0) == false }
-    let toCount = lost.count { write in
-      guard !overwritten.contains(write), let stamp = settled.first(where: { $0 >= write }) else { return true }
-      return history.way(to: stamp, from: write.generation).passes(write) == false
-    }
-    return (lost.count, toCount)
+    return accepted.count { way.passes($0) == false }
   }
 }
 

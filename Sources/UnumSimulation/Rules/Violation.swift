@@ -87,8 +87,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case oneValue
     /// No process counts more of its writes as overwritten than it reported.
     case lossesAreReal
-    /// Each write that was lost is counted by the process that accepted it, as overwritten or unknown, unless the process
-    /// knew all of its members to hold it.
+    /// Each write that was lost is counted by the process that accepted it, as overwritten or unknown.
     case lossesAreCounted
     /// No node lists a running member as suspect, dead or left.
     case aliveIsAlive

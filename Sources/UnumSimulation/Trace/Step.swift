@@ -11,8 +11,6 @@ struct Step {
   var stamp: Stamp
   /// What the next write will be made on top of: the node's last write, if its disk does not have it yet.
   var latest: Stamp
-  /// The last stamp that the node knew all members to hold.
-  var settled: Stamp
   /// The node is still due after the event.
   var isOverdue: Bool
   var time: Instant

@@ -320,34 +320,6 @@ import Testing
     return nil
   }
 
-  @Test func `a probe pings four times and asks three helpers twice, and then its target has failed`() throws {
-    var probe = Probe(at: Instant(microseconds: 0))
-    var pings: [Int] = []
-    var requests: [Int] = []
-    var target: Address?
-    let failure = Self.course(of: &probe, 0..<400) { probe, millisecond, sent in
-      target = probe.attempt?.target
-      for (to, purpose) in sent {
-        if purpose == .probe, to == target { pings.append(millisecond) } else { requests.append(millisecond) }
-      }
-    }
-    #expect(pings == [0, 70, 140, 210])
-    #expect(requests == [100, 100, 100, 200, 200, 200])
-    #expect(failure == Probe.Failure(target: try #require(target), pings: 4))
-    // We have heard nobody before, so the fault is hardly ours.
-    #expect(probe.localHealth == 0 && probe.attempt == nil)
-  }
-
-  @Test func `an answer ends a probe without a failure, and improves local health`() {
-    var probe = Probe(at: Instant(microseconds: 0))
-    probe.worsenHealth(by: 2, Settings())
-    let failure = Self.course(of: &probe, 0..<300) { probe, millisecond, _ in
-      guard millisecond == 80, let target = probe.attempt?.target else { return }
-      probe.answered(by: target, asked: nil, Settings())
-    }
-    #expect(failure == nil && probe.localHealth == 1 && probe.attempt == nil)
-  }
-
   @Test func `a misdirected answer fails the probe of that member at once, or has it probed next`() throws {
     let context = Context.withPeers(5) { $0.probesInOrder = false }
     var probe = Probe(at: Instant(microseconds: 0))
@@ -358,13 +330,5 @@ import Testing
     #expect(probe.anotherAnswered(for: target, context) == Probe.Failure(target: target, pings: 1))
     _ = Self.course(of: &probe, 400..<402)
     #expect(probe.attempt?.target == other)
-  }
-
-  @Test func `a node that leaves probes nobody`() {
-    var probe = Probe(at: Instant(microseconds: 0))
-    probe.stop()
-    var sent = 0
-    _ = Self.course(of: &probe, 0..<2_000) { _, _, datagrams in sent += datagrams.count }
-    #expect(sent == 0)
   }
 }

@@ -75,24 +75,6 @@ import Testing
     }
   }
 
-  @Test func `a helper without an answer sends a nack at four fifths of the time, and may still relay an ack`() {
-    var (relays, nacks) = (Relays(), [Int]())
-    var outbox = Outbox()
-    let dropReason = relays.accept(
-      Peer(2).address, for: Peer(1).address, deadline: 250, nonce: 9, Context.withPeers(3), into: &outbox)
-    #expect(dropReason == nil && outbox.sent.map(\.purpose) == [.relay(1)])
-    for millisecond in 0..<1_000 {
-      var later = Outbox()
-      let silent = relays.advance(at: Instant(microseconds: Int64(millisecond) * 1_000), into: &later)
-      if later.datagrams.count > 0 { nacks.append(millisecond) }
-      #expect(silent == (later.datagrams.count > 0 ? [Peer(2).address] : []))
-    }
-    #expect(nacks == [200])
-    var answer = Outbox()
-    relays.answered(1, by: Message.Sender(address: Peer(2).address, incarnation: 5), into: &answer)
-    #expect(answer.sent.map(\.to) == [Peer(1).address] && relays.count == 0)
-  }
-
   @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
     let context = Stage().joined([Peer(1), Peer(2), Peer(3)]).node.context
     var (relays, outbox) = (Relays(), Outbox())

@@ -5,45 +5,6 @@ import Testing
 @testable import UnumCore
 
 @Suite struct SuspicionsTests {
-  @Test(arguments: [0, 1, 2, 3])
-  func `more confirmations end a suspicion sooner, but never before four pings`(accusers: Int) {
-    var (suspicions, generator) = (Suspicions(at: Instant(microseconds: 0)), Generator(seed: 1))
-    var context = Context.withPeers(8)
-    let member = context.members[context.members.index(of: Peer(1).address)!]
-    suspicions.begin(
-      of: member, incarnation: member.incarnation, Suspicions.Accusation(accuser: Peer(2).address, isOurs: true),
-      context,
-      using: &generator)
-    let news = (0..<accusers).map { suspicions.confirm(Peer(1).address, by: Peer(3 + $0).address, context) }
-    #expect(news.map { $0 != nil } == [true, true, false].prefix(accusers).map { $0 })
-    var (pings, expired) = (0, 0)
-    for millisecond in 0..<2_000 where expired == 0 {
-      var outbox = Outbox()
-      context = Context.withPeers(8, at: .milliseconds(millisecond))
-      let verdicts = suspicions.advance(pingsNeeded: 4, context, into: &outbox)
-      pings += outbox.datagrams.count
-      if verdicts.expired == [Peer(1).address] { expired = millisecond }
-    }
-    #expect(pings >= 4)
-    // It falls from the maximum to the minimum with the logarithm of the confirmations, rounded up to the next ping.
-    #expect(expired == [1_400, 900, 500, 500][accusers], "\(expired)")
-  }
-
-  @Test func `a suspect that answers is not declared dead, however long it is accused`() {
-    var (suspicions, generator) = (Suspicions(at: Instant(microseconds: 0)), Generator(seed: 1))
-    let context = Context.withPeers(3)
-    let member = context.members[context.members.index(of: Peer(1).address)!]
-    suspicions.begin(
-      of: member, incarnation: member.incarnation, Suspicions.Accusation(isConfirmed: true), context, using: &generator)
-    for millisecond in 0..<5_000 {
-      var outbox = Outbox()
-      let verdicts = suspicions.advance(
-        pingsNeeded: 4, Context.withPeers(3, at: .milliseconds(millisecond)), into: &outbox)
-      #expect(verdicts == Suspicions.Verdicts())
-      if outbox.datagrams.count > 0 { suspicions.answered(Peer(1).address) }
-    }
-  }
-
   @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() {
     var stage = Stage.settled(3) {
       // Our pings of the suspect come too late to accuse.

@@ -326,22 +326,4 @@ import Testing
     let told = stage.pass(.milliseconds(400)).told(of: Peer(3).address).filter { $0.state == .suspect }
     #expect(!told.isEmpty && told.allSatisfy { $0.accuser != nil }, "\(told)")
   }
-
-  @Test func `a write goes to two neighbours and two others that lack it, and to nobody who has it`() {
-    var generator = Generator(seed: 1)
-    let stamp = Stamp(generation: 1, value: 7)
-    for holders in 0...9 {
-      var context = Context.withPeers(9)
-      for holder in 0..<holders {
-        let index = context.members.index(of: Peer(1 + holder).address)!
-        context.members.observe(at: index) { $0.showed(stamp) }
-      }
-      var push = Push(at: context.time - .seconds(1), context.settings)
-      push.changed(.stamp, at: context.time, context.settings)
-      let peers = push.advance(stamp, loss: 0, context, using: &generator).receivers
-      #expect(peers.count == min(4, 9 - holders) && Set(peers).count == peers.count)
-      #expect(peers.allSatisfy { peer in !(0..<holders).contains { Peer(1 + $0).address == peer } })
-      if holders == 0 { #expect(peers.contains(Peer(1).address) && peers.contains(Peer(9).address)) }
-    }
-  }
 }

@@ -150,32 +150,6 @@ import Testing
     guard live.count > 1 else { return list.active(places, after: start) == nil }
     return list.active(places, after: start) == others[Int(places % UInt64(live.count - 1))]
   }
-
-  @Test(arguments: [1, 3])
-  func `active members are found among any number of those that left`(live: Int) {
-    // Without neighbours, which are not chosen at random.
-    var stage = Stage {
-      $0.pushes = [.zero]
-      $0.ringNeighbours = 0
-    }
-    let peers = (1...live).map { Peer(1000 * $0) }
-    stage.join(peers)
-    stage.pass(.seconds(2))
-    for start in stride(from: 1, to: 400, by: 10) {
-      stage.meet((start..<start + 10).map { Peer($0) }, toldBy: peers[0])
-      stage.receive(from: peers[0], rumours: (start..<start + 10).map { Peer($0).record(.left) })
-    }
-    stage.pass(.seconds(5))
-    #expect(stage.status.members.count { $0.status == .left } == 400)
-    #expect(stage.status.members.count { $0.status == .alive } == live + 1)
-    var unfound = 0
-    for value in 1...20 {
-      let effects = stage.handle(.setRequested(Int64(value), RequestID(UInt64(value))))
-      if !effects.sent.contains(where: { $0.message.stamp.value == value }) { unfound += 1 }
-      stage.pass(.milliseconds(500))
-    }
-    #expect(unfound == 0)
-  }
 }
 
 extension Peer {

@@ -160,23 +160,6 @@ import Testing
     #expect(counts.allSatisfy { (1...25).contains($0) })
   }
 
-  @Test func `a stamp is held by all once every member that has not left showed it, but never on a lone node`() {
-    let stamp = Stamp(generation: 3, value: 1)
-    var list = Self.list((1...3).map { Peer($0).record() })
-    let ourselves = list.index(of: Peer(0).address)!
-    for number in 1...3 {
-      #expect(!list.allHold(stamp, except: ourselves))
-      list.observe(at: list.index(of: Peer(number).address)!) { $0.showed(stamp) }
-    }
-    #expect(list.allHold(stamp, except: ourselves))
-    let last = list.index(of: Peer(3).address)!
-    list.observe(at: last) { $0.showed(Stamp(generation: 4, value: 1)) }
-    #expect(!list.allHold(stamp, except: ourselves))
-    list.update(at: last, to: Peer(3).record(.left), since: Instant(microseconds: 1))
-    #expect(list.allHold(stamp, except: ourselves))
-    #expect(!Self.list([]).allHold(stamp, except: 0))
-  }
-
   @Test(arguments: [(1, 0, true), (4, 1, false), (7, 1, false), (8, 1, true), (8, 2, false), (12, 2, true)])
   func `a quarter of the others may be listed without having answered us, and one in a small cluster`(
     others: Int, unreached: Int, mayList: Bool

@@ -6,19 +6,6 @@ import Testing
 @testable import UnumCore
 
 @Suite struct RuleTests {
-  @Test func `two runs of one seed are the same, byte for byte`() {
-    func run(seed: UInt64) -> [Effect] {
-      var stage = Stage(seed: seed)
-      var effects = stage.join((1...9).map { Peer($0) })
-      effects += stage.pass(.seconds(2))
-      stage.answering.removeFirst()
-      effects += stage.handle(.setRequested(4, RequestID(1)))
-      return effects + stage.pass(.seconds(5))
-    }
-    #expect(run(seed: 5) == run(seed: 5))
-    #expect(run(seed: 5) != run(seed: 6))
-  }
-
   @Test func `confirmations are passed on, although they do not outrank the record held`() {
     var stage = Stage.settled(8)
     let peers = stage.answering

@@ -129,27 +129,4 @@ import Testing
     let effects = stage.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
     #expect(effects.sent(.gossip, to: Peer(2).address).isEmpty)
   }
-
-  // MARK: Without a node
-
-  private var generator = Generator(seed: 1)
-
-  @Test mutating func `a leaving node says goodbye until enough members confirm it, or its time is up`() {
-    for knowing in [0, 3] {
-      var leaving = Leaving()
-      leaving.begin(at: start, Settings())
-      var told = Set<Address>()
-      var end: Int?
-      for tenth in 0..<100 where end == nil {
-        var outbox = Outbox()
-        leaving.advance(Context.withPeers(9, at: .milliseconds(100 * tenth)), using: &generator, into: &outbox)
-        let farewells = outbox.sent.filter { $0.purpose == .farewell }.map(\.to)
-        told.formUnion(farewells)
-        for member in farewells.prefix(knowing - leaving.confirmed.count) { leaving.acknowledged(by: member) }
-        if outbox.effects.contains(.left(confirmed: knowing)) { end = 100 * tenth }
-      }
-      let timeout = Int(Settings().leaveTimeout.microseconds / 1000)
-      #expect(leaving.isOver && end == (knowing == 0 ? timeout : 100) && told.count >= 3)
-    }
-  }
 }

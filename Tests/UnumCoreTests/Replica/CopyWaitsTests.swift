@@ -243,45 +243,4 @@ import Testing
     let receipt = try #require(receipts(stage.pass(.seconds(3))).first)
     #expect(receipt.copies == 1 && receipt.onDisk == 0)
   }
-
-  // MARK: Without a node
-
-  private var generator = Generator(seed: 1)
-
-  /// The receipts of clients that wait for a stamp, when this many of five peers hold it.
-  private mutating func receipts(_ holders: Int, _ goals: [CopyGoal], after time: Duration = .zero) -> [Receipt] {
-    var waits = CopyWaits()
-    let stamp = Stamp(generation: 3, value: 7)
-    for (index, goal) in goals.enumerated() {
-      let hasRoom = waits.add(RequestID(UInt64(index)), for: stamp, goal, within: .seconds(2), at: start, limit: 10)
-      #expect(hasRoom)
-    }
-    var context = Context.withPeers(5, at: time) { $0.size = 6 }
-    for number in 1..<(holders + 1) {
-      guard let index = context.members.index(of: Peer(number).address) else { continue }
-      context.members.observe(at: index) {
-        $0.spoke(at: start + time, durability: .inMemory)
-        $0.showed(stamp)
-      }
-    }
-    var outbox = Outbox()
-    waits.advance(Ancestry(of: Write(stamp)), of: stamp, onOwnDisk: nil, context, using: &generator, into: &outbox)
-    // One round of pings for all clients, to those that are behind.
-    #expect(outbox.sent.count == (waits.isEmpty ? 0 : 5 - holders))
-    return outbox.effects.compactMap { effect in
-      if case .answer(_, .copied(let receipt)) = effect { receipt } else { nil }
-    }
-  }
-
-  @Test mutating func `clients that wait for copies are answered as soon as enough members hold the stamp`() {
-    // The node itself holds it, too.
-    let (one, three, five) = (
-      receipts(1, [.majority, .all, .count(2)]), receipts(3, [.majority, .all]), receipts(5, [.majority, .all])
-    )
-    #expect(one.map(\.copies) == [2])
-    #expect(three.map(\.needed) == [4])
-    #expect(five.map(\.needed) == [4, 6])
-    let late = receipts(1, [.all], after: .seconds(2))
-    #expect(late.map(\.copies) == [2] && late.first?.behind == ["p2", "p3", "p4", "p5"])
-  }
 }

@@ -91,18 +91,6 @@ import Testing
     #expect((stage.status.overwrittenWrites, stage.node.stamp.value) == (end == .stored ? (0, 2) : (1, 9)))
   }
 
-  @Test func `nothing is settled while a write waits for the disk`() {
-    var stage = Stage.settled(1) { $0.hasDisk = true }
-    for event in [.setRequested(1, RequestID(1)), .stored, .setRequested(2, RequestID(2))] as [Event] {
-      _ = stage.handle(event)
-    }
-    stage.answering[0].stamp = stamp(1, 9)
-    stage.receive(from: stage.answering[0])
-    _ = stage.handle(.stored)
-    _ = stage.handle(.notified(stamp(50, 9), by: "it", RequestID(3)))
-    #expect(stage.status.unknownWrites == 2)
-  }
-
   /// Prometheus reads a counter that falls as one that was reset.
   @Test func `a write is counted once the disk has it`() {
     var stage = stage()

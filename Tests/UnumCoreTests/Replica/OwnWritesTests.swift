@@ -32,26 +32,24 @@ import Testing
     for _ in 0..<5 { #expect(own.hear(register(8, of: 9, onTopOf: own)) == Verdict()) }
   }
 
-  @Test func `nine generations later we cannot tell, which we say unless all members held the write`() {
+  @Test func `nine generations later we cannot tell`() {
     var own = register(30, of: 1)
-    var settled = own
-    settled.settle()
-    settled.set(1)
-    let later = register(10, of: 9, onTopOf: own)
-    #expect(own.hear(later) == Verdict(unknown: 30))
-    for _ in 0..<9 { settled.set(1) }
-    #expect(settled.hear(register(20, of: 9, onTopOf: later)) == Verdict(unknown: 10))
+    #expect(own.hear(register(9, of: 9, onTopOf: own)) == Verdict(unknown: 30))
+  }
+
+  @Test func `a write stays an ancestor however old it gets, until a stamp comes without its lineage`() {
+    var own = register(30, of: 1)
+    for _ in 0..<Ancestry.reach / 2 {
+      let later = (1...5).reduce(own.latest) { write, _ in write.next(9) }
+      own.hear(later.stamp, later.lineage)
+    }
+    #expect(own.ownWrites.unknown == 0 && own.ancestry.contains(Stamp(generation: 30, value: 1)) == nil)
+    #expect(own.hear(Stamp(generation: own.stamp.generation + 1, value: 9)) == Verdict(unknown: 30))
   }
 
   @Test func `a lineage names nine of our writes at most, and those before them are unknown`() {
     var own = register(20, of: 1)
     #expect(own.hear(register(20, of: 2)) == Verdict(overwritten: stamps(12...20, 1), unknown: 11))
-  }
-
-  @Test func `a write that all members held is overwritten all the same if we see that`() {
-    var own = register(20, of: 1)
-    own.settle()
-    #expect(own.hear(Stamp(generation: 20, value: 2)) == Verdict(overwritten: stamps(20...20, 1)))
   }
 
   @Test func `a verdict is given once, and stays when the overwritten write comes back`() {
@@ -76,8 +74,7 @@ import Testing
       for _ in 0..<12 {
         let value = Int64(generator.below(9))
         switch generator.below(5) {
-        case 0: own.settle()
-        case 1, 2: own.set(value)
+        case 0, 1: own.set(value)
         default:
           var lineage = generator.chance(0.1) ? Lineage(recent: .max, older: .max) : .unknown
           for _ in 0..<generator.below(9) { lineage = lineage.child(of: seen[generator.below(seen.count)]) }
@@ -87,23 +84,6 @@ import Testing
       }
       #expect(own.ownWrites.overwritten + own.ownWrites.unknown <= own.ownWrites.accepted)
     }
-  }
-
-  @Test(arguments: [(0, 0, 1), (2, 1, 1), (2, 2, 0)] as [(Int, Int, UInt64)])
-  func `a burst on another node makes a write unknown, unless every member has shown it`(
-    members: Int, showing: Int, unknown: UInt64
-  ) {
-    var stage = Stage()
-    stage.pass(.seconds(2))
-    var peers = (0..<members).map { Peer($0 + 1) }
-    stage.join(peers, answering: false)
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    for index in 0..<showing {
-      peers[index].stamp = stage.node.stamp
-      stage.receive(from: peers[index])
-    }
-    _ = stage.handle(.notified(Stamp(generation: 50, value: 9), by: "it", RequestID(2)))
-    #expect(stage.status.unknownWrites == unknown)
   }
 
   // MARK: Families

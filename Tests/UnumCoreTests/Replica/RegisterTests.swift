@@ -50,16 +50,6 @@ extension Register {
     #expect(register.lineage == lineage && register.ancestry.contains(first) == true)
   }
 
-  @Test func `two values in one generation are reported once, and never for generation 0`() {
-    var register = Register(after: [7])
-    #expect(register.isNewTie(Stamp(generation: 1, value: 7)) == false)
-    #expect(register.isNewTie(Stamp(generation: 1, value: 3)) == true)
-    #expect(register.isNewTie(Stamp(generation: 1, value: 4)) == false)
-    #expect(register.isNewTie(Stamp(generation: 2, value: 4)) == false)
-    var fresh = Register(after: [])
-    #expect(fresh.isNewTie(Stamp(generation: 0, value: 41)) == false)
-  }
-
   @Test func `the time of the last change is set when a stamp is adopted, not when it arrives again`() {
     var register = Register(after: [])
     let write = Write(Stamp(generation: 3, value: 1))

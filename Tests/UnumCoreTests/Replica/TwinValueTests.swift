@@ -90,8 +90,7 @@ private struct Difference: Error {}
   private var stage: Stage {
     var stage = Stage()
     stage.pass(.seconds(2))
-    // The second one never shows a stamp, so no write is known to be on all members.
-    stage.join([Peer(1), Peer(2)], answering: false)
+    stage.join([Peer(1)], answering: false)
     return stage
   }
 

@@ -120,7 +120,6 @@ struct Transcript {
   private func text(_ report: Report) -> String {
     switch report {
     case .valueChanged(let from, let to, let notifier): "\(text(from)) becomes \(text(to)), says \(notifier)"
-    case .concurrentWrites(let kept, let dropped): "keeps \(text(kept)) and drops \(text(dropped))"
     case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
