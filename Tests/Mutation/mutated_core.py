@@ -14,7 +14,7 @@ from schemata import Copy
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / ".build-mutation"
 INVALID = BUILD / "invalid.txt"
-CORE = ROOT / "Sources" / "UnumCore"
+ORIGINAL = ROOT / "Sources" / "UnumCore"
 CORE = BUILD / "UnumCore"
 NUMBER = BUILD / "MutantNumber"
 
@@ -36,7 +36,7 @@ def write(path, text):
 
 
 def sources():
-    return {str(path.relative_to(CORE)): path.read_text() for path in sorted(CORE.rglob("*.swift"))}
+    return {str(path.relative_to(ORIGINAL)): path.read_text() for path in sorted(ORIGINAL.rglob("*.swift"))}
 
 
 def write_core(copy):

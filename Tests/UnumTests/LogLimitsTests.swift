@@ -43,6 +43,15 @@ import UnumCore
     return lines
   }
 
+  @Test func `a write of our own that waits is logged before a newer value, and after an older one`() {
+    var limits = LogLimits()
+    let own = LogLimits.Entry.written(Stamp(generation: 7, value: 5))
+    while limits.add(own, .valueWritten, at: Self.start) == .log {}
+    #expect(limits.releaseValue(before: Self.newValue(6), at: Self.start) == nil)
+    #expect(limits.releaseValue(before: Self.newValue(8), at: Self.start)?.last == own)
+    #expect(limits.release(.valueWritten, at: Self.start) == nil)
+  }
+
   @Test func `a value now and then is logged at once, for ever`() {
     let times = (0..<1000).map { Duration.seconds($0) }
     let lines = LogLimitsTests.play(times)

@@ -70,6 +70,9 @@ final class NodeLog: Sendable {
   }
 
   private func write(_ entry: LogLimits.Entry, others: UInt64) {
+    if let older = limits.withLockedValue({ $0.releaseValue(before: entry, at: Instant.sinceBoot) }) {
+      write(older.last, others: older.others)
+    }
     for line in text.lines(for: entry, others: others) { write(line) }
   }
 }

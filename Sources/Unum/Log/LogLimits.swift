@@ -72,6 +72,14 @@ package struct LogLimits: Sendable {
     return sum
   }
 
+  /// Removes the waiting values that are older than the one in this entry, to be logged first. Our own writes and those
+  /// of others have separate budgets, and the log must not look as if an old value came back.
+  package mutating func releaseValue(before entry: Entry, at now: Instant) -> Sum? {
+    guard let new = entry.newValue else { return nil }
+    let kind = [Kind.valueWritten, .valueChanged].first { budgets[$0.rawValue].waiting?.last.newValue ?? new < new }
+    return kind.flatMap { release($0, at: now) }
+  }
+
   private mutating func pay(_ kind: Kind, at now: Instant) {
     budgets[kind.rawValue].paid = max(budgets[kind.rawValue].paid, now) + LogLimits.interval
   }
