@@ -225,4 +225,11 @@ import Testing
     stage.receive(.ack, from: returned, nonce: nonce, rumours: [returned.record()])
     #expect(stage.member(Peer(1))?.status == .alive)
   }
+
+  @Test func `helpers get as long as a probe to reach an address that does not answer us`() {
+    var stage = Stage.settled(3)
+    stage.receive(from: Peer(1), rumours: [Peer(20).record()])
+    let asked = stage.pass(.seconds(1)).sent(.pingRequest).map(\.message.body)
+    #expect(asked.first == .pingRequest(target: Peer(20).address, deadline: 350))
+  }
 }

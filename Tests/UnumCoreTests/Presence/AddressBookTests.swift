@@ -243,4 +243,9 @@ import Testing
     #expect(stage.member(Peer(1)) == nil)
     #expect(!effects.sent(.join, to: Peer(1).address).isEmpty)
   }
+
+  @Test func `a seed that we cannot read is contacted once a second`() {
+    var book = AddressBook(seeds: 1, at: start)
+    #expect([0, 999, 1000].map { book.contactsUnreadable(at: start + .milliseconds($0)) } == [true, false, true])
+  }
 }

@@ -149,4 +149,10 @@ import Testing
     if durability == .storing { message.sender.storedGeneration = 7 }
     #expect(try Wire.decode(Wire.encode(message, cluster: 1), cluster: 1) == message)
   }
+
+  @Test func `the first failure of a disk is the one that people are told`() {
+    var stage = stage()
+    _ = stage.handle(.storeFailed("no room"))
+    #expect(stage.handle(.storeFailed("later")).reports.isEmpty && stage.node.readinessState == .notStoring("no room"))
+  }
 }
