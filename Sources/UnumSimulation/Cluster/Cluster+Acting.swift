@@ -97,6 +97,7 @@ extension Cluster {
     nameServer.end(id)
     floods.end(id)
     mappings.end(id)
+    endSharing(id)
   }
 
   /// Performs an action at this time.
@@ -132,6 +133,7 @@ extension Cluster {
     case .turnClock(let host, let duration): hosts[host].clock.turn(by: duration)
     case .drift(let host, let drift): hosts[host].clock.set(drift: drift)
     case .slow(let host, let duration): hosts[host].lateness = duration
+    case .share(let id, let processor, let sharers): share(id, processor, among: sharers)
     case .refuseHTTP(let host, let isRefusing): hosts[host].refusesHTTP = isRefusing
     case .breakDisk(let host): hosts[host].disk?.fail()
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull = isFull
@@ -174,7 +176,7 @@ extension Cluster {
     case .proxy(let host, let isThere): hosts[host].isBehindProxy != isThere
     case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
-      .setIdleTimeout, .slowNames:
+      .setIdleTimeout, .slowNames, .share:
       true
     }
   }
@@ -182,7 +184,7 @@ extension Cluster {
   private func changesPaths(_ action: Action) -> Bool {
     switch action {
     case .start, .crash, .vanish, .move, .pause, .resume, .leave, .slow, .map, .advertise, .impair, .worsen, .name,
-      .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect:
+      .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share:
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .refuseHTTP,
@@ -252,16 +254,9 @@ extension Cluster {
     wakeUps.set(host, to: .distantFuture)
   }
 
-  /// The process reads what waited in its socket before it looks at any timer.
   private mutating func resume(_ host: Int) {
     hosts[host].activity = .running
-    let waiting = hosts[host].socket
-    hosts[host].socket = []
-    for (number, (bytes, from)) in waiting.enumerated() where hosts[host].activity == .running {
-      take(bytes, from: from, on: host, moreFollow: number < waiting.count - 1)
-    }
-    hosts[host].deadline = .distantFuture
-    rearm(host)
+    catchUp(host)
   }
 
   private mutating func leave(_ host: Int) {

@@ -55,12 +55,13 @@ extension Cluster {
     queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
   }
 
-  /// The process reads the datagram; a paused one finds it in its socket when it resumes.
+  /// The process reads the datagram, or finds it in its socket when it runs again.
   mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
     switch hosts[host].activity {
-    case .running: take(bytes, from: from, on: host)
-    case .paused:
-      if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((bytes, from)) }
+    case .running where hosts[host].processor == nil: take(bytes, from: from, on: host)
+    case .running, .paused:
+      if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((bytes, from, time)) }
+      waitForCore(host)
     case .down: break
     }
   }

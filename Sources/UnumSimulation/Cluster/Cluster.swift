@@ -38,6 +38,7 @@ package struct Cluster {
   var floods = Floods()
   var queue = EventQueue()
   var wakeUps = WakeUps()
+  var runQueues: [FaultID: RunQueue] = [:]
   /// The host that has each address; nil when it moved away.
   var owners: [Int?] = []
   var arrivals: [Network.Arrival] = []
@@ -77,7 +78,7 @@ package struct Cluster {
         if let event = queue.take() { take(event) }
       } else if let wake {
         time = max(time, wakeTime)
-        handle(.timePassed, on: wake.host)
+        wakeUp(wake.host)
       }
     }
     time = max(time, end)
@@ -86,6 +87,13 @@ package struct Cluster {
 
   /// Runs for this long.
   package mutating func run(for duration: Duration) { run(until: time + duration) }
+
+  private mutating func wakeUp(_ host: Int) {
+    guard hosts[host].processor != nil else { return _ = handle(.timePassed, on: host) }
+    wakeUps.set(host, to: .distantFuture)
+    hosts[host].deadline = .distantFuture
+    waitForCore(host)
+  }
 
   private mutating func take(_ event: QueuedEvent) {
     switch event {
@@ -96,6 +104,7 @@ package struct Cluster {
     case .post(let stamp, let lineage, let notifier, let to): posted(stamp, lineage, by: notifier, to: to)
     case .event(let event, let host, let process): bring(event, to: host, process: process)
     case .synced(let stamp, let host, let process): synced(stamp, on: host, process: process)
+    case .coreIsFree(let id): useCore(of: id)
     case .action(let action): perform(action)
     case .flood(let id): continueFlood(id)
     }

@@ -13,6 +13,8 @@ enum QueuedEvent {
   case event(Event, host: Int, process: Int)
   /// A process's stamp has reached the disk.
   case synced(Stamp, host: Int, process: Int)
+  /// A core of this processor can take the next process.
+  case coreIsFree(FaultID)
   case action(Action)
   /// The next datagram of a flood.
   case flood(FaultID)

@@ -11,6 +11,7 @@ package enum QuiescenceCheck {
   package static func run(on cluster: inout Cluster) {
     guard cluster.violation == nil else { return }
     checkLosses(&cluster)
+    checkTraffic(&cluster)
     let accusations = cluster.membershipLog.falseAlarms.suspicions
     for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > accusations {
@@ -36,6 +37,24 @@ package enum QuiescenceCheck {
       }
     }
   }
+
+  /// Runs until a second passes in which nodes send little more than their probes.
+  package static func checkTraffic(_ cluster: inout Cluster) {
+    let end = cluster.time + calmingTime
+    let period = cluster.hosts.map(\.settings.period).min() ?? .seconds(1)
+    // A ping and an ack in each period, and a contact or two of lost members.
+    let idle = cluster.running.count * (Int(2 / period.inSeconds) + 2)
+    while cluster.violation == nil {
+      let before = cluster.sent.datagrams
+      cluster.run(for: .seconds(1))
+      let sent = cluster.sent.datagrams - before
+      guard sent > idle else { return }
+      if cluster.time >= end { cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idle) are idle") }
+    }
+  }
+
+  /// How long traffic may stay up after all nodes agree: until the last pulls have found nothing.
+  private static let calmingTime: Duration = .seconds(10)
 
   private static func checkWrite(on host: Int, _ cluster: inout Cluster) {
     let value = Int64(1_000_000 + host)

@@ -45,6 +45,8 @@ package enum Action: Equatable, Sendable {
   case drift(Int, Int64)
   /// The host is busy: everything on it happens late, by up to this much. Zero ends that.
   case slow(Int, Duration)
+  /// These hosts have to share one processor.
+  case share(FaultID, Processor, among: [Int])
   /// From now on the host's HTTP port refuses connections, as one that is bound to loopback does, or accepts them
   /// again. A process that starts accepts them.
   case refuseHTTP(Int, Bool)
@@ -74,7 +76,7 @@ package enum Action: Equatable, Sendable {
   case misname(FaultID, NameLie)
   /// The adversary floods a host.
   case flood(FaultID, Int, Flood)
-  /// Ends an impairment, conditions, a fault of the name server, a flood or a mapping.
+  /// Ends an impairment, conditions, a fault of the name server, a flood, a mapping or the sharing of a processor.
   case end(FaultID)
   /// The adversary sends the host bytes: random ones, or a well-formed lie.
   case noise(Int)

@@ -8,7 +8,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
   // Processes and machines.
   case crash, crashOfMany, vanish, restartOfAll, restartInThePast, move, renumbering, leave, duplicateAddress, upgrade
   case pause, longPause, busyHost, clockJump, clockDrift, refusedHTTP, resets, halfOpen, idleTimeout, proxy
-  case brokenDisk, fullDisk, rotation
+  case brokenDisk, fullDisk, rotation, overload
   // The world outside.
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.

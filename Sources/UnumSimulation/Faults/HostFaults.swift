@@ -35,6 +35,7 @@ enum HostFaults {
         episodes.add(.renumber(host), at: begin)
         episodes.add(.detect(host), at: end)
       }
+    case .overload: planOverload(&episodes)
     case .duplicateAddress: planDuplicates(&episodes)
     case .brokenDisk, .fullDisk: planDisks(kind, &episodes)
     case .rotation: planRotations(&episodes)
@@ -77,6 +78,17 @@ enum HostFaults {
         episodes.add(.pause(host), at: begin)
         episodes.add(.resume(host), at: end)
       }
+    }
+  }
+
+  /// Some hosts share one core, which handles from 50 to 2,000 datagrams a second.
+  private static func planOverload(_ episodes: inout Episodes) {
+    episodes.plan(every: 20, lasting: 5) { episodes, begin, end in
+      let (id, first) = (episodes.nextID(), episodes.generator.below(episodes.hosts))
+      let sharers = (0..<episodes.hosts).filter { $0 == first || episodes.generator.chance(0.3) }
+      let processor = Processor(cores: 1, perDatagram: .microseconds(500 + episodes.generator.below(19_500)))
+      episodes.add(.share(id, processor, among: sharers), at: begin)
+      episodes.add(.end(id), at: end)
     }
   }
 

@@ -51,7 +51,7 @@ package struct Schedule: Sendable {
       PathFaults.plan(kind, &episodes)
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .duplicateAddress, .upgrade,
       .pause, .longPause, .busyHost, .clockJump, .clockDrift, .refusedHTTP, .resets, .halfOpen, .idleTimeout, .proxy,
-      .brokenDisk, .fullDisk, .rotation, .renumbering:
+      .brokenDisk, .fullDisk, .rotation, .renumbering, .overload:
       HostFaults.plan(kind, &episodes)
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:

@@ -30,6 +30,9 @@ package struct Host: Sendable {
   package var settings: Settings
   /// Everything on it happens late, by up to this much.
   var lateness = Duration.zero
+  /// The processor that it has to wait for; nil if its work takes no time.
+  var processor: FaultID?
+  var isInRunQueue = false
   /// The disk where its processes store the value; nil if there is none.
   var disk: SimulatedDisk?
   /// The state of the file that its process writes there.
@@ -50,8 +53,8 @@ package struct Host: Sendable {
   package internal(set) var isLeaving = false
   /// The deadline that its wake-up was set for, so that its lateness is drawn once.
   var deadline = Instant.distantFuture
-  /// Datagrams in the socket of a paused process.
-  var socket: [(bytes: [UInt8], from: Address)] = []
+  /// Datagrams that its process has not read yet, oldest first.
+  var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
   /// When it adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)
   /// What its processes sent.
@@ -84,8 +87,8 @@ package struct Host: Sendable {
 
   package var address: Address { Host.address(inSlot: slot) }
 
-  /// The kernel's default buffer of 208 KiB, at 768 bytes for each small datagram.
-  static let socketCapacity = 277
+  /// What a real node asks the kernel for (see `Datagrams`).
+  static let socketCapacity = 2700
   private static let firstAddress: UInt32 = 0x0A00_0001
   private static let addresses = 1 << 20
 }

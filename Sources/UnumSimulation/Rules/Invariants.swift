@@ -38,6 +38,7 @@ struct Invariants {
   private var accusations = Accusations()
   private var lives = Lives()
   private var reach = ReachRule()
+  private var load = LoadRule()
   private var processes: [Process] = []
   private var disks: [DiskRules] = []
   private var receipts = ReceiptRule()
@@ -60,6 +61,7 @@ struct Invariants {
       authorship: AuthorshipRule(settings),
       copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor))
     reach.started(host, at: time)
+    load.started(host, at: time)
     receipts.started(host, with: node.stamp, stored: disks[host].synced)
     noteOwnIncarnation(of: node, host)
     processes[host].copies.noteLife(of: node, &lives)
@@ -137,6 +139,7 @@ struct Invariants {
     processes[host].authorship.check(step, node, &accusations, &findings)
     processes[host].copies.check(step, node, &lives, &findings)
     reach.check(step, node, now, &findings)
+    load.check(step, &findings)
     return violation(findings, host, at: step.time)
   }
 

@@ -11,6 +11,7 @@ struct Surroundings {
   /// Whether nothing is wrong with a host itself.
   func isWell(_ host: Int) -> Bool {
     hosts[host].activity == .running && !hosts[host].isLeaving && hosts[host].lateness == .zero
-      && hosts[host].advertised == nil && !hosts[host].isRenumbered && !mappings.concern(host)
+      && hosts[host].processor == nil && hosts[host].advertised == nil && !hosts[host].isRenumbered
+      && !mappings.concern(host)
   }
 }

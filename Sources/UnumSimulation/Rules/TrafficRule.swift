@@ -17,7 +17,7 @@ struct TrafficRule {
   mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
     if step.time - since >= .seconds(1) { (since, sent, requests) = (step.time, 0, 0) }
     if case .received(let bytes, let source) = step.event, let datagram = Peek(bytes),
-      TrafficRule.isRequest(datagram.kind) || Host.slot(of: source) == nil
+      datagram.kind?.isRequest == true || Host.slot(of: source) == nil
     {
       requests += 1
     }
@@ -35,13 +35,6 @@ struct TrafficRule {
 
   /// The quick pings to a member whose port refuses: before and after it is accused.
   private static let forEvidence = 20
-
-  private static func isRequest(_ kind: Message.Kind?) -> Bool {
-    switch kind {
-    case .ping, .join, .pingRequest, .pull: true
-    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, nil: false
-    }
-  }
 
   /// The sum of everything that limits a node: pushes and single answers, each with its burst; verifying pings that
   /// answer no request; the addresses of seeds, for which a node has a second of its own after its start; one probe per

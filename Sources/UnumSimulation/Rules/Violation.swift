@@ -43,6 +43,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case reachedBeforeUsed
     /// No process sends more datagrams in a second than its limits and incoming requests allow.
     case trafficIsBounded
+    /// All members together ask no host more than a fixed number of times a second, however many they are.
+    case loadIsBounded
     /// Deadlines move on: after a node has run its timers nothing is due, except for a few parts that take turns.
     case deadlineMovesOn
     /// No event has too many effects.
@@ -101,6 +103,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// Nodes forget a departed member in time, and a node that slept does not bring it back.
     case deadAreForgotten
 
+    /// Traffic is back at its idle level.
+    case stormsEnd
     /// Any node accepts a write, and the write stays.
     case writable
     /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.

@@ -32,6 +32,8 @@ extension Action {
     case .drift(let host, let drift): "n\(host)'s clocks run \(abs(drift)) ppm too \(drift < 0 ? "slow" : "fast")"
     case .slow(let host, .zero): "n\(host) is not busy"
     case .slow(let host, let duration): "n\(host) is busy: up to \(duration.inWords) late"
+    case .share(let id, let processor, let hosts):
+      "\(id.inWords): \(hosts.map { "n\($0)" }.joined(separator: ", ")) take \(processor.perDatagram.inWords) a datagram"
     case .refuseHTTP(let host, let isRefusing): "n\(host)'s HTTP port \(isRefusing ? "refuses" : "listens")"
     case .breakDisk(let host): "n\(host)'s disk fails"
     case .fillDisk(let host, let isFull): "n\(host)'s disk \(isFull ? "is full" : "has room again")"

@@ -1,0 +1,62 @@
+// Processes that cannot read at once, because they are stopped or wait for a processor: their datagrams wait in the socket.
+
+internal import UnumCore
+
+extension Cluster {
+  /// From now on these hosts have only this processor.
+  mutating func share(_ id: FaultID, _ processor: Processor, among sharers: [Int]) {
+    runQueues[id] = RunQueue(processor)
+    for host in sharers where hosts[host].processor == nil { hosts[host].processor = id }
+  }
+
+  /// The hosts of this processor have as much as they need again.
+  mutating func endSharing(_ id: FaultID) {
+    guard runQueues.removeValue(forKey: id) != nil else { return }
+    for host in hosts.indices where hosts[host].processor == id {
+      (hosts[host].processor, hosts[host].isInRunQueue) = (nil, false)
+      catchUp(host)
+    }
+  }
+
+  /// The process reads what waited in its socket before it looks at any timer.
+  mutating func catchUp(_ host: Int) {
+    guard hosts[host].processor == nil else { return waitForCore(host) }
+    while hosts[host].activity == .running, !hosts[host].socket.isEmpty { _ = readSocket(of: host) }
+    hosts[host].deadline = .distantFuture
+    rearm(host)
+  }
+
+  /// A process has something to do, and does it when a core is free.
+  mutating func waitForCore(_ host: Int) {
+    guard hosts[host].activity == .running, !hosts[host].isInRunQueue, let id = hosts[host].processor else { return }
+    hosts[host].isInRunQueue = true
+    guard runQueues[id]?.add(host) == true, let wake = runQueues[id]?.processor.perTurn else { return }
+    queue.add(.coreIsFree(id), at: time + wake)
+  }
+
+  /// Gives the next process its turn. What it sends leaves at the start of the turn.
+  mutating func useCore(of id: FaultID) {
+    guard let processor = runQueues[id]?.processor, let host = runQueues[id]?.next() else { return }
+    hosts[host].isInRunQueue = false
+    let sentBefore = hosts[host].sent.datagrams
+    var (handled, used) = (0, Duration.zero)
+    if hosts[host].activity == .running, hosts[host].socket.isEmpty { handle(.timePassed, on: host) }
+    repeat {
+      if hosts[host].activity == .running { handled += readSocket(of: host) }
+      used = processor.perDatagram * (handled + hosts[host].sent.datagrams - sentBefore)
+    } while hosts[host].activity == .running && !hosts[host].socket.isEmpty && used < Processor.timeSlice
+    if !hosts[host].socket.isEmpty { waitForCore(host) }
+    queue.add(.coreIsFree(id), at: time + used + processor.perTurn)
+  }
+
+  /// One read of a socket, as `Inlet` does it.
+  /// - Returns: how many datagrams the node had to handle.
+  private mutating func readSocket(of host: Int) -> Int {
+    let batch = Array(hosts[host].socket.prefix(16))
+    hosts[host].socket.removeFirst(batch.count)
+    for (number, datagram) in batch.enumerated() where hosts[host].activity == .running {
+      take(datagram.bytes, from: datagram.from, on: host, moreFollow: number < batch.count - 1)
+    }
+    return batch.count
+  }
+}

@@ -1,0 +1,47 @@
+// Processors that are too few or too slow for the processes on them.
+//
+// Without one, a node handles any number of datagrams in no time, and no storm can feed itself: an answer is never late
+// because of the questions before it. With one, a process that has something to do waits for a core, and its datagrams
+// wait in its socket. Rejected: a fixed delay for busy hosts alone (see `Host.lateness`), which does not grow with load.
+
+internal import UnumCore
+
+/// The cores that some hosts share, and what their work costs.
+package struct Processor: Equatable, Sendable {
+  package var cores: Int
+  /// The time to handle one datagram, or to send one.
+  package var perDatagram: Duration
+  /// The time to wake a process.
+  package var perTurn: Duration
+
+  /// The default times are those of real processes that share a small virtual machine.
+  package init(cores: Int, perDatagram: Duration = .microseconds(15), perTurn: Duration = .microseconds(40)) {
+    (self.cores, self.perDatagram, self.perTurn) = (cores, perDatagram, perTurn)
+  }
+
+  /// How long a process may go on reading before the next one has its turn, as in Linux.
+  static let timeSlice: Duration = .milliseconds(3)
+}
+
+/// The processes that wait for a processor, in the order in which they got something to do.
+struct RunQueue {
+  let processor: Processor
+  private var idleCores: Int
+  private var waiting: ArraySlice<Int> = []
+
+  init(_ processor: Processor) { (self.processor, idleCores) = (processor, processor.cores) }
+
+  /// - Returns: whether a core was idle, and now wakes up.
+  mutating func add(_ host: Int) -> Bool {
+    waiting.append(host)
+    guard idleCores > 0 else { return false }
+    idleCores -= 1
+    return true
+  }
+
+  /// The host that a free core takes; nil if the core goes idle.
+  mutating func next() -> Int? {
+    if waiting.isEmpty { idleCores += 1 }
+    return waiting.popFirst()
+  }
+}

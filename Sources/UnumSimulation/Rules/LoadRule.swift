@@ -1,0 +1,44 @@
+// How much a host is asked: no more in a large cluster than in a small one, whatever the others think of it.
+//
+// Requests are counted where they are sent, because a host that is buried does not read them. What else a host gets are
+// answers that it asked for, and pushes, which each sender limits and spreads evenly (`TrafficRule`). A newcomer's requests
+// do not count: seeds admit newcomers at a rate of their own.
+
+internal import UnumCore
+
+/// The rule about what all members together ask of one host, in each second of true time.
+struct LoadRule {
+  private var starts: [Int: Instant] = [:]
+  private var since = Instant(microseconds: 0)
+  /// By the slot of the host's address.
+  private var requests: [Int: Int] = [:]
+
+  mutating func started(_ host: Int, at time: Instant) { starts[host] = time }
+
+  mutating func check(_ step: Step, _ findings: inout Findings) {
+    if step.time - since >= .seconds(1) { (since, requests) = (step.time, [:]) }
+    for case .send(let bytes, let address) in step.effects where Peek(bytes)?.kind?.isRequest == true {
+      guard let slot = Host.slot(of: address), let start = starts[step.host], step.time - start > LoadRule.joining
+      else { continue }
+      requests[slot, default: 0] += 1
+      if requests[slot, default: 0] > LoadRule.most {
+        findings.broken(.loadIsBounded, "\(address) is sent more than \(LoadRule.most) requests in a second")
+      }
+    }
+  }
+
+  /// The members of the largest small cluster ping a suspect 630 times a second, and those of a large one 500 times.
+  private static let most = 1000
+  /// For this long a process counts as a newcomer.
+  private static let joining: Duration = .seconds(5)
+}
+
+extension Message.Kind {
+  /// Whether it calls for an answer.
+  var isRequest: Bool {
+    switch self {
+    case .ping, .join, .pingRequest, .pull: true
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice: false
+    }
+  }
+}
