@@ -136,6 +136,11 @@ extension UnumNode {
     }.get()
   }
 
+  /// The same without a task, for a stamp that this node holds already.
+  package func mergeLineage(_ lineage: Lineage, of stamp: Stamp, from notifier: String) {
+    agent?.notify(stamp, lineage, by: notifier) { _ in }
+  }
+
   /// An application's services start together, so its first write may come a moment before `run`.
   package func waitBrieflyForStart() async {
     guard agent == nil else { return }

@@ -155,11 +155,18 @@ extension UnumRoutes {
     rights(call.request.headers[values: .authorization], isSealed: node.signatures?.areRequired == true)
   }
 
-  /// Refuses a client that lacks the route's rights. A notify that a member has signed needs none.
+  /// Whether a client may post this notify. One that a member has signed needs no token.
+  func mayNotify(_ notify: Call.Notify, authorization: [String], signature: String?) -> Bool {
+    if rights(authorization, isSealed: node.signatures?.areRequired == true).contains(.notify) { return true }
+    guard let signature else { return false }
+    return node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
+  }
+
+  /// Refuses a client that lacks the route's rights.
   func authorize(_ call: Call) throws(Refusal) {
     guard !rights(of: call).contains(call.route.needed) else { return }
-    if call.route == .notify, let signature = call.request.headers[.unumSignature], let notify = try? call.notify(),
-      node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
+    if call.route == .notify, let notify = try? call.notify(),
+      mayNotify(notify, authorization: [], signature: call.request.headers[.unumSignature])
     {
       return
     }

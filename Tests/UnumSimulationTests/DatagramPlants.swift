@@ -95,6 +95,12 @@ enum DatagramPlants {
         return min(deadline, now + .milliseconds(2))
       }
     },
+    Plant("every member pings the first one, 400 times a second", .loadIsBounded, onlyIt: true) { bug in
+      bug.chatter(every: .microseconds(2500), kind: .ping(target: Host.address(inSlot: 0)), until: .seconds(8))
+    },
+    Plant("gossip never falls silent", .stormsEnd, onlyIt: true) { bug in
+      bug.chatter(every: .milliseconds(100), kind: .gossip, until: .seconds(1000))
+    },
     Plant("each change writes a line for each of 300 entries", .effectsAreBounded, onlyIt: true) { bug in
       bug.plant { _, effects in
         let lines = effects.contains(where: \.isPublish) ? 300 : 0

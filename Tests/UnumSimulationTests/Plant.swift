@@ -158,6 +158,26 @@ extension Mutation {
     }
   }
 
+  /// Makes each host send this to the first one at these intervals, from its fourth second until this age. Nobody can read it, so only
+  /// its number does harm.
+  mutating func chatter(every interval: Duration, kind body: Message.Body, until age: Duration) {
+    var (now, next, end): ([Int: Instant], [Int: Instant], [Int: Instant]) = ([:], [:], [:])
+    let sender = Message.Sender(address: Host.address(inSlot: 1), incarnation: 1)
+    let bytes = Wire.encode(Message(sender: sender, stamp: .initial, digest: 0, body: body), cluster: cluster)
+      .dropLast()
+    clock = { host, clock in
+      now[host] = clock.monotonic
+      if next[host] == nil { (next[host], end[host]) = (clock.monotonic + .seconds(3), clock.monotonic + age) }
+      return clock
+    }
+    deadline = { host, deadline in min(deadline, next[host] ?? deadline) }
+    effects = { host, _, effects in
+      guard let now = now[host], next[host] ?? .distantFuture <= now else { return effects }
+      next[host] = now < end[host] ?? now ? now + interval : .distantFuture
+      return host == 0 ? effects : effects + [.send(Array(bytes), to: Host.address(inSlot: 0))]
+    }
+  }
+
   /// Changes what one host receives.
   mutating func plant(on place: Int = Plant.place, hearing change: @escaping (Event) -> Event?) {
     event = { host, event in host == place ? change(event) : event }

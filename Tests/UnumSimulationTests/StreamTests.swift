@@ -71,7 +71,7 @@ import UnumSimulation
   /// The purpose of neighbours: random members alone miss one node of fifty in each first round.
   @Test func `pushes to random members alone lose more`() throws {
     var settings = Settings()
-    settings.directMailLimit = 0
+    settings.smallCluster = 0
     let mixed = try stream(20, perSecond: 200, writes: 1_000, settings)
     settings.ringNeighbours = 0
     let random = try stream(20, perSecond: 200, writes: 1_000, settings)
@@ -83,10 +83,10 @@ import UnumSimulation
     print(
       "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,lost,median ms,99 % ms,packets,bytes")
     for (mail, fanout, neighbours, rate) in [
-      (100, 4, 2, 800), (0, 4, 2, 800), (0, 4, 0, 100), (0, 4, 0, 800), (0, 4, 1, 800), (0, 3, 2, 600), (0, 2, 2, 400),
+      (64, 4, 2, 800), (0, 4, 2, 800), (0, 4, 0, 100), (0, 4, 0, 800), (0, 4, 1, 800), (0, 3, 2, 600), (0, 2, 2, 400),
     ] {
       var settings = Settings()
-      settings.directMailLimit = mail
+      settings.smallCluster = mail
       (settings.fanout, settings.ringNeighbours, settings.pushRate) = (fanout, neighbours, rate)
       for hosts in [5, 20, 50] {
         for loss in [0, 0.2] {

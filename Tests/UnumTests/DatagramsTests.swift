@@ -40,6 +40,29 @@ import UnumCore
     await datagrams.close()
   }
 
+  /// Only the kernel knows how long a datagram has waited, so this test has to let the time pass.
+  @Test func `full reads of datagrams that have waited for over a second are dropped, and the newest are not`()
+    async throws
+  {
+    let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
+    let (received, dropped) = (Collected<UInt8>(), Collected<Address>())
+    datagrams.open { bytes, _, _ in
+      received.add(bytes[0])
+    } dropped: {
+      dropped.add($0)
+    }
+    let channel = try #require(try await datagrams.currentChannel())
+    try await channel.setOption(.autoRead, value: false).get()
+    try await Loopback.send([99], to: datagrams.localAddress)
+    for number in 0..<32 { try await Loopback.send([UInt8(number)], to: datagrams.localAddress) }
+    try await Task.sleep(for: .milliseconds(1100))
+    try await Loopback.send([100], to: datagrams.localAddress)
+    try await channel.setOption(.autoRead, value: true).get()
+    try await eventually("the newest arrives") { received.all.last == 100 }
+    #expect(dropped.all.count >= 16 && dropped.all.count + received.all.count == 34)
+    await datagrams.close()
+  }
+
   /// A handler that hears that more datagrams follow leaves its work to the next call.
   @Test func `the datagram that a node sends to itself does not count as one that follows`() async throws {
     let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())

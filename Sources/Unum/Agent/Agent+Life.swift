@@ -106,6 +106,8 @@ extension Agent {
     core.withLockedValue { $0.node = node }
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)
+    } dropped: { [weak self] sender in
+      self?.handle(.dropped(.stale, from: sender), moreFollow: true)
     }
     handle(.timePassed)
     loop.execute { [self] in beginUpkeep(at: advertised, resolver) }

@@ -17,7 +17,7 @@ extension Agent {
   /// Logs what was dropped since the last call in one line, and schedules itself again. Runs on the loop.
   private func summarise(since last: Counters, _ lastRebinds: UInt64) {
     guard !stopped.isOpen else { return }
-    let counters = status()?.counters ?? Counters()
+    let counters = core.withLockedValue { $0.node?.counters } ?? Counters()
     let counts = datagrams.currentCounts
     if let line = LogText.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
     if counts.rebinds > lastRebinds {

@@ -26,6 +26,7 @@ package final class Datagrams: Sendable {
   private struct State {
     var channel: (any Channel)?
     var receiver: Receiver?
+    var dropped: (@Sendable (Address) -> Void)?
     var isClosed = false
     /// The datagram that we sent to ourselves and have not received yet.
     var greeting: [UInt8]?
@@ -41,9 +42,6 @@ package final class Datagrams: Sendable {
     package var rebinds: UInt64 = 0
   }
 
-  /// The number of slots per read. Under load, a wake-up then costs one system call for 16 datagrams. With more, one
-  /// busy node of `unum local` could hold up the others on its loop.
-  private static let vectorSize = 16
   /// The size of a slot in bytes. A slot is longer than any of our datagrams, so that a truncated one still counts as
   /// too long.
   private static let slotSize = 2048
@@ -101,9 +99,10 @@ package final class Datagrams: Sendable {
   }
 
   /// Starts reading.
-  package func open(_ receiver: @escaping Receiver) {
+  /// - Parameter dropped: called with the source of each datagram that has waited for too long.
+  package func open(_ receiver: @escaping Receiver, dropped: (@Sendable (Address) -> Void)? = nil) {
     onLoop { [self] in
-      state.value.receiver = receiver
+      (state.value.receiver, state.value.dropped) = (receiver, dropped)
       if let channel = state.value.channel { adopt(channel) }
     }
   }
@@ -112,7 +111,7 @@ package final class Datagrams: Sendable {
   package func close() async {
     let closing = loop.flatSubmit { [self] in
       state.value.isClosed = true
-      state.value.receiver = nil
+      (state.value.receiver, state.value.dropped) = (nil, nil)
       return state.value.channel?.close() ?? loop.makeSucceededVoidFuture()
     }
     // Closing fails only if it is closed already.
@@ -161,8 +160,8 @@ extension Datagrams {
     // Neither SO_REUSEADDR nor SO_REUSEPORT: two processes on one port would each get some of the datagrams.
     let bootstrap = DatagramBootstrap(group: loop)
       .channelOption(.autoRead, value: false)
-      .channelOption(.datagramVectorReadMessageCount, value: vectorSize)
-      .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: vectorSize * slotSize))
+      .channelOption(.datagramVectorReadMessageCount, value: Backlog.batchSize)
+      .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Backlog.batchSize * slotSize))
       .channelOption(.socketOption(.so_rcvbuf), value: receiveBuffer)
       .channelOption(.socketOption(.so_sndbuf), value: sendBuffer)
     guard !address.isIPv4 else { return bootstrap }
@@ -181,6 +180,7 @@ extension Datagrams {
   func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
     let handler = Inlet(
       receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
+      dropped: { [weak self] in self?.state.value.dropped?($0) },
       isGreeting: { [weak self] in self?.isGreeting($0) ?? false },
       noteError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
     do {

@@ -1,4 +1,5 @@
-// Hands the datagrams that NIO reads from a socket to the node, as plain bytes with their source.
+// Hands the datagrams that NIO reads from a socket to the node, as plain bytes with their source, unless they have
+// waited for too long (see `Backlog`).
 
 import NIOCore
 import UnumCore
@@ -8,32 +9,57 @@ final class Inlet: ChannelInboundHandler {
   typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
   private let receiver: ([UInt8], Address, Bool) -> Void
+  private let dropped: (Address) -> Void
   private let isGreeting: ([UInt8]) -> Bool
   private let noteError: () -> Void
   private let closed: () -> Void
+  /// What the present read has brought so far.
+  private var batch: [AddressedEnvelope<ByteBuffer>] = []
+  private var backlog = Backlog()
   /// The last datagram read. It is handed on when the next one, or the end of this read, shows whether more follow.
   private var last: (bytes: [UInt8], sender: Address)?
 
   init(
-    receiver: @escaping ([UInt8], Address, Bool) -> Void, isGreeting: @escaping ([UInt8]) -> Bool,
-    noteError: @escaping () -> Void, closed: @escaping () -> Void
+    receiver: @escaping ([UInt8], Address, Bool) -> Void, dropped: @escaping (Address) -> Void,
+    isGreeting: @escaping ([UInt8]) -> Bool, noteError: @escaping () -> Void, closed: @escaping () -> Void
   ) {
     self.receiver = receiver
+    self.dropped = dropped
     self.isGreeting = isGreeting
     self.noteError = noteError
     self.closed = closed
   }
 
+  func handlerAdded(context: ChannelHandlerContext) {
+    // The kernel notes times of arrival only after somebody has asked for one.
+    _ = context.channel.withSocket(Sockets.ageOfLastDatagram)
+  }
+
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    let envelope = unwrapInboundIn(data)
-    guard let sender = Address(envelope.remoteAddress) else { return }
-    let bytes = Array(envelope.data.readableBytesView)
+    batch.append(unwrapInboundIn(data))
+    if batch.count == Backlog.batchSize { takeBatch(from: context.channel) }
+  }
+
+  func channelReadComplete(context: ChannelHandlerContext) {
+    if !batch.isEmpty { takeBatch(from: context.channel) }
+    handOn(moreFollow: false)
+  }
+
+  private func takeBatch(from channel: any Channel) {
+    let isStale = backlog.isStale(
+      count: batch.count, age: channel.withSocket(Sockets.ageOfLastDatagram) ?? .zero, at: .sinceBoot)
+    defer { batch.removeAll(keepingCapacity: true) }
+    for envelope in batch {
+      guard let sender = Address(envelope.remoteAddress) else { continue }
+      if isStale { dropped(sender) } else { take(Array(envelope.data.readableBytesView), from: sender) }
+    }
+  }
+
+  private func take(_ bytes: [UInt8], from sender: Address) {
     guard !isGreeting(bytes) else { return }
     handOn(moreFollow: true)
     last = (bytes, sender)
   }
-
-  func channelReadComplete(context: ChannelHandlerContext) { handOn(moreFollow: false) }
 
   private func handOn(moreFollow: Bool) {
     guard let (bytes, sender) = last.take() else { return }
@@ -44,7 +70,7 @@ final class Inlet: ChannelInboundHandler {
 
   func channelInactive(context: ChannelHandlerContext) {
     // After an error that closes it, NIO does not say that the read is complete.
-    handOn(moreFollow: false)
+    channelReadComplete(context: context)
     closed()
   }
 }

@@ -10,25 +10,32 @@ enum PortDialer {
   /// Returns whether the port accepted a connection, and closes that at once. The future fails if nothing answers.
   ///
   /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we try several
-  /// times ourselves.
+  /// times ourselves, and do not give up one try for the next: a distant member answers the first after all have begun.
+  /// Call it on any thread.
   static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
-    attempt(address, for: times[...], on: loop)
+    let answer = loop.makePromise(of: Bool.self)
+    let tries = (0..<tries).map { number in
+      loop.scheduleTask(in: spacing * Int64(number)) { attempt(address, on: loop).whenSuccess(answer.succeed) }
+    }
+    let end = loop.scheduleTask(in: timeout) { answer.fail(ChannelError.connectTimeout(timeout)) }
+    // If the loop ends first.
+    end.futureResult.cascadeFailure(to: answer)
+    return answer.futureResult.always { _ in for task in tries + [end] { task.cancel() } }
   }
 
-  /// How long each try waits. At 20 % loss each way, all six short ones fail only once in five hundred times; the
-  /// others are for distant members.
-  private static let times: [TimeAmount] = [30, 30, 30, 30, 30, 30, 150, 600].map { .milliseconds($0) }
+  /// At 20 % loss each way, six tries all fail only once in five hundred times.
+  private static let tries = 6
+  private static let spacing: TimeAmount = .milliseconds(30)
+  /// Longer than any round trip that the protocol waits for.
+  private static let timeout: TimeAmount = .seconds(1)
 
-  private static func attempt(
-    _ address: Address, for times: ArraySlice<TimeAmount>, on loop: any EventLoop
-  ) -> EventLoopFuture<Bool> {
-    guard let time = times.first else { return loop.makeFailedFuture(ChannelError.connectTimeout(.zero)) }
-    return loop.makeCompletedFuture { try SocketAddress(address) }
-      .flatMap { ClientBootstrap(group: loop).connectTimeout(time).connect(to: $0) }
+  private static func attempt(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+    loop.makeCompletedFuture { try SocketAddress(address) }
+      .flatMap { ClientBootstrap(group: loop).connectTimeout(timeout).connect(to: $0) }
       .flatMap { $0.close().map { true } }
-      .flatMapError { error in
-        if NotifyConnection.isRefusal(error) { return loop.makeSucceededFuture(false) }
-        return attempt(address, for: times.dropFirst(), on: loop)
+      .flatMapErrorThrowing { error in
+        guard NotifyConnection.isRefusal(error) else { throw error }
+        return false
       }
   }
 }

@@ -38,6 +38,19 @@ package enum Sockets {
     }
   }
 
+  /// How long ago the datagram that was read last had arrived. NIO does not pass that on. Zero if the system does not say.
+  static func ageOfLastDatagram(on socket: CInt) -> Duration {
+    #if os(Linux)
+      // SIOCGSTAMP, which Swift does not import.
+      let request: UInt = 0x8906
+      var arrival = timeval()
+      guard unsafe ioctl(socket, request, &arrival) == 0 else { return .zero }
+      return .microseconds(Now.timeOfDay) - Duration(arrival)
+    #else
+      return .zero
+    #endif
+  }
+
   /// The address from which a datagram to `target` would be sent, with port 0; nil if there is no route. Connecting a
   /// UDP socket asks the routing table, and sends nothing.
   static func source(towards target: Address) -> Address? {

@@ -73,7 +73,9 @@ struct Admission: Equatable, Sendable {
     let sender = message.sender.address
     if sender == context.ourselves { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
     let request = requests.find(answeredBy: message, from: source) ?? challenge(answeredBy: message, context, &outbox)
-    if request == nil, message.body.isAnswer { outbox.counters.drop(.unsolicited) }
+    if request == nil, message.body.isAnswer, !shares.isChallenge(message.nonce, to: sender, at: context.time) {
+      outbox.counters.drop(.unsolicited)
+    }
     // If we list the sender as dead, its address may lead elsewhere by now. It returns only when it answers there.
     let isLost = source != sender && !context.isActive(sender)
     let hasCookie = !isLost && Admission.recognizes(message.sender.cookie, of: sender, context)
@@ -169,6 +171,9 @@ struct Admission: Equatable, Sendable {
     let (sender, budget) = (stranger.message.sender, stranger.budget)
     var answer = page ?? Outgoing(acknowledging: stranger.message, at: stranger.replyAddress, context)
     answer?.isStranger = true
+    if answer?.body == .ack, mayChallenge(stranger, context) {
+      answer?.challenge = shares.challenge(inAnswerTo: sender.address, at: context.time)
+    }
     let spent = answer?.fit(into: budget.answer, from: context.ourselves, accusation: accusation)
     if let answer, spent != nil { outbox.send(answer) }
     guard context.canVerify(sender.address, seenAt: stranger.source) else {
@@ -184,6 +189,13 @@ struct Admission: Equatable, Sendable {
     } else if budget.paysForPing(after: spent ?? 0) {
       verifications.verify(sender.address, because: .unrecognised, context)
     }
+  }
+
+  /// Whether a stranger is verifying us, and we would not verify it in turn. Only its own address may see the challenge.
+  private func mayChallenge(_ stranger: Stranger, _ context: Context) -> Bool {
+    let sender = stranger.message.sender
+    return sender.wantsIntroduction && stranger.budget.expectedRecord == nil && stranger.source == sender.address
+      && !context.isActive(sender.address) && context.canVerify(sender.address, seenAt: stranger.source)
   }
 
   /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
@@ -222,7 +234,7 @@ struct Admission: Equatable, Sendable {
   /// Learns the cookie of a member that answers, and asks who it is if that is in question. Its claims are merged already.
   mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
-    if let index = incoming.member(in: context) {
+    if let index = incoming.member {
       let held = context.members[index].incarnation
       // An answer from an earlier incarnation: the member restarted with its clock turned back. We are a stranger to it,
       // so it trusts only a long ping.
@@ -236,6 +248,9 @@ struct Admission: Equatable, Sendable {
       if isInQuestion { verifications.verify(sender.address, because: .known, context) }
     }
     if let request = incoming.answered { answered(request, by: incoming, context, into: &outbox) }
+    // It may have answered our challenge before we got round to pinging it.
+    guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
+    if let teller = verifications.dropHint(of: sender.address) { shares.returnHearsay(to: teller, at: context.time) }
   }
 
   private mutating func answered(
@@ -245,6 +260,10 @@ struct Admission: Equatable, Sendable {
     case (.ack, .verification):
       let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
       if let teller { shares.returnHearsay(to: teller, at: context.time) }
+      guard let challenge = incoming.message.challenge else { return }
+      outbox.send(
+        Outgoing(
+          body: .ack, destination: request.target, nonce: challenge, first: [context.ownRecord], isStranger: true))
     case (.misdirected, .verification): verifications.misdirected(request.target, into: &outbox)
     // Either we contacted that node under an alias, or we list it as dead and it is about to object.
     case (.ack, .join) where !context.isActive(incoming.sender):
@@ -258,20 +277,28 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Verifies the address in a member's hint. The node there becomes a member only if it answers.
-  mutating func verify(_ hint: Record, toldBy teller: Address, _ context: Context, into outbox: inout Outbox) {
+  /// - Parameter isPulled: whether we asked for the hint. Otherwise all members hear it now, and we wait for our turn.
+  mutating func verify(
+    _ hint: Record, toldBy teller: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
     guard context.canReach(hint.address) else { return outbox.counters.drop(.address) }
     guard shares.admitsHearsay(from: teller, at: context.time) else { return outbox.counters.drop(.flood) }
     var record = hint
     record.accuser = nil
     let isNew = verifications.verify(
-      hint.address, because: .told(by: teller), expecting: Wire.size(of: record), context)
+      hint.address, because: .told(by: teller), expecting: Wire.size(of: record) + Wire.challengeSize,
+      after: isPulled ? .zero : context.turn(using: &generator), context)
     if !isNew { shares.returnHearsay(to: teller, at: context.time) }
   }
 
-  /// Asks a listed member who it is. If another member is the reason, that uses up its share.
-  mutating func question(_ member: Address, becauseOf teller: Address?, _ context: Context) {
+  /// Asks a listed member who it is, in our turn. If another member is the reason, that uses up its share.
+  mutating func question(
+    _ member: Address, becauseOf teller: Address?, _ context: Context, using generator: inout Generator
+  ) {
     if let teller, !shares.admitsHearsay(from: teller, at: context.time) { return }
-    verifications.verify(member, because: .known, context)
+    verifications.verify(
+      member, because: .known, after: teller == nil ? .zero : context.turn(using: &generator), context)
   }
 
   // MARK: Our own requests
@@ -282,7 +309,8 @@ struct Admission: Equatable, Sendable {
   mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     for address in verifications.advance(context, into: &outbox) {
       let deadline = UInt16(clamping: context.settings.probeTimeout.microseconds / 1000)
-      for helper in context.randomPeers(context.settings.helpers, using: &generator) {
+      // All members may be asking, and each helper pings the address.
+      for helper in context.randomPeers(context.isLarge ? 1 : context.settings.helpers, using: &generator) {
         outbox.ask(.pingRequest(target: address, deadline: deadline), helper, for: .indirect(address))
       }
     }

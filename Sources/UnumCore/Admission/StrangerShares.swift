@@ -43,7 +43,7 @@ struct StrangerShares: Equatable, Sendable {
     // One machine has thousands of ports, and can prove them all.
     proven = FairShare(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
     hearsay = FairShare(
-      perSecond: rate / StrangerShares.hearsayRateDivisor, burst: rate, key: key.derived(for: 5), at: now)
+      perSecond: rate / StrangerShares.hearsayRateDivisor, burst: rate * 9 / 5, key: key.derived(for: 5), at: now)
     foreign = FairShare(perSecond: rate, key: key.derived(for: 6), at: now)
     pings = FairShare(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
   }
@@ -88,6 +88,11 @@ struct StrangerShares: Equatable, Sendable {
     return nonce
   }
 
+  /// The nonce of a challenge that rides on an answer to this address, and so costs no datagram.
+  func challenge(inAnswerTo address: Address, at now: Instant) -> UInt64 {
+    nonce(for: address, in: StrangerShares.slot(of: now))
+  }
+
   /// Whether we challenged this address with this nonce in the last few seconds.
   func isChallenge(_ nonce: UInt64, to address: Address, at now: Instant) -> Bool {
     let slot = StrangerShares.slot(of: now)
@@ -102,10 +107,11 @@ struct StrangerShares: Equatable, Sendable {
   /// long.
   private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / 4_000_000) }
 
-  /// Hearsay has the same burst as the other shares, but refills this many times more slowly. Honest members hardly
+  /// Hearsay has nearly twice the burst of the other shares, so that one member may mention two pages of others, but refills this
+  /// many times more slowly. Honest members hardly
   /// notice, as answers give their shares back. But the kernel holds datagrams to an unused address in our own subnet
   /// for three seconds, and they take up room that datagrams to members need.
-  private static let hearsayRateDivisor = 4
+  private static let hearsayRateDivisor = 8
 }
 
 /// How many times each address was challenged in the present slot.

@@ -9,7 +9,11 @@
 // send more than they sent. An address that a member mentions gets two pings, and then rests. Each kind of address has
 // its own room, so that no kind crowds out another.
 //
-// Rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
+// Two nodes verify each other in three datagrams: the answer to a ping carries a challenge, which the asker answers in
+// turn. So a newcomer introduces itself to the members, a page of them at a time, and they need not ask it anything.
+//
+// Rejected: listing a member on hearsay until it is needed. That would spare most of these datagrams, but a liar's ghosts
+// would get into every list, and each would make the whole cluster ping a third party. Also rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
 // address), and believing what a member says, just because it is a member (joining is open to everybody).
 
 /// The addresses that we are verifying.
@@ -52,6 +56,8 @@ struct Verifications: Equatable, Sendable {
     var recordSize: Int
     var tries = 0
     var next: Instant
+    /// Whether all members verify this address now. Then each ping waits for a turn.
+    var takesTurns = false
 
     /// The length of a ping that asks for the record.
     var pingSize: Int { Wire.answerSize(from: address) + recordSize }
@@ -83,12 +89,14 @@ struct Verifications: Equatable, Sendable {
 
   /// Verifies an address, unless that is under way already.
   ///
-  /// - Parameter recordSize: the size of the record that the member should send, as far as somebody told us.
+  /// - Parameters:
+  ///   - recordSize: the size of the record that the member should send, as far as somebody told us.
+  ///   - delay: the time until the first ping.
   /// - Returns: whether this began a verification.
   @discardableResult
   mutating func verify(
     _ address: Address, because reason: Reason, claim: Claim? = nil, expecting recordSize: Int = Wire.largestRecord,
-    _ context: Context
+    after delay: Duration = .zero, _ context: Context
   ) -> Bool {
     guard address != context.ourselves else { return false }
     if let index = list.firstIndex(where: { $0.address == address }) {
@@ -98,8 +106,10 @@ struct Verifications: Equatable, Sendable {
     guard list.count(where: { Verifications.room(of: $0.reason) == Verifications.room(of: reason) }) < capacity(reason)
     else { return false }
     list.append(
-      Entry(address: address, reason: reason, claim: claim, recordSize: recordSize, next: context.time))
-    deadline = min(deadline, context.time)
+      Entry(
+        address: address, reason: reason, claim: claim, recordSize: recordSize, next: context.time + delay,
+        takesTurns: delay > .zero))
+    deadline = min(deadline, context.time + delay)
     return true
   }
 
@@ -125,7 +135,7 @@ struct Verifications: Equatable, Sendable {
     default: isBetter = false
     }
     guard isBetter else { return }
-    let mayPingNow = !list[index].mayPing
+    let mayPingNow = !list[index].mayPing || list[index].tries == 0
     list[index].reason = reason
     list[index].recordSize = recordSize
     list[index].tries = 0
@@ -145,12 +155,13 @@ struct Verifications: Equatable, Sendable {
       left -= 1
       if list[index].mayPing {
         ping(index, into: &outbox)
-        list[index].next = now + Verifications.interval(context)
+        list[index].next = now + max(Verifications.interval(context), list[index].takesTurns ? context.window : .zero)
       } else if case .told = list[index].reason, list[index].tries == 2 {
         // We pause, so that repeated hearsay cannot make us ping it all the time.
         list[index].tries += 1
         list[index].next = now + Verifications.rest
         unreached.append(list[index].address)
+        left -= context.settings.helpers - 1
       } else if case .told = list[index].reason, context.isUnreached(list[index].address) {
         // Others reach it. We may have failed by chance, so we go on, but less and less often after a while.
         list[index].next = now + Verifications.rest * min(max(list[index].tries - 6, 1), Verifications.longestRest)
@@ -200,6 +211,16 @@ struct Verifications: Equatable, Sendable {
     schedule()
     if case .told(let teller) = entry.reason { return teller }
     return nil
+  }
+
+  /// Ends the verification of a hint, because the address has proved itself in another way.
+  /// - Returns: the member that told us of the address; nil if none did.
+  mutating func dropHint(of address: Address) -> Address? {
+    guard let index = list.firstIndex(where: { $0.address == address }), case .told(let teller) = list[index].reason
+    else { return nil }
+    list.remove(at: index)
+    schedule()
+    return teller
   }
 
   /// Another process answered at that address.
@@ -252,6 +273,6 @@ struct Verifications: Equatable, Sendable {
   /// The longest pause between two pings of a member that only others reach, in rests. At 20 % loss, both of the first
   /// two pings go unanswered one time in eight, and the next ones find the member within seconds.
   private static let longestRest = 10
-  /// How many verifications one event advances: a full list takes some thirty events.
+  /// How many datagrams one event sends for verifications: a full list takes some thirty events.
   private static let atOnce = 32
 }

@@ -4,10 +4,12 @@ extension FailureDetector {
   /// Merges the records in a member's datagram.
   /// - Returns: the records that its sender lacks: ours, if it accused us, and those for which its claims are older.
   mutating func merge(
-    _ incoming: Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+    _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) -> [Record] {
+    incoming.locate(in: context)
     noteArrival(of: incoming, &context, into: &outbox)
     let (sender, records) = (incoming.message.sender, incoming.message.rumours)
+    let isPulled = incoming.message.body.kind == .page
     // The sender's own record comes first, because the others may name it as their accuser.
     for record in records where record.address == sender.address {
       guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
@@ -15,12 +17,14 @@ extension FailureDetector {
     }
     var owed: [Record] = []
     for record in records where record.address != sender.address {
-      if let held = merge(record, from: sender.address, &context, using: &generator, into: &outbox) {
+      if let held = merge(record, from: sender.address, isPulled: isPulled, &context, using: &generator, into: &outbox)
+      {
         owed.append(held)
       }
     }
+    if !records.isEmpty { incoming.locate(in: context) }
     // The sender may not know what we hold about it.
-    if let index = incoming.member(in: context) {
+    if let index = incoming.member {
       let held = context.members[index].incarnation
       if held > sender.incarnation || held == sender.incarnation && context.members[index].state != .alive {
         owed.append(suspicions.withAccuser(context.members[index].record))
@@ -36,7 +40,7 @@ extension FailureDetector {
     probe.heardMember()
     // The member is behind a port mapping, or has several addresses. That does no harm, but explains what an operator
     // sees in a packet capture.
-    guard incoming.hasCookie, incoming.source != incoming.sender, let index = incoming.member(in: context),
+    guard incoming.hasCookie, incoming.source != incoming.sender, let index = incoming.member,
       !context.members[index].isElsewhere
     else { return }
     context.members.observe(at: index) { $0.spokeFromElsewhere() }
@@ -46,8 +50,8 @@ extension FailureDetector {
   /// Merges a record. One about its own sender must be that member's own word.
   /// - Returns: the record to send back: ours, if the sender's claim is older.
   private mutating func merge(
-    _ claim: Record, from sender: Address, _ context: inout Context, using generator: inout Generator,
-    into outbox: inout Outbox
+    _ claim: Record, from sender: Address, isPulled: Bool = false, _ context: inout Context,
+    using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
     if claim.address == context.ourselves { return mergeOfOurselves(claim, &context, into: &outbox) }
     let (held, isOwnWord) = (context.record(of: claim.address), claim.address == sender)
@@ -56,11 +60,11 @@ extension FailureDetector {
       claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
     switch merge {
     case .known, .outdatedButAlive: suspicions.heardOfEvidence(in: claim, context)
-    case .hint: outbox.tell(.hint(claim, by: sender))
+    case .hint: outbox.tell(.hint(claim, by: sender, isPulled: isPulled))
     case .outdated: return held.map(suspicions.withAccuser)
     case .implausible:
       outbox.counters.drop(.incarnation)
-      if held == nil { outbox.tell(.hint(claim, by: sender)) }
+      if held == nil { outbox.tell(.hint(claim, by: sender, isPulled: isPulled)) }
       if held != nil, isReachable { outbox.tell(.doubt(claim.address, by: sender)) }
     case .unreachable: outbox.counters.drop(.address)
     case .newcomer: admit(claim, because: .joined, &context, using: &generator, into: &outbox)
@@ -69,7 +73,7 @@ extension FailureDetector {
       if context.isActive(accuser) { confirm(claim.address, by: accuser, context, into: &outbox) }
       suspicions.heardOfEvidence(in: claim, context)
     case .confirmedFully:
-      suspicions.confirmFully(claim.address)
+      suspicions.confirmFully(claim.address, at: context.time)
       suspicions.heardOfEvidence(in: claim, context)
     case .alive, .suspect, .stillDead, .left:
       adopt(claim, merge, from: sender, &context, using: &generator, into: &outbox)
@@ -153,7 +157,9 @@ extension FailureDetector {
     _ = context.members.insert(MemberEntry(record: record, since: context.time))
     becameActive(record.address, context, using: &generator, into: &outbox)
     outbox.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason))
-    outbox.tell(.rumour(Rumour(record, accuser: nil), .newcomer))
+    // A newcomer introduces itself to all members. Announcing it makes up for loss sooner than a pull would, but if all of
+    // a large cluster did that for each other, they would do little else.
+    if !context.isLarge { outbox.tell(.rumour(Rumour(record, accuser: nil))) }
   }
 
   /// Replaces the record of a member.
@@ -215,7 +221,7 @@ extension FailureDetector {
   /// Has a claim passed on. While we are deaf, our own accusations are not: they would wait until we hear again, and then
   /// reach members that know better.
   func spread(_ rumour: Rumour, _ context: Context, into outbox: inout Outbox) {
-    if !probe.isDeaf || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour, .membership)) }
+    if !probe.isDeaf || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour)) }
   }
 
   // MARK: Ourselves

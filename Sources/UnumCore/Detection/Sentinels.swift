@@ -27,8 +27,8 @@ struct Sentinels: Equatable, Sendable {
   private struct Inquiry: Equatable, Sendable {
     let address: Address
     let incarnation: UInt64
-    /// The time between two pings.
-    let interval: Duration
+    /// How long we wait for an answer.
+    let timeout: Duration
     var due: Instant
     var pings = 0
     /// How many more times we may try its port.
@@ -97,7 +97,7 @@ struct Sentinels: Equatable, Sendable {
     inquiries.append(
       Inquiry(
         address: address, incarnation: context.members[index].incarnation,
-        interval: context.evidenceInterval(for: context.members[index]), due: context.time))
+        timeout: context.evidenceTimeout(for: context.members[index]), due: context.time))
   }
 
   /// A member's port accepted our connection, or refused it. An open port does not mean that the process runs: when the
@@ -131,16 +131,16 @@ struct Sentinels: Equatable, Sendable {
     inquiries.removeAll { inquiry in
       context.members.index(of: inquiry.address).map { context.members[$0].incarnation } != inquiry.incarnation
     }
+    // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody time.
+    let needed = pingsNeeded - pingsNeeded / 4
     for index in inquiries.indices where inquiries[index].due <= context.time {
-      // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody
-      // time.
-      if inquiries[index].isRefused, inquiries[index].pings >= pingsNeeded - pingsNeeded / 4 {
+      if inquiries[index].isRefused, inquiries[index].pings >= needed {
         decisions.accused.append(inquiries[index].address)
       } else {
         if inquiries[index].pings == context.settings.pingsBeforeDeath {
           decisions.silent.append(inquiries[index].address)
         }
-        ask(&inquiries[index], context, into: &outbox)
+        ask(&inquiries[index], needed: needed, context, into: &outbox)
       }
     }
     // If the port does not refuse for half a second, the machine may be gone, and the usual probe finds that out.
@@ -148,8 +148,8 @@ struct Sentinels: Equatable, Sendable {
     return decisions
   }
 
-  /// Pings the member, and tries its port if need be.
-  private func ask(_ inquiry: inout Inquiry, _ context: Context, into outbox: inout Outbox) {
+  /// Pings the member, and tries its port if need be. Only a ping that may decide waits for its answer.
+  private func ask(_ inquiry: inout Inquiry, needed: Int, _ context: Context, into outbox: inout Outbox) {
     let address = inquiry.address
     outbox.ask(.ping(target: address), address, for: .suspicion)
     if inquiry.mustDial, inquiry.dialsLeft > 0, let index = context.members.index(of: address) {
@@ -158,9 +158,9 @@ struct Sentinels: Equatable, Sendable {
       inquiry.dialsLeft -= 1
     }
     inquiry.pings += 1
-    inquiry.due =
-      context.time
-      + (inquiry.pings < Settings.mostPingsNeeded ? inquiry.interval : context.settings.suspectPingInterval)
+    let quick = inquiry.pings < needed ? context.settings.evidenceInterval : inquiry.timeout
+    let slow = max(inquiry.timeout, context.settings.suspectPingInterval)
+    inquiry.due = context.time + (inquiry.pings < Settings.mostPingsNeeded ? quick : slow)
   }
 
   // MARK: The choice

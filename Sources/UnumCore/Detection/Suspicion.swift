@@ -9,7 +9,11 @@
 // Evidence shortens the suspicion (see `Sentinels`). If an accuser says that the suspect's port refuses, we try the
 // port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can explain, we
 // wait no longer. Neither is enough alone: a running process may close its port, and one on a busy machine answers
-// late.
+// late. These pings do not wait for each other's answers, so a far member takes little more than a round trip.
+//
+// In a large cluster only a few *witnesses* press the suspect like this. If all did, a member that is merely slow would be
+// buried, and never answer in time again. The others are *bystanders*. They wait until the suspicion looks grave, and
+// then check once, each in its own turn. If that goes unanswered and a member has declared the death, they declare it too.
 
 /// One member that is suspect here.
 struct Suspicion: Equatable, Sendable {
@@ -39,17 +43,27 @@ struct Suspicion: Equatable, Sendable {
   private var isAwaiting = false
   /// An answered notify over HTTP has excused it once, and it has answered no datagram since.
   private var isExcused = false
-  /// When the next ping is due. Deaths are declared only at these times, so that the last ping has had its time.
+  /// When the next ping is due, if we still need one. Deaths are declared only at these times, so that the last ping has
+  /// had its time.
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
   private(set) var evidence: Evidence
-  /// The time between two pings while we look for evidence.
-  private let evidenceInterval: Duration
+  /// How long we wait for an answer while we look for evidence.
+  private let evidenceTimeout: Duration
+  /// Nil if we are a witness.
+  private var turn: Turn?
+
+  /// When a bystander may ping.
+  struct Turn: Equatable, Sendable {
+    /// How long after grave news; nil once that has come, or we have pinged.
+    var delay: Duration?
+    var next: Instant
+  }
 
   init(
     of address: Address, incarnation: UInt64, accuser: Address?, isConfirmed: Bool, unanswered: Int,
-    timeoutMultiplier: Double, firstPing: Duration, evidence: Evidence = .none, evidenceInterval: Duration = .zero,
+    timeoutMultiplier: Double, firstPing: Duration, evidence: Evidence = .none, evidenceTimeout: Duration = .zero,
     at now: Instant
   ) {
     self.address = address
@@ -60,8 +74,43 @@ struct Suspicion: Equatable, Sendable {
     self.unanswered = unanswered
     self.timeoutMultiplier = timeoutMultiplier
     self.evidence = evidence
-    self.evidenceInterval = evidenceInterval
+    self.evidenceTimeout = evidenceTimeout
     nextPing = now + firstPing
+  }
+
+  // MARK: Bystanders
+
+  var isBystander: Bool { turn != nil }
+
+  /// Makes us a bystander. If no grave news comes, our turn comes after the longest time to refute.
+  mutating func standBy(delay: Duration, _ settings: Settings) {
+    nextPing = began + stretched(settings.suspicionMaximum) + delay
+    turn = Turn(delay: delay, next: nextPing)
+    if isConfirmed || hasEvidence { looksGrave(at: began) }
+  }
+
+  /// Witnesses have failed to reach it, or have evidence: a bystander's turn comes soon, or it judges what it has seen.
+  private mutating func looksGrave(at now: Instant) {
+    guard let turn, !isAwaiting else { return }
+    if let delay = turn.delay { self.turn = Turn(delay: nil, next: min(turn.next, now + delay)) }
+    nextPing = now
+  }
+
+  /// Whether a bystander has no need to ping now. Then it judges again in its turn, or when the time to refute ends.
+  /// - Parameter hasChecked: whether only that time keeps it from declaring the death.
+  mutating func waits(hasChecked: Bool, expiry: Instant, at now: Instant) -> Bool {
+    guard let turn, hasChecked || now < turn.next else { return false }
+    nextPing = hasChecked ? expiry : now < expiry ? min(expiry, turn.next) : turn.next
+    return true
+  }
+
+  /// A bystander has pinged, and does not do so again within this window.
+  mutating func checked(window: Duration, _ context: Context) {
+    isAwaiting = true
+    turn = Turn(delay: nil, next: context.time + window)
+    let (settings, isSeeking) = (context.settings, evidence == .sought || evidence == .seen)
+    nextPing =
+      context.time + (isSeeking ? max(evidenceTimeout, settings.suspectPingInterval) : stretched(settings.probeTimeout))
   }
 
   // MARK: Evidence
@@ -81,6 +130,7 @@ struct Suspicion: Equatable, Sendable {
   mutating func heardOfEvidence(at now: Instant) {
     guard evidence == .none else { return }
     evidence = .told
+    if isBystander { return looksGrave(at: now) }
     // The last ping may still be answered, so it does not count.
     isAwaiting = false
     nextPing = now
@@ -93,18 +143,23 @@ struct Suspicion: Equatable, Sendable {
   mutating func portAnswered(isOpen: Bool, at now: Instant) {
     guard hasEvidence else { return }
     evidence = isOpen ? .withdrawn : .seen
+    guard !isOpen else { return }
     // A late refusal is judged soon, and not only when the next ping is due.
-    if !isOpen { nextPing = min(nextPing, now + evidenceInterval) }
+    if isBystander { looksGrave(at: now) } else { nextPing = min(nextPing, now + evidenceTimeout) }
   }
 
   /// Adds an accuser. True when it is news: a new accuser, and one of the first few, which count.
-  mutating func confirm(by accuser: Address, wanted: Int) -> Bool {
+  mutating func confirm(by accuser: Address, wanted: Int, at now: Instant) -> Bool {
     guard !accusers.contains(accuser), accusers.count <= wanted else { return false }
     accusers.append(accuser)
+    if accusers.count > wanted { looksGrave(at: now) }
     return true
   }
 
-  mutating func confirmFully() { isConfirmed = true }
+  mutating func confirmFully(at now: Instant) {
+    if !isConfirmed { looksGrave(at: now) }
+    isConfirmed = true
+  }
 
   /// It answered: whatever others say, it was alive a round trip ago.
   mutating func answered() {
@@ -125,12 +180,20 @@ struct Suspicion: Equatable, Sendable {
     isExcused = true
   }
 
-  /// We sent it another ping. While we look for evidence, the next one follows quickly.
-  mutating func pinged(interval: Duration, at now: Instant) {
+  /// A witness has sent another ping. While we look for evidence, the next one follows at once, unless this one may
+  /// decide.
+  /// - Parameter needed: how many missed pings prove a death, together with a port that refuses.
+  mutating func pinged(interval: Duration, needed: Int, _ settings: Settings, at now: Instant) {
     isAwaiting = true
-    let usual = Duration.microseconds(Int64(Double(interval.microseconds) * timeoutMultiplier))
-    let isQuick = (evidence == .sought || evidence == .seen) && unanswered < Settings.mostPingsNeeded
-    nextPing = now + (isQuick ? evidenceInterval : usual)
+    guard evidence == .sought || evidence == .seen, unanswered < Settings.mostPingsNeeded else {
+      return nextPing = now + stretched(interval)
+    }
+    let mayDecide = unanswered + 1 == settings.pingsBeforeDeath || unanswered + 1 >= needed
+    nextPing = now + (mayDecide ? evidenceTimeout : settings.evidenceInterval)
+  }
+
+  private func stretched(_ time: Duration) -> Duration {
+    .microseconds(Int64(Double(time.microseconds) * timeoutMultiplier))
   }
 
   /// Counts the last ping as unanswered, because its time is over.

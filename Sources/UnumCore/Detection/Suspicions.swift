@@ -1,8 +1,8 @@
 // The members that we suspect: we ping them, count their accusers, and declare them dead unless they refute in time.
 //
-// Members that hear of a suspicion ping the suspect themselves, some at once and the others an interval later, so that
-// the accused learns of it within a round trip, and a death rests on a node's own pings. Rejected: leaving the pings to
-// the accuser (then hearsay decides).
+// Members that hear of a suspicion ping the suspect themselves, some at once and the others later, so that the accused
+// learns of it within a round trip, and a death rests on a node's own pings. Rejected: leaving the pings to the accuser
+// (then hearsay decides).
 
 /// All suspicions of this node.
 struct Suspicions: Equatable, Sendable {
@@ -74,19 +74,26 @@ struct Suspicions: Equatable, Sendable {
   ) {
     // Our own probe has just pinged it; of the members that hear of the suspicion, a few ping at once, or all if there
     // is evidence.
-    let waits =
-      !accusation.hasEvidence
-      && (accusation.isOurs
-        || !generator.chance(Double(context.settings.suspectPingers) / Double(context.members.activeCount)))
+    let share = context.isLarge ? 1 : Double(context.settings.suspectPingers) / Double(context.members.activeCount)
+    let waits = !accusation.hasEvidence && (accusation.isOurs || !generator.chance(share))
+    var suspicion = Suspicion(
+      of: member.address, incarnation: incarnation, accuser: accusation.accuser, isConfirmed: accusation.isConfirmed,
+      unanswered: accusation.unanswered, timeoutMultiplier: context.timeoutMultiplier(for: member),
+      firstPing: waits ? context.settings.suspectPingInterval : .zero, evidence: accusation.evidence(against: member),
+      evidenceTimeout: context.evidenceTimeout(for: member), at: context.time)
+    if !accusation.isOurs, !Suspicions.isWitness(of: member.address, context) {
+      suspicion.standBy(delay: context.turn(using: &generator), context.settings)
+    }
     remove(member.address)
-    list.append(
-      Suspicion(
-        of: member.address, incarnation: incarnation, accuser: accusation.accuser,
-        isConfirmed: accusation.isConfirmed, unanswered: accusation.unanswered,
-        timeoutMultiplier: context.timeoutMultiplier(for: member),
-        firstPing: waits ? context.settings.suspectPingInterval : .zero,
-        evidence: accusation.evidence(against: member), evidenceInterval: context.evidenceInterval(for: member),
-        at: context.time))
+    list.append(suspicion)
+  }
+
+  /// Whether we press this member if it is suspect. In a large cluster a hash of both addresses decides, so there are
+  /// enough witnesses even while lists differ, and they are not the suspect's neighbours, which often fail with it.
+  static func isWitness(of suspect: Address, _ context: Context) -> Bool {
+    guard context.isLarge else { return true }
+    let lot = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.ourselves)))
+    return lot % UInt64(context.members.activeCount) < context.settings.witnesses
   }
 
   /// The member is no longer suspect.
@@ -99,15 +106,15 @@ struct Suspicions: Equatable, Sendable {
   ///   drop it as known.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
     guard let index = list.firstIndex(where: { $0.address == address }),
-      list[index].confirm(by: accuser, wanted: Suspicions.wanted(context))
+      list[index].confirm(by: accuser, wanted: Suspicions.wanted(context), at: context.time)
     else { return nil }
     return Rumour(
       address: address, incarnation: list[index].incarnation, state: .suspect, accuser: accuser)
   }
 
   /// Another member declared a suspect dead.
-  mutating func confirmFully(_ address: Address) {
-    if let index = list.firstIndex(where: { $0.address == address }) { list[index].confirmFully() }
+  mutating func confirmFully(_ address: Address, at now: Instant) {
+    if let index = list.firstIndex(where: { $0.address == address }) { list[index].confirmFully(at: now) }
   }
 
   /// Notes the evidence against a suspect, if the accuser in this record has any.
@@ -134,29 +141,39 @@ struct Suspicions: Equatable, Sendable {
   /// Pings the suspects whose next ping is due.
   /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Verdicts {
-    let wanted = Suspicions.wanted(context)
+    let (wanted, settings) = (Suspicions.wanted(context), context.settings)
+    // After a verdict, a bystander needs one ping, and more only if its own pings often get lost or are answered late.
+    let checksNeeded = min(pingsNeeded - settings.pingsBeforeDeath, settings.pingsBeforeDeath - 1) + 1
     var verdicts = Verdicts()
     for index in list.indices where list[index].nextPing <= context.time {
-      let address = list[index].address
       list[index].pingWentUnanswered()
-      let unanswered = list[index].unanswered
-      if unanswered == context.settings.pingsBeforeDeath { verdicts.unresponsive.append(address) }
-      let isOver = list[index].expiry(wanted: wanted, context.settings) <= context.time
-      if isOver && unanswered >= context.settings.pingsBeforeDeath || list[index].isProven(by: pingsNeeded) {
-        verdicts.expired.append(address)
-      } else {
-        if list[index].evidence == .told, let member = context.members.index(of: address), dials.take(at: context.time)
-        {
-          list[index].seek()
-          outbox.emit(.dial(address, http: context.members[member].http))
-        }
-        let usual = context.settings.suspectPingInterval
-        let interval = context.isUnreached(address) ? Suspicions.unreachedInterval : usual
-        list[index].pinged(interval: interval, at: context.time)
-        outbox.ask(.ping(target: address), address, for: .suspicion)
+      let (unanswered, expiry) = (list[index].unanswered, list[index].expiry(wanted: wanted, settings))
+      if unanswered == settings.pingsBeforeDeath { verdicts.unresponsive.append(list[index].address) }
+      let follows = list[index].isBystander && list[index].isConfirmed
+      let hasChecked = unanswered >= (follows ? checksNeeded : settings.pingsBeforeDeath)
+      if hasChecked && expiry <= context.time || list[index].isProven(by: follows ? checksNeeded : pingsNeeded) {
+        verdicts.expired.append(list[index].address)
+      } else if !list[index].waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
+        ping(index, needed: pingsNeeded, context, into: &outbox)
       }
     }
     return verdicts
+  }
+
+  /// Pings a suspect, and tries its port if somebody has evidence.
+  private mutating func ping(_ index: Int, needed: Int, _ context: Context, into outbox: inout Outbox) {
+    let address = list[index].address
+    if list[index].evidence == .told, let member = context.members.index(of: address), dials.take(at: context.time) {
+      list[index].seek()
+      outbox.emit(.dial(address, http: context.members[member].http))
+    }
+    let interval = context.isUnreached(address) ? Suspicions.unreachedInterval : context.settings.suspectPingInterval
+    if list[index].isBystander {
+      list[index].checked(window: max(context.window, interval), context)
+    } else {
+      list[index].pinged(interval: interval, needed: needed, context.settings, at: context.time)
+    }
+    outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
   /// A suspect answered a request of ours.

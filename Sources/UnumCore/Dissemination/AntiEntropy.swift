@@ -5,7 +5,8 @@
 // Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
 //
 // A node that joins does all this twenty times as often at first. It learns of members one after the other, and only
-// those that it has reached tell it more, so some rumours pass it by.
+// those that it has reached tell it more, so some rumours pass it by. In a large cluster, a pull takes more pages and
+// news takes longer to settle, so no wait is shorter than the window in which members take turns.
 
 /// The state of comparing and pulling.
 struct AntiEntropy: Equatable, Sendable {
@@ -42,6 +43,8 @@ struct AntiEntropy: Equatable, Sendable {
   private(set) var pathSize: PathSize
   /// Until this time we count as a new node.
   private let joinsUntil: Instant
+  /// `Context.window`, when the list last changed.
+  private var window = Duration.zero
 
   init(at now: Instant, _ settings: Settings) {
     notBefore = now
@@ -52,12 +55,12 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// How long a difference that began at this time must last before we pull.
   private func grace(from start: Instant, _ settings: Settings) -> Duration {
-    start < joinsUntil ? min(AntiEntropy.quickInterval, settings.mismatchGrace) : settings.mismatchGrace
+    max(window, start < joinsUntil ? min(AntiEntropy.quickInterval, settings.mismatchGrace) : settings.mismatchGrace)
   }
 
   /// The time from a pull that taught us something to the next pull.
   private func interval(at now: Instant, _ settings: Settings) -> Duration {
-    now < joinsUntil ? min(AntiEntropy.quickInterval, settings.pullInterval) : settings.pullInterval
+    max(window, now < joinsUntil ? min(AntiEntropy.quickInterval, settings.pullInterval) : settings.pullInterval)
   }
 
   func deadline(_ settings: Settings) -> Instant {
@@ -129,7 +132,8 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// Our list changed, so the backoff after fruitless pulls no longer applies.
-  mutating func listChanged(at now: Instant, _ settings: Settings) {
+  mutating func listChanged(window: Duration = .zero, at now: Instant, _ settings: Settings) {
+    self.window = window
     wait = interval(at: now, settings)
     notBefore = min(notBefore, now + wait)
   }

@@ -5,11 +5,13 @@
 struct Gossip: Equatable, Sendable {
   private(set) var push: Push
   var rumours = Rumours()
+  private var newsRounds: NewsRounds
   private(set) var antiEntropy: AntiEntropy
   private(set) var ticker: NotifyTicker
 
   init(at now: Instant, _ settings: Settings, using generator: inout Generator) {
     push = Push(at: now, settings)
+    newsRounds = NewsRounds(at: now, settings)
     antiEntropy = AntiEntropy(at: now, settings)
     // A random phase; otherwise nodes that start together would notify together for ever.
     let phase = generator.below(Int(max(settings.notifyInterval.microseconds, 1)))
@@ -18,10 +20,10 @@ struct Gossip: Equatable, Sendable {
 
   // MARK: News
 
-  /// Pushes a claim at once to a few members, and puts it on every datagram for a while.
-  mutating func spread(_ rumour: Rumour, because cause: PushCause, _ context: Context) {
+  /// Pushes a claim to a few members, and puts it on every datagram for a while.
+  mutating func spread(_ rumour: Rumour, _ context: Context) {
     rumours.add(rumour, limit: 2 * context.settings.maximumMembers)
-    push.changed(cause, at: context.time, context.settings)
+    newsRounds.added(at: context.time, context.settings)
   }
 
   /// Pushes our stamp. A lone node has nobody to push to; a newcomer will cause a push anyway.
@@ -33,7 +35,7 @@ struct Gossip: Equatable, Sendable {
 
   /// A member became active, or is gone.
   mutating func membersChanged(byArrival: Bool, _ context: Context) {
-    antiEntropy.listChanged(at: context.time, context.settings)
+    antiEntropy.listChanged(window: context.window, at: context.time, context.settings)
     if byArrival { ticker.memberReturned() }
   }
 
@@ -146,7 +148,9 @@ struct Gossip: Equatable, Sendable {
   // MARK: Time
 
   @inline(__always)
-  func deadline(_ settings: Settings) -> Instant { min(antiEntropy.deadline(settings), ticker.deadline, push.deadline) }
+  func deadline(_ settings: Settings) -> Instant {
+    min(min(antiEntropy.deadline(settings), ticker.deadline), min(push.deadline, newsRounds.deadline))
+  }
 
   /// Does what is due.
   /// - Parameters:
@@ -164,6 +168,9 @@ struct Gossip: Equatable, Sendable {
     let round = push.advance(held.stamp, loss: loss, context, using: &generator)
     for receiver in round.receivers {
       outbox.send(Outgoing(body: round.isDirectMail ? .directMail : .gossip, destination: receiver))
+    }
+    for receiver in newsRounds.advance(rumours: rumours.count, context, using: &generator) {
+      outbox.send(Outgoing(body: .gossip, destination: receiver))
     }
   }
 

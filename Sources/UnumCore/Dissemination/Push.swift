@@ -1,4 +1,4 @@
-// Eager pushes: a node sends each change at once to a few random active members, which do the same, so that it reaches
+// Eager pushes: a node sends each new stamp at once to a few random active members, which do the same, so that it reaches
 // everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and anti-entropy
 // reach the members that pushes missed.
 //
@@ -32,7 +32,7 @@
 // those that are overloaded no longer fall seconds behind. Rejected: saving pushes only when writes arrive faster than
 // a node can push them. That took effect too late, and nodes fell behind again.
 
-/// When the next push goes out. Each change except a newcomer restarts it, and it always carries the newest stamp.
+/// When the next push of the stamp goes out. Each newer stamp restarts it.
 struct Push: Equatable, Sendable {
   /// The receivers of one round.
   struct Round: Equatable, Sendable {
@@ -43,48 +43,32 @@ struct Push: Equatable, Sendable {
 
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture
-  /// How many more rounds go even to members that already hold the stamp, because a member changed. They are counted
-  /// separately from those of the stamp, which start over with every write: in a stream of writes they would never end.
-  private var roundsAboutMembers = 0
+  /// When the stamp last changed.
   private var began: Instant
   private var round = 0
   /// How many more members have sent us the newest stamp before its first round.
   private var duplicates = 0
-  /// When the stamp last changed.
-  private var stampAt: Instant
   /// The newest change. Once we have sent our own write to all members, we treat it as direct mail too.
   private var cause = PushCause.stamp
   /// The newest change is a stamp of a stream (see above).
   private var isStreaming = false
   private var last: Instant
-  /// When the last rounds that only announce newcomers began, or will begin.
-  private var newcomersAt: Instant
   private var tokens: TokenBucket
   private var replies: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
-    began = now
-    stampAt = now - Push.streamGap
+    began = now - Push.streamGap
     last = now - settings.pushInterval
-    newcomersAt = now - Push.newcomerSpacing
     tokens = TokenBucket(perSecond: settings.pushRate, burst: settings.pushBurst, at: now)
     replies = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
   }
 
-  /// Something changed: all rounds start over. Only newcomers wait for rounds that are due anyway, and for each other.
+  /// The stamp changed: all rounds start over.
   mutating func changed(_ cause: PushCause, at now: Instant, _ settings: Settings) {
-    switch cause {
-    case .newcomer: return welcomeNewcomer(at: now, settings)
-    case .membership:
-      roundsAboutMembers = settings.pushes.count
-      isStreaming = false
-    case .write, .stamp, .directMail:
-      isStreaming = now - stampAt < Push.streamGap
-      stampAt = now
-    }
+    isStreaming = now - began < Push.streamGap
     self.cause = cause
-    // The writer has sent the first round for us. But if there is news of members, that does not wait for the repeats.
-    round = cause == .directMail && roundsAboutMembers == 0 ? 1 : 0
+    // The writer has sent the first round for us.
+    round = cause == .directMail ? 1 : 0
     began = now
     duplicates = 0
     schedule(settings)
@@ -92,21 +76,6 @@ struct Push: Equatable, Sendable {
 
   /// A member has sent us, for the first time, the stamp that we hold already.
   mutating func receivedDuplicate() { duplicates += 1 }
-
-  /// Many nodes that start together would make each other send three rounds for each of them, while all their datagrams
-  /// carry the news anyway. So a newcomer shortly after another one gets a single round, together with those that
-  /// follow.
-  private mutating func welcomeNewcomer(at now: Instant, _ settings: Settings) {
-    guard deadline == .distantFuture else { return roundsAboutMembers = max(roundsAboutMembers, 1) }
-    isStreaming = false
-    let isAlone = now - newcomersAt >= Push.newcomerSpacing
-    // Something else may have taken over the previous newcomer's pending round.
-    newcomersAt = isAlone ? now : min(newcomersAt, now) + Push.newcomerSpacing
-    began = newcomersAt
-    round = isAlone ? 0 : max(0, settings.pushes.count - 1)
-    roundsAboutMembers = settings.pushes.count - round
-    schedule(settings)
-  }
 
   /// Whether we may send a single datagram to a member that reported an older stamp or an older claim. These have a
   /// limit of their own: otherwise a stream of stale datagrams would starve the pushes.
@@ -123,7 +92,9 @@ struct Push: Equatable, Sendable {
     if loss < Push.lossForDirectMail, let everyone = sendDirectMail(stamp, context) {
       return Round(receivers: everyone, isDirectMail: true)
     }
-    let peers = peers(for: stamp, context, using: &generator)
+    // In a stream, one neighbour is enough to repeat a write that went to everybody.
+    let fanout = cause == .directMail && isStreaming && round == 1 ? 1 : context.settings.fanout
+    let peers = context.pushTargets(fanout, fewer: round == 0 ? duplicates : 0, using: &generator) { $0.mayLack(stamp) }
     return Round(receivers: begin(peers.count, at: context.time, context.settings) ? peers : [])
   }
 
@@ -131,9 +102,7 @@ struct Push: Equatable, Sendable {
   private mutating func sendDirectMail(_ stamp: Stamp, _ context: Context) -> [Address]? {
     let settings = context.settings
     // If there are no repeats, nobody would make up for a lost datagram.
-    guard cause == .write, round == 0, roundsAboutMembers == 0, context.others <= settings.directMailLimit,
-      settings.pushes.count > 1
-    else { return nil }
+    guard cause == .write, round == 0, !context.isLarge, settings.pushes.count > 1 else { return nil }
     for copies in [Push.copiesForLossy, 1] {
       let receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
       // The next writes may follow at once, and have to go out in any case.
@@ -145,35 +114,6 @@ struct Push: Equatable, Sendable {
     return nil
   }
 
-  /// The receivers of a round: the next active members after and before us in address order, alternately, and others at
-  /// random.
-  private func peers(for stamp: Stamp, _ context: Context, using generator: inout Generator) -> [Address] {
-    let ourselves = context.ourselves
-    let everyone = roundsAboutMembers > 0
-    func wants(_ member: MemberEntry) -> Bool {
-      member.isReached && (everyone || member.mayLack(stamp))
-    }
-    // In a stream, one neighbour is enough to repeat a write that went to everybody.
-    let fanout = cause == .directMail && isStreaming && round == 1 ? 1 : context.settings.fanout
-    var peers: [Address] = []
-    peers.reserveCapacity(fanout)
-    // A node that leaves does not count itself as active, and so takes one neighbour fewer.
-    let others = context.others
-    for number in 0..<max(0, min(context.settings.ringNeighbours, fanout, others)) {
-      let places = number % 2 == 0 ? number / 2 : others - 1 - number / 2
-      guard let peer = context.members.active(UInt64(places), after: ourselves),
-        let index = context.members.index(of: peer),
-        wants(context.members[index])
-      else { continue }
-      peers.append(peer)
-    }
-    let wanted = fanout - peers.count - (round == 0 && !everyone ? duplicates : 0)
-    peers += context.members.random(max(0, wanted), using: &generator) { member in
-      member.isActive && member.address != ourselves && wants(member) && !peers.contains(member.address)
-    }
-    return peers
-  }
-
   /// Starts the round that is due, with this many pushes. Returns false when it has to wait for the rate limit.
   mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
     let reserve = round == 0 ? 0 : settings.pushReserve
@@ -183,19 +123,12 @@ struct Push: Equatable, Sendable {
     }
     last = now
     round = round == 0 && isStreaming ? max(1, settings.pushes.count - 1) : round + 1
-    roundsAboutMembers = max(roundsAboutMembers - 1, 0)
     schedule(settings)
     return true
   }
 
-  /// Stops: there is nothing left to push.
-  private mutating func end() {
-    deadline = .distantFuture
-    roundsAboutMembers = 0
-  }
-
   private mutating func schedule(_ settings: Settings) {
-    guard round < settings.pushes.count else { return end() }
+    guard round < settings.pushes.count else { return deadline = .distantFuture }
     let spacing = round == 0 ? settings.pushSpacing : settings.pushInterval
     deadline = max(began + settings.pushes[round], last + spacing)
   }
@@ -216,9 +149,4 @@ struct Push: Equatable, Sendable {
   /// two cores can carry at 50 writes a second. In the simulation no write is lost either way, even at 20 % packet
   /// loss. With a longer gap, more writes that have no successor would go without their first repeat.
   private static let streamGap: Duration = .milliseconds(100)
-
-  /// The least time between the rounds for newcomers. With it, a hundred processes that start together on one machine
-  /// send half as many datagrams until all know each other, and take a fifth less time. A newcomer that follows another
-  /// one is known up to this much later, unless other datagrams bring the news first.
-  private static let newcomerSpacing: Duration = .milliseconds(100)
 }

@@ -6,7 +6,8 @@ package enum Event: Equatable, Sendable {
   case timePassed
   /// These bytes arrived over UDP from this address. They may be anything.
   case received([UInt8], from: Address)
-  /// A datagram came from this address, and was dropped before we could see it, because its seal was not right.
+  /// A datagram came from this address, and was dropped before we could see it, because its seal was not right or it
+  /// was too old.
   case dropped(DropReason, from: Address)
   /// A client asks to write this value. One `Effect.answer` with the same identity follows: at once; in a node's
   /// first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.

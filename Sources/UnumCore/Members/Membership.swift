@@ -138,7 +138,7 @@ package struct Membership: Equatable, Sendable {
     }
   }
 
-  private static func hash(of address: Address) -> UInt64 {
+  static func hash(of address: Address) -> UInt64 {
     Hash.mix(address.high ^ Hash.mix(address.low ^ Hash.mix(UInt64(address.port))))
   }
 }

@@ -9,6 +9,8 @@ extension Node {
   /// The answer to `/readyz`.
   package var readinessState: ReadinessState { presence.readiness }
 
+  package var counters: Counters { outbox.counters }
+
   /// How often we look for tombstones to forget.
   package static let forgetInterval = FailureDetector.forgetInterval
 

@@ -122,7 +122,7 @@ package struct Node: Equatable, Sendable {
 
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
     switch admission.screen(bytes, from: source, isContacted: { presence.book.contains($0) }, context, into: &outbox) {
-    case .member(let incoming): receive(incoming)
+    case .member(var incoming): receive(&incoming)
     case .stranger(let stranger):
       let page = gossip.page(
         answering: stranger.message, at: stranger.replyAddress, limit: stranger.budget.answer, detector.suspicions,
@@ -138,11 +138,11 @@ package struct Node: Equatable, Sendable {
   }
 
   /// The way of a member's datagram. Its claims come first, because they may make its sender a member, and answers last.
-  private mutating func receive(_ incoming: Incoming) {
-    let (changes, incarnation) = (context.members.changes, context.ownIncarnation)
-    let owed = detector.merge(incoming, &context, using: &generator, into: &outbox)
+  private mutating func receive(_ incoming: inout Incoming) {
+    let (changes, refutations) = (context.members.changes, outbox.counters.refutations)
+    let owed = detector.merge(&incoming, &context, using: &generator, into: &outbox)
     // A refutation changes the list, too, but teaches us nothing.
-    let learnt = context.members.changes != changes &+ (context.ownIncarnation == incarnation ? 0 : 1)
+    let learnt = context.members.changes != changes &+ Int(outbox.counters.refutations - refutations)
     passOnNews()
     admission.receive(incoming, &context, into: &outbox)
     let isStampTaken = replica.receive(incoming, &context, into: &outbox)
@@ -211,9 +211,10 @@ package struct Node: Equatable, Sendable {
       gossip.membersChanged(byArrival: false, context)
       summaries.changed(member)
     case .changed(let member): summaries.changed(member)
-    case .rumour(let rumour, let cause): gossip.spread(rumour, because: cause, context)
-    case .hint(let record, let teller): admission.verify(record, toldBy: teller, context, into: &outbox)
-    case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context)
+    case .rumour(let rumour): gossip.spread(rumour, context)
+    case .hint(let record, let teller, let isPulled):
+      admission.verify(record, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
+    case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
       detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
     case .sentinelsChosen(let members):
@@ -310,7 +311,7 @@ package struct Node: Equatable, Sendable {
     replica.describeDisk(in: &sender, isBrief: datagram.limit != nil || datagram.isStranger)
     var message = Message(
       sender: sender, stamp: replica.register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
-    message.lineage = replica.register.lineage
+    (message.lineage, message.challenge) = (replica.register.lineage, datagram.challenge)
     return message
   }
 }

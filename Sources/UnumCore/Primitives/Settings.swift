@@ -46,6 +46,22 @@ package struct Settings: Equatable, Sendable {
   /// bound to `::` reaches both.
   package enum Reach: Sendable { case ipv4, ipv6, both }
 
+  // MARK: Size
+
+  /// Up to this many active members, everybody deals with everybody at once: a write goes to all by direct mail, and all
+  /// press a suspect, which then gets 630 pings a second. That is quickest. In a larger cluster few do such things at once,
+  /// and the others take turns, so that nobody's load grows with the cluster.
+  ///
+  /// At 200 writes a second on 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and a write is on
+  /// all nodes after 1.0 ms instead of 2.6.
+  package var smallCluster = 64
+  /// How many members of a large cluster press a suspect, on average, besides its accuser (see `Suspicion`). It takes
+  /// three to end a suspicion early, and one suspect in seventy has fewer.
+  package var witnesses = 8
+  /// When all members of a large cluster have to ping the same one, they spread that over this time for each member. So it
+  /// gets 500 pings a second, and all of a thousand members know of a death two seconds after the first.
+  package var turnSpacing: Duration = .milliseconds(2)
+
   // MARK: Probing (SWIM, section 3.1)
 
   /// One probe each period. At n = 20, half the period finds a crash 0.3 s earlier in the median (0.79 s) and 0.7 s
@@ -89,7 +105,8 @@ package struct Settings: Equatable, Sendable {
   package var confirmations = 2
   /// How often a member that heard of a suspicion pings the suspect itself.
   package var suspectPingInterval: Duration = .milliseconds(100)
-  /// How many of the members that hear of a suspicion ping at once, on average; the others start one interval later.
+  /// How many of the members of a small cluster that hear of a suspicion ping at once, on average; the others start one
+  /// interval later.
   /// Six are enough to tell the accused within a round trip, and its refutation usually spares the rest.
   package var suspectPingers = 6
   /// How many of our own pings must stay unanswered before we declare a death. At 20 % loss each way a running member
@@ -106,8 +123,8 @@ package struct Settings: Equatable, Sendable {
   /// probes only if all three monitors of a killed member end with it, or lost their connections to it in the last few
   /// seconds.
   package var sentinels = 3
-  /// The least time between two pings to a member whose port refuses; a slower network widens it. Four of them decide,
-  /// or more if datagrams get lost. So a machine whose port refuses connections may be busy for four times this long
+  /// The time between two pings to a member whose port refuses. Four of them decide, or more if datagrams get lost, once
+  /// the last has had time for its round trip. So a machine whose port refuses connections may be busy for four times this long
   /// without being declared dead.
   package var evidenceInterval: Duration = .milliseconds(10)
 
@@ -126,11 +143,6 @@ package struct Settings: Equatable, Sendable {
   /// 2.7, and at 200 a second 1 % are lost instead of none. With one it takes 0.2 ms longer. If all four were
   /// neighbours, a write would travel around the ring hop by hop, and a few dead nodes side by side would stop it.
   package var ringNeighbours = 2
-  /// The most other members to which a node sends each write of its clients itself (see `Push`). At 200 writes a second
-  /// on 50 nodes, that takes a quarter of the datagrams that fan-out takes, and a write is on all nodes after 1.0 ms
-  /// instead of 2.6. For a hundred members it takes the sender a millisecond or two. Beyond that fan-out is as quick,
-  /// as all nodes share its work.
-  package var directMailLimit = 100
   /// When the pushes of one change go out. A newer stamp starts over, and the one it replaced is no longer repeated.
   /// The repeats make up for loss: without them, a node that missed all pushes of a write learns of it only from the
   /// next probe, a few hundred milliseconds later.
@@ -152,6 +164,11 @@ package struct Settings: Equatable, Sendable {
   /// Repeats leave this many pushes for the first rounds of newer stamps: fifteen rounds. A repeat makes up for one
   /// loss in fifty; a first round that has to wait loses a write.
   package var pushReserve = 60
+  /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough for
+  /// one death with all its rounds. If more members change, each datagram carries more of them (see `NewsRounds`). With
+  /// half the rate, each hop of a mass failure's news would wait 80 ms on average.
+  package var newsRate = 50
+  package var newsBurst = 48
   /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and a burst of
   /// `replyBurst` after a quiet time. A reply helps only its receiver, and in a stream of writes pushes reach it just
   /// as soon, so an eighth of the pushes is enough.

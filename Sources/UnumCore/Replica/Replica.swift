@@ -164,7 +164,7 @@ package struct Replica: Equatable, Sendable {
       }
       copies.heard(message, at: now)
     }
-    if message.sender.incarnation > ceiling.tolerated, incoming.member(in: context) != nil {
+    if message.sender.incarnation > ceiling.tolerated, incoming.member != nil {
       skew.differs(from: incoming.sender, at: message.sender.incarnation, context, into: &outbox)
     }
     if incoming.acknowledged == .copy { copies.answered(at: now) }

@@ -80,6 +80,9 @@ private struct Decoder {
     }
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body)
     message.lineage = lineage
+    if case .ack = body, sender.storedGeneration == nil, bodyDecoder.end - bodyDecoder.position >= Wire.challengeSize {
+      message.challenge = try bodyDecoder.integer()
+    }
     let records = Int(try integer(UInt8.self))
     for _ in 0..<records {
       var recordDecoder = try part(ofSize: Int(try integer(UInt8.self)))

@@ -39,6 +39,8 @@ package enum DropReason: String, CaseIterable, Sendable {
   case forged = "forged"
   /// It is sealed, and is a replay, or too old to check.
   case replayed = "replayed"
+  /// It waited in the socket for too long, with many others (see `Backlog`).
+  case stale = "stale"
 }
 
 extension DropReason {
@@ -63,6 +65,7 @@ extension DropReason {
     case .unsealed: 15
     case .forged: 16
     case .replayed: 17
+    case .stale: 18
     }
   }
 }

@@ -19,11 +19,13 @@ extension Wire {
     encoder.put(message.nonce)
     encoder.put(message.sender.cookie)
     encoder.put(message.sender.address)
-    encoder.put(UInt16(size(of: message.body) + diskSize(of: message.sender)))
+    encoder.put(UInt16(size(of: message.body) + extraSize(of: message)))
     encoder.put(message.body)
     if let generation = message.sender.storedGeneration {
       encoder.put(generation)
       if let hash = message.sender.storedHash { encoder.put(hash) }
+    } else if let challenge = message.challenge {
+      encoder.put(challenge)
     }
     encoder.put(UInt8(message.rumours.count))
     for record in message.rumours { encoder.put(record) }
@@ -42,11 +44,13 @@ extension Wire {
   /// The size of a message without rumours, so that the code that adds them knows how much room is left.
   package static func size(of message: Message) -> Int {
     addressOffset + size(of: message.sender.address) + 2 + size(of: message.body) + 1 + checksumSize
-      + diskSize(of: message.sender)
+      + extraSize(of: message)
   }
 
-  private static func diskSize(of sender: Message.Sender) -> Int {
-    sender.storedGeneration == nil ? 0 : sender.storedHash == nil ? 8 : 10
+  /// What follows the body: the generation that the sender's disk has, or else a challenge.
+  private static func extraSize(of message: Message) -> Int {
+    guard message.sender.storedGeneration != nil else { return message.challenge == nil ? 0 : challengeSize }
+    return message.sender.storedHash == nil ? 8 : 10
   }
 
   /// The size of one record, with the byte that says it.

@@ -18,6 +18,8 @@ package struct Message: Equatable, Sendable {
   /// where no answer is wanted.
   package var nonce: UInt64
   package var body: Body
+  /// In an `ack`: a nonce that the receiver may answer in turn, to be listed without a ping (see `Verifications`).
+  package var challenge: UInt64?
   /// News of members, most urgent first.
   package var rumours: [Record]
   /// The datagram's size, if there is anything after its records: we pad requests with zeros, so that their answers may

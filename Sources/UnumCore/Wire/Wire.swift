@@ -28,7 +28,8 @@
 //                             address to go on after, 128 digests of 8 bytes, halved by each folding
 //                   page      1 byte (bit 0: there are more records)
 //                   notice    1 byte: `RefusedAddress`
-//                   ack, misdirected, join, nack, gossip, direct mail   nothing
+//                   ack       8 bytes of a challenge, or nothing; never with D
+//                   misdirected, join, nack, gossip, direct mail   nothing
 //              D  8 bytes if the sender's flags say so: the generation that its disk has. That stamp's hash may follow in 2.
 //                 They count among the bytes for the kind; they are not read if the kind is unknown
 //              1  number of records
@@ -106,6 +107,7 @@ package enum Wire {
   /// Their value if the stamp is on its way to the disk and the disk's generation follows.
   static let storingWithGeneration: UInt8 = 3
   package static let checksumSize = 4
+  static let challengeSize = 8
   /// Bit 0 of the flags.
   static let sealedFlag: UInt8 = 1
   /// The bits of each byte of flags that a node must not ignore if it does not know them. Two are enough: one for the

@@ -26,6 +26,17 @@ struct Context: Equatable, Sendable {
   /// How many nodes are a majority; nil if the operator has not stated the cluster's size.
   var majority: Int? { settings.size.map { max($0, members.activeCount) / 2 + 1 } }
 
+  /// Whether there are too many members for all to do the same thing at once (see `Settings.smallCluster`).
+  var isLarge: Bool { members.activeCount > settings.smallCluster }
+
+  /// The time over which members spread what all of them have to ask of one.
+  var window: Duration { settings.turnSpacing * members.activeCount }
+
+  /// How long we wait for our turn to ask what all members have to ask; not at all in a small cluster.
+  func turn(using generator: inout Generator) -> Duration {
+    isLarge ? .microseconds(generator.below(Int(window.microseconds))) : .zero
+  }
+
   var ceiling: Ceiling { Ceiling(wall: now.wall, released: settings.released) }
 
   /// The rules by which tombstones leave the member list now.
@@ -56,6 +67,29 @@ struct Context: Equatable, Sendable {
     }
   }
 
+  /// The receivers of a push: the next active members after and before us in address order, alternately, and others at
+  /// random (see `Push`).
+  /// - Parameter fewer: how many of the random ones to leave out.
+  func pushTargets(_ fanout: Int, fewer: Int = 0, using generator: inout Generator, where wants: (MemberEntry) -> Bool)
+    -> [Address]
+  {
+    var peers: [Address] = []
+    peers.reserveCapacity(fanout)
+    // A node that leaves does not count itself as active, and so takes one neighbour fewer.
+    let (ourselves, others) = (ourselves, others)
+    for number in 0..<max(0, min(settings.ringNeighbours, fanout, others)) {
+      let places = number % 2 == 0 ? number / 2 : others - 1 - number / 2
+      guard let peer = members.active(UInt64(places), after: ourselves), let index = members.index(of: peer),
+        members[index].isReached, wants(members[index])
+      else { continue }
+      peers.append(peer)
+    }
+    peers += members.random(max(0, fanout - peers.count - fewer), using: &generator) { member in
+      member.isReached && member.address != ourselves && wants(member) && !peers.contains(member.address)
+    }
+    return peers
+  }
+
   /// Whether this is the address of an active member that others can reach and we cannot.
   func isUnreached(_ address: Address) -> Bool {
     members.index(of: address).map { members[$0].isActive && !members[$0].isReached } ?? false
@@ -83,25 +117,27 @@ struct Context: Equatable, Sendable {
   ///
   /// A member's slow first answers count only if other members are slow too: it gave most of them while it joined. When
   /// a hundred members joined at once on one machine, one in ten was later declared dead only after four seconds
-  /// because of them.
+  /// because of them. In a large cluster, a member's own last answer may be minutes old, so recent answers of others count
+  /// too: if processors run short, all waits grow.
   func timeoutMultiplier(for member: MemberEntry) -> Double {
     let own = member.roundTrip.bound
     let all = members.roundTrip.bound
-    let bound = member.answers >= Context.answersNeeded ? own : member.hasAnswered ? min(own, all) : all
+    let known = member.answers >= Context.answersNeeded ? own : member.hasAnswered ? min(own, all) : all
+    let bound = isLarge ? max(known, all) : known
     let spacing = settings.directPings.count > 1 ? settings.directPings[1] : settings.probeTimeout
     return min(max(1, Double(bound) / Double(spacing.microseconds)), Context.largestMultiplier)
   }
 
-  /// The time between two pings to a member whose port refuses: two round trips. So four pings cover eight round trips.
+  /// How long we wait for the answer to our last ping to a member whose port refuses: a little more than a round trip.
   ///
   /// After only a few answers, we use the member's own round trip or the usual one, whichever is shorter, because many
   /// members were measured just once, in the busy moment when they joined. The bound above would be too cautious: after
   /// such a moment it stays at a tenth of a second for a while, in any network. A distant newcomer still has enough
   /// time: its refusal takes as long as its first answer, unless a firewall close to us refuses on its behalf.
-  func evidenceInterval(for member: MemberEntry) -> Duration {
+  func evidenceTimeout(for member: MemberEntry) -> Duration {
     let all = members.roundTrip.estimate ?? .zero
     let own = member.roundTrip.estimate ?? all
-    return max(settings.evidenceInterval, (member.answers >= Context.answersNeeded ? own : min(own, all)) * 2)
+    return max(settings.evidenceInterval, (member.answers >= Context.answersNeeded ? own : min(own, all)) * 5 / 4)
   }
 
   /// After this many answers, a member's own measurements count. Each answer halves the effect of a slow first one.

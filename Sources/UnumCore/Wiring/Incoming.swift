@@ -14,6 +14,8 @@ struct Incoming {
   var isFirstAnswer = false
   /// Whether this is the first notice about that request, which may follow its ack.
   var isFirstNotice = false
+  /// The sender's position in the member list, if this is its own word. It holds until the list changes; see `locate`.
+  private(set) var member: Int?
 
   /// The address that its sender advertises.
   var sender: Address { message.sender.address }
@@ -30,11 +32,11 @@ struct Incoming {
   /// We answer a member at its advertised address, and anybody else at the source.
   var replyAddress: Address { isOwnWord ? sender : source }
 
-  /// The sender's position in the member list, if this is its own word.
-  func member(in context: Context) -> Int? { isOwnWord ? context.members.index(of: sender) : nil }
+  /// Finds the sender in the member list as it is now.
+  mutating func locate(in context: Context) { member = isOwnWord ? context.members.index(of: sender) : nil }
 
-  /// The same, if the incarnation that we list has sent it. Another one may be another process.
+  /// The sender's position, if the incarnation that we list has sent it. Another one may be another process.
   func listedProcess(in context: Context) -> Int? {
-    member(in: context).flatMap { context.members[$0].incarnation == message.sender.incarnation ? $0 : nil }
+    member.flatMap { context.members[$0].incarnation == message.sender.incarnation ? $0 : nil }
   }
 }

@@ -12,9 +12,10 @@ enum News: Equatable, Sendable {
   /// An active member has another state or incarnation.
   case changed(Address)
   /// The other members should hear this claim.
-  case rumour(Rumour, PushCause)
-  /// A member says that a node runs at an address that we do not list as active.
-  case hint(Record, by: Address)
+  case rumour(Rumour)
+  /// A member says that a node runs at an address that we do not list as active. Unless we pulled that, all members
+  /// hear it now.
+  case hint(Record, by: Address, isPulled: Bool)
   /// Something about a listed member is in question, because of what another member says or by our own choice (nil).
   case doubt(Address, by: Address?)
   /// A helper reaches a node that does not answer us.
@@ -27,7 +28,7 @@ enum News: Equatable, Sendable {
   case stampRepeated
 }
 
-/// What kind of change is pushed.
+/// Where a stamp that is pushed has come from.
 enum PushCause: Sendable {
   /// A write from one of our clients, which nobody else knows of yet.
   case write
@@ -35,7 +36,6 @@ enum PushCause: Sendable {
   case stamp
   /// A stamp that its writer sends to all members.
   case directMail
-  case membership, newcomer
 }
 
 /// One claim about one member, to be passed on.

@@ -13,6 +13,8 @@ struct Outgoing: Equatable, Sendable {
   var purpose: PendingRequests.Purpose?
   /// The nonce that an answer repeats; 0 where there is none. Requests do not use it.
   var nonce: UInt64 = 0
+  /// See `Message.challenge`.
+  var challenge: UInt64?
   /// The member that it is meant for, if that is not the destination. If that member stands accused, the accusation
   /// goes first, so that it can refute at once (Lifeguard's "buddy system", section IV.C).
   var recipient: Address?
@@ -41,7 +43,8 @@ extension Outgoing {
     first = message.sender.wantsIntroduction ? records + [context.ownRecord] : records
   }
 
-  /// Sets the limit to the size that this answer has now, with those of its records that fit into `room`.
+  /// Sets the limit to the size that this answer has now, with those of its records that fit into `room`, and its
+  /// challenge if that fits too.
   /// - Returns: that size; nil if there is no room even without records.
   mutating func fit(into room: Int, from ourselves: Address, accusation: Record?) -> Int? {
     var size = Wire.answerSize(from: ourselves) + Wire.size(of: body)
@@ -50,6 +53,8 @@ extension Outgoing {
     for record in (accusation.map { [$0] } ?? []) + first where size + Wire.size(of: record) <= room {
       size += Wire.size(of: record)
     }
+    if size + Wire.challengeSize > room { challenge = nil }
+    if challenge != nil { size += Wire.challengeSize }
     limit = size
     return size
   }

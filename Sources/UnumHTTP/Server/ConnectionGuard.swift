@@ -203,6 +203,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
     case .get:
       send(table.fastPath.get())
       finishAnswer()
+    case .notify(let notify):
+      send(table.fastPath.take(notify))
+      finishAnswer()
     case .set(let value):
       table.fastPath.set(value, on: context.eventLoop) { [self] bytes in
         send(bytes)

@@ -1,11 +1,12 @@
-// Answers plain `GET /get`, and `/set/<n>` by GET or POST, on the event loop.
+// Answers plain `GET /get`, `/set/<n>` by GET or POST, and notifies that bring no news, on the event loop.
 //
-// Hummingbird carries each request to a task and back, which costs six times as much as these two do themselves, and
-// they are nearly all that a busy node is asked. The answers come from the same functions as those of the routes. A
+// Hummingbird carries each request to a task and back, which costs six times as much as these do themselves. The first
+// two are nearly all that a busy node is asked, and the third is all that an idle one is. The answers come from the same functions as those of the routes. A
 // request is plain only if we know every one of its fields to be harmless, so a field that gets a meaning next year
 // takes the usual way.
 
 import HTTPTypes
+import HummingbirdCore
 import NIOCore
 import NIOHTTP1
 import Unum
@@ -15,6 +16,7 @@ final class FastPath {
   enum Command {
     case get
     case set(Int64)
+    case notify(Call.Notify)
   }
 
   private let routes: UnumRoutes
@@ -35,10 +37,12 @@ final class FastPath {
     guard request.head.version == .http1_1, !request.isLast, request.body == nil,
       let command = command(of: request.head)
     else { return nil }
-    var authorization: [String] = []
+    var (authorization, signatures): ([String], [String]) = ([], [])
     for (name, value) in request.head.headers {
       if name.isField("authorization") {
         authorization.append(value)
+      } else if name.isField("unum-signature") {
+        signatures.append(value)
       } else if name.isField("user-agent") {
         if BrowserFields.isBrowser(named: value) { return nil }
       } else if name.isField("accept") {
@@ -46,6 +50,9 @@ final class FastPath {
       } else if !FastPath.harmless.contains(where: name.isField) {
         return nil
       }
+    }
+    if case .notify(let notify) = command {
+      return routes.mayNotify(notify, authorization: authorization, signature: signatures.first) ? command : nil
     }
     let rights = routes.rights(authorization)
     guard case .set = command else { return rights.contains(Route.get.needed) ? command : nil }
@@ -55,8 +62,29 @@ final class FastPath {
 
   private func command(of head: HTTPRequestHead) -> Command? {
     if head.method == .GET, head.uri == "/get" { return .get }
+    if head.method == .POST, head.uri.utf8.starts(with: "/notify/".utf8) { return notify(head.uri).map { .notify($0) } }
     guard head.method == .GET || head.method == .POST, head.uri.utf8.starts(with: "/set/".utf8) else { return nil }
     return String(head.uri.utf8.dropFirst(5)).flatMap { Int64($0) }.map { .set($0) }
+  }
+
+  /// A notify for our cluster of the stamp that we hold, which no node refuses.
+  private func notify(_ target: String) -> Call.Notify? {
+    let head = HTTPRequest(method: .post, scheme: nil, authority: nil, path: target)
+    let request = Request(head: head, body: RequestBody(buffer: ByteBuffer()))
+    let arguments = Array(request.uri.path.split(separator: "/").dropFirst())
+    let call = Call(.notify, request, arguments: arguments, client: Client(address: nil))
+    guard (try? call.checkCluster(routes.node.configuration.cluster)) != nil, let notify = try? call.notify(),
+      routes.node.hasBegun, notify.stamp == routes.node.current
+    else { return nil }
+    return notify
+  }
+
+  /// Passes a notify on, because it may tell the node its stamp's lineage, and returns the answer.
+  func take(_ notify: Call.Notify) -> ByteBuffer {
+    routes.node.mergeLineage(notify.lineage, of: notify.stamp, from: notify.notifier)
+    var reply = Reply()
+    routes.finish(&reply, of: .notify, after: .zero)
+    return reply.bytes
   }
 
   /// The answer to `GET /get`.

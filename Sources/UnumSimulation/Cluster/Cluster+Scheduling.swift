@@ -52,11 +52,19 @@ extension Cluster {
   /// One read of a socket, as `Inlet` does it.
   /// - Returns: how many datagrams the node had to handle.
   private mutating func readSocket(of host: Int) -> Int {
-    let batch = Array(hosts[host].socket.prefix(16))
+    let batch = Array(hosts[host].socket.prefix(Backlog.batchSize))
     hosts[host].socket.removeFirst(batch.count)
+    let (age, now) = (time - (batch.last?.arrived ?? time), time)
+    let isStale = hosts[host].backlog.isStale(count: batch.count, age: age, at: now)
     for (number, datagram) in batch.enumerated() where hosts[host].activity == .running {
-      take(datagram.bytes, from: datagram.from, on: host, moreFollow: number < batch.count - 1)
+      if isStale {
+        handle(.dropped(.stale, from: datagram.from), on: host, moreFollow: true)
+      } else {
+        take(datagram.bytes, from: datagram.from, on: host, moreFollow: number < batch.count - 1)
+      }
     }
-    return batch.count
+    if isStale, hosts[host].activity == .running { handle(.timePassed, on: host) }
+    // Dropping a whole batch costs about as much as handling one datagram.
+    return isStale ? 1 : batch.count
   }
 }

@@ -42,15 +42,20 @@ package enum QuiescenceCheck {
   package static func checkTraffic(_ cluster: inout Cluster) {
     let end = cluster.time + calmingTime
     let period = cluster.hosts.map(\.settings.period).min() ?? .seconds(1)
-    // A ping and an ack in each period, and a contact or two of lost members.
+    // A ping and an ack in each period, and room for an answer to a contact.
     let idle = cluster.running.count * (Int(2 / period.inSeconds) + 2)
     while cluster.violation == nil {
-      let before = cluster.sent.datagrams
+      let before = sentWithoutContacts(cluster)
       cluster.run(for: .seconds(1))
-      let sent = cluster.sent.datagrams - before
+      let sent = sentWithoutContacts(cluster) - before
       guard sent > idle else { return }
       if cluster.time >= end { cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idle) are idle") }
     }
+  }
+
+  /// Nodes contact lost members and unused addresses of their seeds for ever (see `TrafficRule`).
+  private static func sentWithoutContacts(_ cluster: borrowing Cluster) -> Int {
+    cluster.sent.datagrams - cluster.running.reduce(0) { $0 + Int(cluster.nodes[$1].counters.datagrams(.join, .sent)) }
   }
 
   /// How long traffic may stay up after all nodes agree: until the last pulls have found nothing.

@@ -50,6 +50,11 @@ package struct Sweep: Sendable {
     trial.sharesName = shape.chance(0.15)
     trial.hasWrongClocks = shape.chance(0.15)
     if shape.chance(0.5) { trial.settings.size = trial.hosts }
+    // These few nodes behave as hundreds do.
+    if shape.chance(0.25) {
+      (trial.settings.smallCluster, trial.settings.witnesses) = (2 + shape.below(3), 1 + shape.below(3))
+      trial.settings.turnSpacing = .milliseconds(50)
+    }
     return trial
   }
 

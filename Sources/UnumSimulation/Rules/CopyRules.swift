@@ -21,6 +21,8 @@ struct CopyRules {
   private var changed = Instant(microseconds: 0)
   /// When a datagram last came from each address.
   private var heard: [Address: Instant] = [:]
+  /// When the process last noticed a stall, in which its own time may have stood still.
+  private var stalled = Instant(microseconds: 0)
   private var turn = 0
 
   init(_ settings: Settings = Settings(), life: Int = 0, isImpostor: Bool = false) {
@@ -42,6 +44,7 @@ struct CopyRules {
   mutating func check(_ step: Step, _ node: Node, _ lives: inout Lives, _ findings: inout Findings) {
     noteLife(of: node, &lives)
     for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
+    for case .report(.stalled) in step.effects { stalled = step.time }
     noteCopy(step.stamp, at: step.time, &lives)
     turn = (turn + 1) % max(node.memberCount, 1)
     // The source address does not matter: a member may be behind a port mapping.
@@ -107,7 +110,7 @@ struct CopyRules {
   ) {
     guard shown.convergence == .unheard, shown.stamp != nil,
       // Two microseconds of true time may be just one on a slow clock.
-      step.time - changed > .microseconds(2),
+      step.time - max(changed, stalled) > .microseconds(2),
       let message = try? Wire.decode(bytes, cluster: cluster),
       message.sender.incarnation == shown.incarnation, node.recognizes(message.sender.cookie, of: shown.address)
     else { return }

@@ -11,14 +11,19 @@ struct DeathRules {
     var pings: Int
     /// The nonces of the latest pings, and when they were sent.
     var nonces: [(nonce: UInt64, at: Instant)] = []
+    /// Whether a member has said that it is dead.
+    var isDeclared = false
   }
 
   private let pingsBeforeDeath: Int
+  private let smallCluster: Int
   private var suspects: [Suspect] = []
   /// Members whose ports refused this process at its last attempt.
   private var refused: Set<Address> = []
 
-  init(pingsBeforeDeath: Int = 0) { self.pingsBeforeDeath = pingsBeforeDeath }
+  init(_ settings: Settings = Settings()) {
+    (pingsBeforeDeath, smallCluster) = (settings.pingsBeforeDeath, settings.smallCluster)
+  }
 
   /// SWIM's suspicion and our "no death by hearsay", from outside: pings are counted on their way out.
   ///
@@ -28,6 +33,8 @@ struct DeathRules {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }
     if !suspects.isEmpty, case .received(let bytes, _) = step.event { noteAnswer(bytes, at: step.time) }
+    defer { if !suspects.isEmpty, slots > smallCluster { noteVerdicts(in: step.event) } }
+    if !suspects.isEmpty, slots > smallCluster { noteVerdicts(in: step.event) }
     for effect in step.effects {
       switch effect {
       case .send(let bytes, let address):
@@ -44,14 +51,15 @@ struct DeathRules {
         }
         // An earlier refusal came from the port of an earlier process.
         if to == .alive { refused.remove(address) }
-        let pings = suspects.first { $0.address == address }?.pings ?? 0
+        let suspect = suspects.first { $0.address == address }
+        let pings = suspect?.pings ?? 0
         suspects.removeAll { $0.address == address }
         if to == .suspect {
           // A failed probe has already pinged it, perhaps as often as a death needs.
           suspects.append(Suspect(address: address, pings: reason == .probeFailed ? pingsBeforeDeath : 0))
         }
         guard to == .dead, from == .alive || from == .suspect else { continue }
-        if pings < pingsBeforeDeath || from == .alive {
+        if pings < (suspect?.isDeclared == true ? 1 : pingsBeforeDeath) || from == .alive {
           findings.broken(.deathIsProven, "\(address) is called dead after \(pings) pings")
         }
         if case .portRefused = reason, !refused.contains(address) {
@@ -59,6 +67,16 @@ struct DeathRules {
         }
       default: continue
       }
+    }
+  }
+
+  /// In a large cluster one ping is enough, once another member has declared the death. The datagram that says so may end
+  /// a suspicion or begin one, so we look before and after the step's effects.
+  private mutating func noteVerdicts(in event: Event) {
+    guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: DeathRules.cluster)
+    else { return }
+    for record in message.rumours where record.state == .dead {
+      if let index = suspects.firstIndex(where: { $0.address == record.address }) { suspects[index].isDeclared = true }
     }
   }
 

@@ -57,7 +57,7 @@ struct Invariants {
       settings: settings, isImpostor: isImpostor, stamps: StampRules(node.stamp),
       vouching: VouchingRule(from: time, settings),
       traffic: TrafficRule(settings),
-      deaths: DeathRules(pingsBeforeDeath: settings.pingsBeforeDeath), incarnations: IncarnationRules(settings),
+      deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       authorship: AuthorshipRule(settings),
       copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor))
     reach.started(host, at: time)

@@ -43,7 +43,9 @@ struct TrafficRule {
   private func limit(members: Int) -> Int {
     func times(_ interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
     let probe = settings.directPings.count + settings.indirectPings.count * settings.helpers
-    let pushes = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
+    let pushes =
+      settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst + settings.newsRate
+      + settings.newsBurst
     let seeds = settings.seeds.count * 11 * 16
     return pushes + 4 * settings.strangerRate + seeds + times(settings.period) * probe
       + members * (times(settings.suspectPingInterval) + TrafficRule.forEvidence) + 64

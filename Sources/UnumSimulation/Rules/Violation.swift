@@ -60,7 +60,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// A node that hears an active member's own newer word lists it as alive: no lie about a member survives its
     /// refutation.
     case ownWordCounts
-    /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough.
+    /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough. In a large
+    /// cluster once is enough, after another member has declared the death.
     case deathIsProven
     /// What a node shows about a member's copy is true: the member's process held that stamp, and a member that is
     /// shown as behind was heard since ours changed.

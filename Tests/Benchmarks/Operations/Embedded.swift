@@ -4,6 +4,12 @@ import Logging
 import NIOPosix
 import Unum
 
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
 enum Embedded {
   /// Runs five nodes on one loop, and prints both times.
   static func measure(writes: Int) async throws {
@@ -28,6 +34,46 @@ enum Embedded {
         "set to updates: median \(times[writes / 2].microseconds) µs, 99 % \(times[writes * 99 / 100].microseconds) µs")
       tasks.cancelAll()
     }
+  }
+
+  /// Starts this many nodes at once on a loop for each core, and prints how they meet and how a write spreads.
+  static func measure(crowd count: Int) async throws {
+    let (loops, quiet) = (MultiThreadedEventLoopGroup.singleton, Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+    let (start, memory) = (ContinuousClock.now, try residentMegabytes())
+    let nodes = (0..<count).map { number in
+      let configuration = UnumNode.Configuration(
+        seeds: ["127.1.0.1:7946"], bind: "127.1.\(number / 250).\(number % 250 + 1):7946")
+      return UnumNode(configuration: configuration, eventLoopGroup: loops, logger: quiet)
+    }
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      for node in nodes { tasks.addTask { try await node.run() } }
+      for node in nodes {
+        while node.members.count(where: { $0.status == .alive }) < count {
+          try await Task.sleep(for: .milliseconds(50))
+        }
+      }
+      print(
+        "\(count) nodes meet in \(ContinuousClock.now - start), with \((try residentMegabytes() - memory) / Double(count)) MB each"
+      )
+      try await Task.sleep(for: .seconds(10))
+      var times: [Duration] = []
+      for value in 1...Int64(21) { times.append(try await timeToAll(value, among: nodes)) }
+      print("a write is on all after \(times.sorted()[10].microseconds) µs in the median")
+      tasks.cancelAll()
+    }
+  }
+
+  private static func timeToAll(_ value: Int64, among nodes: [UnumNode]) async throws -> Duration {
+    try await Task.sleep(for: .milliseconds(500))
+    let start = ContinuousClock.now
+    let stamp = try await nodes[Int(value) % nodes.count].set(value)
+    while !nodes.allSatisfy({ $0.current >= stamp }) { try await Task.sleep(for: .milliseconds(1)) }
+    return .now - start
+  }
+
+  private static func residentMegabytes() throws -> Double {
+    let pages = try String(contentsOfFile: "/proc/self/statm", encoding: .utf8).split(separator: " ").dropFirst().first
+    return (pages.flatMap { Double($0) } ?? 0) * 4096 / 1_000_000
   }
 
   private static func nanosecondsForARead(of node: UnumNode) -> Double {

@@ -186,7 +186,7 @@ import Testing
   }
 
   @Test func `an honest member can introduce a thousand others in a moment`() {
-    var stage = Stage.settled(3)
+    var stage = Stage.settled(3) { $0.smallCluster = 1004 }
     for batch in 0..<50 { stage.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, toldBy: Peer(1)) }
     #expect(stage.status.members.count == 1004)
   }

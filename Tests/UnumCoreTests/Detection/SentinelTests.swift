@@ -212,8 +212,8 @@ import Testing
     for _ in 0..<40 {
       context.members.answered(at: index + 1, after: .milliseconds(1), at: context.time + .seconds(5))
     }
-    #expect(context.evidenceInterval(for: context.members[index]) >= .milliseconds(120))
-    #expect(context.evidenceInterval(for: context.members[index + 1]) == .milliseconds(10))
+    #expect(context.evidenceTimeout(for: context.members[index]) >= .milliseconds(75))
+    #expect(context.evidenceTimeout(for: context.members[index + 1]) == .milliseconds(10))
   }
 
   @Test func `a death with evidence makes the nodes that hear of it check for themselves`() {
@@ -272,7 +272,7 @@ import Testing
   }
 
   @Test func `a liar with evidence against everybody gets ten connections a second out of a node`() {
-    var stage = Stage { $0.sentinels = 3 }
+    var stage = Stage { ($0.sentinels, $0.smallCluster) = (3, 101) }
     let peers = (1...100).map { Peer($0) }
     stage.join(peers)
     stage.pass(.seconds(2))

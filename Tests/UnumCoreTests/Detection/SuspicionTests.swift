@@ -7,7 +7,9 @@ import Testing
     var suspicion = Suspicion(
       of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: isConfirmed, unanswered: 0,
       timeoutMultiplier: multiplier, firstPing: .zero, at: start)
-    for number in 1..<max(accusers, 1) { _ = suspicion.confirm(by: Peer(2 + number).address, wanted: 8) }
+    for number in 1..<max(accusers, 1) {
+      _ = suspicion.confirm(by: Peer(2 + number).address, wanted: 8, at: Instant(microseconds: 0))
+    }
     return suspicion
   }
 
@@ -83,11 +85,11 @@ import Testing
 
   @Test func `only the first distinct accusers are news`() {
     var suspicion = Self.suspicion(accusers: 1)
-    #expect(suspicion.confirm(by: Peer(2).address, wanted: 2) == false)
-    #expect(suspicion.confirm(by: Peer(3).address, wanted: 2) == true)
-    #expect(suspicion.confirm(by: Peer(3).address, wanted: 2) == false)
-    #expect(suspicion.confirm(by: Peer(4).address, wanted: 2) == true)
-    #expect(suspicion.confirm(by: Peer(5).address, wanted: 2) == false)
+    #expect(suspicion.confirm(by: Peer(2).address, wanted: 2, at: Instant(microseconds: 0)) == false)
+    #expect(suspicion.confirm(by: Peer(3).address, wanted: 2, at: Instant(microseconds: 0)) == true)
+    #expect(suspicion.confirm(by: Peer(3).address, wanted: 2, at: Instant(microseconds: 0)) == false)
+    #expect(suspicion.confirm(by: Peer(4).address, wanted: 2, at: Instant(microseconds: 0)) == true)
+    #expect(suspicion.confirm(by: Peer(5).address, wanted: 2, at: Instant(microseconds: 0)) == false)
     #expect(suspicion.accusers == [2, 3, 4].map { Peer($0).address })
   }
 
@@ -96,11 +98,11 @@ import Testing
     suspicion.pingWentUnanswered()
     #expect(suspicion.unanswered == 0)
     for expected in 1...3 {
-      suspicion.pinged(interval: .milliseconds(100), at: start)
+      suspicion.pinged(interval: .milliseconds(100), needed: 4, Settings(), at: start)
       suspicion.pingWentUnanswered()
       #expect(suspicion.unanswered == expected)
     }
-    suspicion.pinged(interval: .milliseconds(100), at: start)
+    suspicion.pinged(interval: .milliseconds(100), needed: 4, Settings(), at: start)
     suspicion.answered()
     suspicion.pingWentUnanswered()
     #expect(suspicion.unanswered == 0)
@@ -264,7 +266,7 @@ import Testing
       of: Peer(1).address, incarnation: 1, accuser: Peer(1).address, isConfirmed: false, unanswered: 0,
       timeoutMultiplier: 1,
       firstPing: .zero, at: start)
-    for number in 2...40 { _ = suspicion.confirm(by: Peer(number).address, wanted: 100) }
+    for number in 2...40 { _ = suspicion.confirm(by: Peer(number).address, wanted: 100, at: Instant(microseconds: 0)) }
     #expect(suspicion.expiry(wanted: 100, settings) >= start + settings.suspicionMinimum)
   }
 
@@ -276,7 +278,9 @@ import Testing
       timeoutMultiplier: 1, firstPing: .zero, at: start)
     var ends: [Double] = []
     for confirmation in 0...8 {
-      if confirmation > 0 { _ = suspicion.confirm(by: Peer(2 + confirmation).address, wanted: 8) }
+      if confirmation > 0 {
+        _ = suspicion.confirm(by: Peer(2 + confirmation).address, wanted: 8, at: Instant(microseconds: 0))
+      }
       ends.append((suspicion.expiry(wanted: 8, settings) - start).inSeconds)
     }
     // The logarithms to base 2 of 1 to 9.

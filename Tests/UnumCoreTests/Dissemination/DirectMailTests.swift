@@ -123,7 +123,7 @@ import Testing
     while lossy.pass(.milliseconds(1)).sent(.ping).isEmpty {}
     lossy.answering = Self.others
     lossy.pass(.seconds(1))
-    var large = Self.stage { $0.directMailLimit = 7 }
+    var large = Self.stage { $0.smallCluster = 7 }
     for sent in [Self.write(7, to: &lossy), Self.write(7, to: &large)] {
       #expect(sent.count == 4 && sent.allSatisfy { $0.message.body == .gossip })
     }
@@ -158,14 +158,6 @@ import Testing
     stage.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)])
     stage.pass(.milliseconds(2))
     #expect(Self.receiveMail(1, on: &stage, for: 9).values.reduce(0, +) == 4)
-  }
-
-  /// Those who hold the write already need the news as well.
-  @Test func `while there is news of members, a write goes by fan-out`() {
-    var stage = Self.stage()
-    stage.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)])
-    let effects = stage.handle(.setRequested(7, RequestID(1))) + stage.pass(.milliseconds(1))
-    #expect(effects.sent(.gossip).count == 4 && effects.sent(.directMail).isEmpty)
   }
 
   @Test func `outdated direct mail draws no reply if a newer write overtook it, but outdated gossip does`() {

@@ -72,7 +72,7 @@ import Testing
   }
 
   @Test func `probes and answers stay small however much news there is, and gossip is large`() {
-    var stage = Stage()
+    var stage = Stage { $0.smallCluster = 300 }
     stage.join((1...4).map { Peer($0) })
     stage.pass(.seconds(2))
     var effects: [Effect] = []

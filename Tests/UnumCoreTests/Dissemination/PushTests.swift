@@ -10,7 +10,7 @@ import Testing
   private static func stage(_ change: (inout Settings) -> Void = { _ in }) -> Stage {
     var stage = Stage {
       $0.notifyInterval = .seconds(1000)
-      $0.directMailLimit = 0
+      $0.smallCluster = 0
       change(&$0)
     }
     stage.join(others)
@@ -42,7 +42,7 @@ import Testing
   @Test func `each first round goes to both neighbours in address order, and to random others`() {
     var others: Set<Address> = []
     for seed in 1...20 as ClosedRange<UInt64> {
-      var stage = Stage(seed: seed) { ($0.notifyInterval, $0.directMailLimit) = (.seconds(1000), 0) }
+      var stage = Stage(seed: seed) { ($0.notifyInterval, $0.smallCluster) = (.seconds(1000), 0) }
       stage.join(Self.others)
       stage.pass(.seconds(2))
       let first = stage.handle(.setRequested(7, RequestID(1))).sent(.gossip).map(\.to)
@@ -152,19 +152,6 @@ import Testing
     #expect(firsts == 800)
   }
 
-  @Test func `in a stream of writes a change of members is pushed three times to those who hold the stamp`() {
-    var stage = Self.stage()
-    var peer = Self.others[0]
-    var toHolder = 0
-    stage.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)])
-    for generation in 1...500 as ClosedRange<UInt64> {
-      peer.stamp = Stamp(generation: generation, value: 1)
-      toHolder += stage.receive(from: peer).sent(.gossip, to: peer.address).count
-      toHolder += stage.pass(.milliseconds(20)).sent(.gossip, to: peer.address).count
-    }
-    #expect(toHolder <= 3, "\(toHolder)")
-  }
-
   @Test func `a write does not end the rounds of member news, even to those who hold the stamp`() {
     var stage = Self.stage()
     #expect(stage.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)]).sent(.gossip).count == 4)
@@ -262,32 +249,6 @@ import Testing
     let answers = (0..<1_000).reduce(0) { count, _ in count + stage.receive(from: Peer(3)).sent(.gossip).count }
     #expect(answers == Settings().replyBurst)
     #expect(stage.handle(.setRequested(8, RequestID(2))).sent(.gossip).count == 4)
-  }
-
-  @Test func `newcomers that follow each other share rounds, and the last one does not wait for long`() {
-    var stage = Self.stage()
-    var rounds: [Int] = []
-    for millisecond in 0..<400 {
-      if millisecond % 10 == 0, millisecond < 200 { stage.join([Peer(20 + millisecond / 10)]) }
-      if !stage.pass(.milliseconds(1)).sent(.gossip).isEmpty { rounds.append(millisecond) }
-    }
-    // The first is repeated twice as any change is, and each later round is for all who came since the one before.
-    #expect(rounds.count >= 4 && rounds.count <= 6, "\(rounds)")
-    #expect(rounds.last.map { (200...330).contains($0) } == true, "\(rounds)")
-  }
-
-  @Test func `writes among newcomers do not put off the news of the last one`() {
-    var stage = Self.stage()
-    for number in 0..<20 {
-      stage.join([Peer(20 + number)])
-      stage.pass(.milliseconds(25))
-      _ = stage.handle(.setRequested(Int64(number), RequestID(1)))
-      stage.pass(.milliseconds(25))
-    }
-    stage.pass(.milliseconds(100))
-    stage.join([Peer(50)])
-    let news = stage.pass(.milliseconds(150)).sent(.gossip)
-    #expect(news.contains { $0.message.rumours.contains { $0.address == Peer(50).address } })
   }
 
   @Test func `a change of members is pushed like a stamp, even to members that hold the stamp`() {

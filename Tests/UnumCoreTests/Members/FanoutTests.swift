@@ -20,12 +20,10 @@ import Testing
   private static let rollout = (0..<220).map { $0.isMultiple(of: 11) ? Record.State.alive : .left }
 
   @Test func `after a rollout a write goes to four members, and a probe has three helpers`() throws {
-    var stage = Stage { $0.directMailLimit = 0 }
-    let peers = (1...220).map { Peer($0) }
-    stage.join([peers[0]])
+    var stage = Stage.crowded(220) { $0.smallCluster = 0 }
+    let peers = stage.answering
     for start in stride(from: 1, to: 220, by: 20) {
       let some = peers[start..<min(start + 20, 220)]
-      stage.meet(Array(some), toldBy: peers[0])
       stage.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
     }
     stage.answering = peers.filter(\.lives)

@@ -118,7 +118,7 @@ import Testing
     suspicion.answeredNotify()
     #expect(suspicion.unanswered == 0)
     for expected in [1, 0] {
-      suspicion.pinged(interval: .milliseconds(100), at: Instant(microseconds: 0))
+      suspicion.pinged(interval: .milliseconds(100), needed: 4, Settings(), at: Instant(microseconds: 0))
       suspicion.pingWentUnanswered()
       suspicion.answeredNotify()
       #expect(suspicion.unanswered == expected)

@@ -94,6 +94,16 @@ struct Stage {
     return stage
   }
 
+  /// A node that has known any number of peers from its first moment, and has probed them for five seconds.
+  static func crowded(_ peers: Int, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> Stage {
+    var stage = Stage(seed: seed, change)
+    stage.answering = (1...peers).map { Peer($0) }
+    let list = Membership(of: [stage.own] + stage.answering.map { $0.record() })!
+    stage.node.preload(list, cookies: [0] + stage.answering.map(\.cookie))
+    stage.pass(.seconds(5))
+    return stage
+  }
+
   /// The wall clock at the start; changing it turns the clock.
   var wallAtStart: UInt64
   var now: Now { Now(monotonic: Instant(microseconds: time), wall: wallAtStart &+ UInt64(time)) }

@@ -69,7 +69,8 @@ import Testing
   }
 
   @Test func `extra bytes in a body are ignored`() {
-    for message in Self.messages {
+    for var message in Self.messages {
+      if message.body == .ack, message.sender.storedGeneration == nil { message.challenge = 7 }
       for more in [1, 5, 255] {
         let read = Self.read(message) { bytes in
           let size = Int(bytes[Self.bodySize]) << 8 | Int(bytes[Self.bodySize + 1])

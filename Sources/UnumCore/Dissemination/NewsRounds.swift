@@ -1,0 +1,58 @@
+// Pushes of news about members, under a budget.
+//
+// A single change is pushed like a stamp: at once, and twice more to make up for loss (see `Push`). But members change in
+// crowds, and if each change started its own rounds, a mass failure would have every node push for as long as it lasts,
+// and the load would cause more suspicions. So rounds share a small budget. News that has to wait shares a datagram with
+// what comes meanwhile, and a thousand changes take only as many rounds as they fill.
+//
+// Rejected: one budget with the stamp's pushes, which must be sixteen times as large for streams of writes.
+
+/// When the next push of rumours goes out. `Rumours` decides what it carries.
+struct NewsRounds: Equatable, Sendable {
+  /// When the next round is due; `distantFuture` when there is nothing to push.
+  private(set) var deadline = Instant.distantFuture
+  /// How many rumours wait for their first round.
+  private var waiting = 0
+  /// When the last first round went out, and how many rounds have since, including that one.
+  private var began: Instant
+  private var rounds = 0
+  private var tokens: TokenBucket
+
+  init(at now: Instant, _ settings: Settings) {
+    began = now - settings.pushSpacing
+    tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
+  }
+
+  /// There is one more rumour.
+  mutating func added(at now: Instant, _ settings: Settings) {
+    waiting += 1
+    schedule(at: now, settings)
+  }
+
+  /// The receivers of the round that is due, if one is.
+  /// - Parameter rumours: how many there are. Other datagrams may have carried them meanwhile.
+  mutating func advance(rumours: Int, _ context: Context, using generator: inout Generator) -> [Address] {
+    guard deadline <= context.time else { return [] }
+    let peers = context.pushTargets(context.settings.fanout, using: &generator) { _ in true }
+    _ = tokens.take(peers.count, at: context.time)
+    if waiting > 0 { (began, rounds) = (context.time, 0) }
+    waiting = max(0, min(waiting, rumours) - NewsRounds.rumoursOfARound)
+    rounds += 1
+    schedule(at: context.time, context.settings)
+    return peers
+  }
+
+  /// Repeats leave half of the budget to first rounds.
+  private mutating func schedule(at now: Instant, _ settings: Settings) {
+    if waiting > 0 {
+      deadline = max(began + settings.pushSpacing, tokens.ready(settings.fanout, at: now))
+    } else if rounds < settings.pushes.count {
+      deadline = max(began + settings.pushes[rounds], tokens.ready(settings.fanout + settings.newsBurst / 2, at: now))
+    } else {
+      deadline = .distantFuture
+    }
+  }
+
+  /// About how many records fit into a datagram: accusations of members with names like those of pods.
+  private static let rumoursOfARound = 24
+}

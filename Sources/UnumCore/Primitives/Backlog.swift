@@ -1,0 +1,37 @@
+// What a node does when datagrams come faster than it can handle them.
+//
+// A socket hands out its oldest datagram first. A node that is seconds behind would answer only questions whose askers have
+// given up, and be suspected however hard it works. So its owner drops what is too old, unread, which is many times
+// quicker. As in CoDel (RFC 8289), only a queue that stays counts: a node that had to wait for a processor, and then
+// catches up at once, loses nothing. The newest datagrams are always handled.
+
+/// Decides when the owner of a node drops datagrams as `DropReason.stale`.
+package struct Backlog: Sendable {
+  /// How many datagrams one read takes from the socket. Under load, a wake-up then costs one system call for so many. With
+  /// more, one busy node of `unum local` could hold up the others on its loop.
+  package static let batchSize = 16
+
+  /// Since when each read has been full.
+  private var since: Instant?
+
+  package init() {}
+
+  /// Whether to drop what one read has brought.
+  /// - Parameter age: how long the newest of these datagrams has waited in the socket.
+  package mutating func isStale(count: Int, age: @autoclosure () -> Duration, at now: @autoclosure () -> Instant)
+    -> Bool
+  {
+    guard count == Backlog.batchSize else {
+      since = nil
+      return false
+    }
+    let (age, now) = (age(), now())
+    if since == nil || age < Backlog.target / 2 { since = now }
+    return age > (now - (since ?? now) > Backlog.target ? Backlog.target : Backlog.longestWait)
+  }
+
+  /// The longest wait of a datagram while the node is behind. The answer still comes before its probe fails.
+  private static let target: Duration = .milliseconds(200)
+  /// The longest wait at all. By then members have sent newer pings, and pushed newer news.
+  private static let longestWait: Duration = .seconds(1)
+}

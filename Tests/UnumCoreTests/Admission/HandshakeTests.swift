@@ -1,0 +1,86 @@
+// Two nodes verify each other in three datagrams, and a large cluster takes turns to verify one node.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct HandshakeTests {
+  private static let newcomer = Peer(900)
+  private static let ping = Message.Body.ping(target: Peer(0).address)
+
+  /// What the node answers when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
+  private static func answer(_ stage: inout Stage, source: Address? = nil, spare: Int = 8) throws -> Sent {
+    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: stage.own) + spare
+    let sent = stage.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size).sent
+    try #require(sent.count == 1 && sent[0].size <= size && sent[0].message.rumours == [stage.own])
+    return sent[0]
+  }
+
+  @Test func `a stranger that verifies us is listed once it answers the challenge in our ack`() throws {
+    var stage = Stage.settled(2)
+    let challenge = try #require(try Self.answer(&stage).message.challenge)
+    stage.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
+    #expect(stage.member(Self.newcomer) == nil)
+    let effects = stage.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
+    #expect(effects.changes(of: Self.newcomer) == [.alive] && effects.sent(.ping).isEmpty)
+    #expect(stage.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
+    // The second copy of that answer is a race, and no mistake.
+    stage.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
+    #expect(stage.status.counters.dropped(.unsolicited) == 1)
+  }
+
+  @Test func `a challenge goes only to the address that it proves, and only if the ping pays for it`() throws {
+    var stage = Stage.settled(2)
+    #expect(try Self.answer(&stage, source: Peer(901).address).message.challenge == nil)
+    #expect(try Self.answer(&stage, spare: 7).message.challenge == nil)
+  }
+
+  @Test func `we pay for a member's challenge, and answer it once, with our record`() throws {
+    var stage = Stage.settled(2)
+    let asked = try #require(stage.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
+    var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
+    ack.challenge = 77
+    let bytes = Wire.encode(ack, cluster: Stage.cluster)
+    #expect(bytes.count == asked.size)
+    let answers = (0..<2).flatMap { _ in stage.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
+    #expect(answers.map(\.message.nonce) == [77] && answers.map(\.message.rumours) == [[stage.own]])
+    #expect(answers.map(\.to) == [Self.newcomer.address])
+  }
+
+  /// When the newcomer gets its first ping, in milliseconds.
+  private static func firstPing(_ stage: inout Stage) -> Int? {
+    stage.timeline(.milliseconds(410)).first {
+      [$0.effect].sent(.ping, to: newcomer.address).contains(where: \.message.sender.wantsIntroduction)
+    }?.at
+  }
+
+  @Test func `members of a large cluster take turns to verify what a rumour says`() {
+    let turns = (1...20).compactMap { seed in
+      var stage = Stage.crowded(200, seed: UInt64(seed))
+      #expect(stage.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
+      return Self.firstPing(&stage)
+    }
+    #expect(turns.count == 20 && turns.min()! < 100 && turns.max()! > 300, "\(turns)")
+  }
+
+  @Test func `what we have pulled is verified at once, at any size`() throws {
+    var stage = Stage.crowded(200)
+    stage.digests[Peer(1).address] = 1
+    stage.receive(from: Peer(1))
+    var pulls: [Sent] = []
+    for _ in 0..<1000 where pulls.isEmpty { pulls = stage.pass(.milliseconds(1)).sent(.pull) }
+    let pull = try #require(pulls.first)
+    let effects = stage.receive(
+      .page(more: false), from: Peer(1), nonce: pull.message.nonce, rumours: [Self.newcomer.record()])
+    #expect(effects.sent(.ping, to: Self.newcomer.address).count == 1)
+  }
+
+  @Test func `a newcomer that introduces itself before our turn is not verified again`() throws {
+    var stage = Stage.crowded(200)
+    stage.node.detector.probe.stop()
+    stage.receive(from: Peer(1), rumours: [Self.newcomer.record()])
+    let challenge = try #require(try Self.answer(&stage).message.challenge)
+    stage.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
+    #expect(Self.firstPing(&stage) == nil)
+  }
+}

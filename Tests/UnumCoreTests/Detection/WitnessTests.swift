@@ -1,0 +1,111 @@
+// Suspicions in a large cluster, where few members press a suspect and the others check once.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct WitnessTests {
+  private static let suspect = Peer(7)
+
+  /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not answer it.
+  private static func bystander(seed: UInt64 = 1) -> Stage {
+    var stage = Stage.crowded(200, seed: seed) { ($0.witnesses, $0.notifyInterval) = (0, .seconds(1000)) }
+    stage.node.detector.probe.stop()
+    stage.answering.removeAll { $0 == suspect }
+    return stage
+  }
+
+  private static func claim(_ state: Record.State, by accuser: Int = 1, hasEvidence: Bool = false) -> Record {
+    var record = suspect.record(state, accuser: Peer(accuser).address)
+    record.hasEvidence = hasEvidence
+    return record
+  }
+
+  /// The milliseconds at which the suspect is pinged, and declared dead.
+  private static func watch(_ stage: inout Stage, for time: Duration) -> (pings: [Int], death: Int?) {
+    let all = stage.timeline(time)
+    let death = all.first { [$0.effect].changes(of: suspect) == [.dead] }?.at
+    return (all.filter { ![$0.effect].sent(.ping, to: suspect.address).isEmpty }.map(\.at), death)
+  }
+
+  @Test(arguments: [100, 1000]) func `a member has about eight witnesses at any size`(size: Int) {
+    let stage = Stage.crowded(size)
+    let pressed = (1...20_000).count { Suspicions.isWitness(of: Peer($0).address, stage.node.context) }
+    #expect((6.5...9.5).contains(Double(pressed * size) / 20_000))
+  }
+
+  @Test func `a witness presses at once, and needs four pings`() {
+    var stage = Stage.crowded(200) { $0.witnesses = 201 }
+    stage.node.detector.probe.stop()
+    stage.answering.removeAll { $0 == Self.suspect }
+    #expect(stage.receive(from: Peer(1), rumours: [Self.claim(.dead)]).sent(.ping, to: Self.suspect.address).count == 1)
+    let (pings, death) = Self.watch(&stage, for: .milliseconds(550))
+    #expect(pings == [100, 200, 300, 400] && death == 500, "\(pings), \(death ?? 0)")
+  }
+
+  @Test func `after a verdict each bystander pings once, in a turn of its own, and then declares the death`() throws {
+    var turns: [Int] = []
+    for seed in 1...20 as ClosedRange<UInt64> {
+      var stage = Self.bystander(seed: seed)
+      stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
+      let (pings, death) = Self.watch(&stage, for: .milliseconds(800))
+      try #require(pings.count == 1)
+      #expect(death == max(pings[0] + 350, 500))
+      turns.append(pings[0])
+    }
+    #expect(turns.min()! < 100 && (300...402).contains(turns.max()!), "\(turns)")
+  }
+
+  @Test func `no verdict kills a member that answers the check`() {
+    var stage = Self.bystander()
+    stage.answering.append(Self.suspect)
+    stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
+    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    #expect(death == nil && zip(pings, pings.dropFirst()).allSatisfy { $1 - $0 >= 402 })
+  }
+
+  @Test func `without a verdict a bystander waits for the witnesses, and then needs four pings`() {
+    var stage = Self.bystander()
+    stage.receive(from: Peer(1), rumours: [Self.claim(.suspect)])
+    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    #expect(pings.count == 4 && (1400...1802).contains(pings[0]) && death == pings[3] + 350, "\(pings)")
+  }
+
+  @Test func `three accusers make a bystander check, and a later verdict needs no second ping`() {
+    var stage = Self.bystander()
+    stage.receive(from: Peer(1), rumours: (1...3).map { Self.claim(.suspect, by: $0) })
+    #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.unanswered == 1 })
+    #expect(stage.member(Self.suspect)?.status == .suspect)
+    let effects = stage.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + stage.pass(.milliseconds(150))
+    #expect(effects.changes(of: Self.suspect) == [.dead] && effects.sent(.ping, to: Self.suspect.address).isEmpty)
+  }
+
+  @Test(arguments: [(false, 100), (true, 500)])
+  func `with evidence a bystander waits for less, if the port refuses it too`(isOpen: Bool, wait: Int) throws {
+    var stage = Self.bystander()
+    let start = stage.time
+    stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
+    #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.evidence == .sought })
+    let turn = Int(stage.time - start) / 1000
+    _ = stage.handle(.portAnswered(Self.suspect.address, isOpen: isOpen))
+    let death = try #require(Self.watch(&stage, for: .seconds(1)).death)
+    #expect(death == (isOpen ? max(wait - turn, 100) : wait))
+  }
+
+  @Test func `a bystander whose pings often get lost checks four times`() {
+    var stage = Stage.crowded(200) { $0.witnesses = 0 }
+    // Each probe is answered at its second ping.
+    let peers = stage.answering
+    for _ in 0..<10 {
+      stage.answering = []
+      while stage.pass(.milliseconds(1)).sent(.ping).isEmpty {}
+      stage.answering = peers
+      stage.pass(.milliseconds(100))
+    }
+    stage.node.detector.probe.stop()
+    stage.answering.removeAll { $0 == Self.suspect }
+    stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
+    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    #expect(pings.count == 4 && death != nil, "\(pings)")
+  }
+}

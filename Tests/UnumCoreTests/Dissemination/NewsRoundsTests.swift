@@ -1,0 +1,64 @@
+// The budget for news of members. `PushTests` has the rounds of a single change.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct NewsRoundsTests {
+  /// A node with so many members, which have nothing to tell.
+  private static func stage(_ members: Int) -> Stage {
+    var stage = Stage.crowded(members) { $0.notifyInterval = .seconds(1000) }
+    stage.pass(.seconds(3))
+    return stage
+  }
+
+  private static func restart(_ number: Int, times: UInt64 = 1) -> Record {
+    Peer(number).record(incarnation: Peer(number).incarnation + times)
+  }
+
+  @Test func `changes that keep coming cost fifty datagrams a second, and none waits for long`() {
+    var stage = Self.stage(10)
+    var (pushes, lastNews) = (0, 0)
+    for number in 1...1000 {
+      let record = Self.restart(2, times: UInt64(number))
+      stage.answering[1].incarnation = record.incarnation
+      let sent = (stage.receive(from: Peer(1), rumours: [record]) + stage.pass(.milliseconds(5))).sent(.gossip)
+      pushes += sent.count
+      if !sent.isEmpty { lastNews = number }
+      #expect(number - lastNews <= 17)
+    }
+    // The burst and five seconds' worth.
+    #expect((290...300).contains(pushes), "\(pushes)")
+  }
+
+  @Test func `hundreds of changes at once take as many rounds as they fill, and each is pushed`() {
+    var stage = Self.stage(241)
+    var effects: [Effect] = []
+    for first in stride(from: 2, to: 242, by: 30) {
+      effects += stage.receive(from: Peer(1), rumours: (first..<first + 30).map { Self.restart($0) })
+    }
+    for index in 1..<241 { stage.answering[index].incarnation += 1 }
+    let pushes = (effects + stage.pass(.seconds(3))).sent(.gossip)
+    // One round for the first datagram, nine for the others, and two repeats.
+    #expect(pushes.count == 4 * 12)
+    #expect(Set(pushes.flatMap(\.message.rumours).map(\.address)).count == 240)
+  }
+
+  @Test func `repeats leave room for the first round of the next change`() {
+    var stage = Self.stage(10)
+    for number in 1...50 {
+      let record = Self.restart(2, times: UInt64(number))
+      stage.answering[1].incarnation = record.incarnation
+      #expect(stage.receive(from: Peer(1), rumours: [record]).sent(.gossip).count == 4)
+      stage.pass(.milliseconds(100))
+    }
+  }
+
+  @Test(arguments: [(10, true), (70, false)])
+  func `a newcomer is announced only in a small cluster`(members: Int, isAnnounced: Bool) {
+    var stage = Self.stage(members)
+    let effects = stage.join([Peer(200)]) + stage.pass(.seconds(1))
+    #expect(effects.changes(of: Peer(200)) == [.alive])
+    #expect(effects.told(of: Peer(200).address).isEmpty != isAnnounced)
+  }
+}
