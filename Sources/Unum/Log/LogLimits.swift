@@ -104,7 +104,7 @@ extension LogLimits {
 
   /// The lines that share a budget. Writes on this node show up in the log even if others write much more.
   package enum Kind: Int, CaseIterable, Sendable {
-    case valueWritten, valueChanged, writeOverwritten, writesUnknown
+    case valueWritten, valueChanged, writeOverwritten, writesUnknown, initialValuesDiffer
     case alive, suspect, dead, left, replaced, forgotten, elsewhere
     case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
 
@@ -114,6 +114,7 @@ extension LogLimits {
       case .valueChanged: self = .valueChanged
       case .writeOverwritten: self = .writeOverwritten
       case .writesUnknown: self = .writesUnknown
+      case .initialValuesDiffer: self = .initialValuesDiffer
       case .memberChanged(_, _, _, let status, _): self = Kind(status)
       case .memberForgotten: self = .forgotten
       case .memberElsewhere: self = .elsewhere

@@ -49,6 +49,8 @@ package struct LogText: Sendable {
     case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
       LogText.givenUpLine(stamp, other)
+    case .initialValuesDiffer(let name, let address, let theirs, let ours):
+      LogText.initialLine(name, address, theirs, ours)
     case .clocksDiffer(let name, let address, let duration):
       LogText.clockLine(name, address, duration)
     case .memberChanged(let name, let address, let from, let to, let reason):
@@ -203,6 +205,13 @@ package struct LogText: Sendable {
       "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with value "
         + "\(stamp.value), which no other node accepts; the value is now \(other.value) of generation \(other.generation)"
     )
+  }
+
+  private static func initialLine(_ name: String, _ address: Address, _ theirs: Int64, _ ours: Int64) -> LogLine {
+    LogLine(
+      .warning,
+      "Initial values differ: member \(ForeignText.name(name)) \(address) started with \(theirs), and this node with "
+        + "\(ours). Each keeps its own until somebody writes; give all nodes the same --initial (INITIAL_VALUE)")
   }
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {

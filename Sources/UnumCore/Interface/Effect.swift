@@ -66,6 +66,8 @@ package enum Report: Equatable, Sendable {
   case valueChanged(from: Stamp, to: Stamp, notifier: String)
   /// We replaced a stamp that no clock allows with another one: our clock was wrong by years and has been set right.
   case stampGivenUp(Stamp, for: Stamp)
+  /// Nobody has written, and this member started with another value than we did. Reported once for each incarnation.
+  case initialValuesDiffer(name: String, Address, theirs: Int64, ours: Int64)
   /// This member's claim is so far above our clock that one of the two clocks is wrong by more than we tolerate.
   /// Reported at once, and then more and more rarely.
   case clocksDiffer(name: String, Address, by: Duration)

@@ -2,6 +2,9 @@
 //
 // The greater stamp wins, whatever its lineage says: the order must not depend on what a node happens to know. The
 // lineage only says what the winner replaced (see `OwnWrites`).
+//
+// Generation 0 is the exception. Nobody wrote it: it is each node's own setting, and is never adopted. Otherwise one
+// node that starts without the setting would turn a whole cluster's 0 into 42.
 
 /// This node's stamp and the account of its own writes.
 package struct Register: Equatable, Sendable {
@@ -17,7 +20,7 @@ package struct Register: Equatable, Sendable {
   /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
   private var hidden: Write?
 
-  /// - Parameter restored: what this node held when it last ran, or what every node holds before anyone has written.
+  /// - Parameter restored: what this node held when it last ran, or its initial value.
   init(_ restored: Write = .initial, at now: Instant) {
     held = restored
     ancestry = Ancestry(of: restored)
@@ -52,9 +55,10 @@ package struct Register: Equatable, Sendable {
     hidden = nil
   }
 
-  /// Keeps the greater of our stamp and another's.
+  /// Keeps the greater of our stamp and another's, if somebody wrote that.
   /// - Returns: whether that is the other one.
   mutating func merge(_ other: Write, at now: Instant) -> Bool {
+    guard other.generation > 0 else { return false }
     if other.stamp > latest.stamp {
       ancestry.follow(other)
       hidden = nil

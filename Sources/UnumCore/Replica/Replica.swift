@@ -177,6 +177,10 @@ package struct Replica: Equatable, Sendable {
       outbox.counters.spread(in: time)
     }
     context.members.observe(at: member) { $0.showed(stamp) }
+    if before == nil, stamp.generation == 0, register.stamp.generation == 0, stamp != register.stamp {
+      let (name, address) = (context.members[member].name, context.members[member].address)
+      outbox.report(.initialValuesDiffer(name: name, address, theirs: stamp.value, ours: register.stamp.value))
+    }
     if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
   }
 

@@ -18,7 +18,7 @@ public struct Stamp: Comparable, Hashable, Sendable {
     self.value = value
   }
 
-  /// What every node holds before anyone has written.
+  /// What a node holds before anyone has written, unless it is given another initial value.
   public static let initial = Stamp(generation: 0, value: 42)
 
   /// By generation, then by value.

@@ -10,7 +10,7 @@ package struct Write: Equatable, Sendable {
     self.lineage = lineage
   }
 
-  /// What every node holds before anyone has written.
+  /// What a node holds before anyone has written, unless it is given another initial value.
   package static let initial = Write(.initial)
 
   var generation: UInt64 { stamp.generation }

@@ -80,7 +80,9 @@ struct NodeRules {
       published = stamp
     case .answer(let request, let answer):
       try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
-      if case .accepted(let stamp) = answer { try expect(stamp <= published, "\(stamp) accepted and not published") }
+      // A notify of generation 0 is answered like any other that brings nothing.
+      guard case .accepted(let stamp) = answer, stamp.generation > 0 else { break }
+      try expect(stamp <= published, "\(stamp) accepted and not published")
     case .report(.ready):
       try expect(!isReady, "ready twice")
       isReady = true

@@ -123,6 +123,7 @@ struct Transcript {
     case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
+    case .initialValuesDiffer(_, let address, let theirs, _): "finds that \(name(address)) started with \(theirs)"
     case .clocksDiffer(_, let address, _): "finds the clock of \(name(address)) far ahead"
     case .memberChanged(_, let address, let from, let to, let reason):
       "\(name(address)) is \(to.rawValue)\(from.map { ", was \($0.rawValue)" } ?? ""): \(text(reason))"

@@ -35,7 +35,7 @@ import Testing
       for b in Self.stamps {
         #expect(Self.merged(a, b) == Self.merged(b, a))
         for c in [Self.stamps[0], Self.stamps[7], Self.stamps[20], Self.stamps[35]] {
-          #expect(Self.merged(a, b, c) == max(max(.initial, a), max(b, c)))
+          #expect(Self.merged(a, b, c) == [a, b, c].filter { $0.generation > 0 }.max() ?? .initial)
           #expect(Self.merged(c, b, a) == Self.merged(a, b, c))
         }
       }
