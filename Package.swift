@@ -72,7 +72,8 @@ let package = Package(
     .target(
       name: "UnumHTTP",
       dependencies: [
-        "Unum", "UnumCore", hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio, nioHTTP, nioPosix,
+        "Unum", "UnumCore", crypto, hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio, nioHTTP,
+        nioPosix,
       ],
       exclude: ["Page/page.png"],
       resources: [

@@ -29,6 +29,8 @@ extension UnumNode {
     /// needs none here. Without a port, members notice this node's crash after about a second instead of a tenth, and
     /// the value reaches it only over UDP.
     public var httpPort: UInt16?
+    /// The value until somebody writes; give all nodes the same. No node takes it from another, or from its disk.
+    public var initialValue = Stamp.initial.value
     /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
     public var dataDirectory: String?
     /// Whether to remove the list of members from that directory, because it is a copy from another cluster.

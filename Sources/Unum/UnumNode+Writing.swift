@@ -67,10 +67,7 @@ extension UnumNode {
   /// - Returns: the new stamp, which ``current`` shows from now on, unless there is a greater one.
   /// - Throws: a ``WriteError``.
   @discardableResult
-  public func set(_ value: Int64) async throws(WriteError) -> Stamp {
-    await waitBrieflyForStart()
-    return try await withCheckedContinuation { answer in set(value) { answer.resume(returning: $0) } }.get()
-  }
+  public func set(_ value: Int64) async throws(WriteError) -> Stamp { try await set(value, by: .application) }
 
   /// Writes a value, and waits until enough members hold it. This is not consensus: a concurrent write may replace it
   /// later.
@@ -84,7 +81,7 @@ extension UnumNode {
   public func set(_ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)) async throws(WriteError)
     -> Receipt
   {
-    let receipt = try await set(value, waitFor: goal, timeout: timeout, until: Withdrawal())
+    let receipt = try await set(value, by: .application, waitFor: goal, timeout: timeout, until: Withdrawal())
     if let error = WriteError(receipt) { throw error }
     return receipt
   }
@@ -98,21 +95,29 @@ extension UnumNode {
     if stamp > current { try await merge(stamp, .unknown, from: "client") }
   }
 
+  /// A write that the history puts down to this writer.
+  package func set(_ value: Int64, by writer: History.Source) async throws(WriteError) -> Stamp {
+    await waitBrieflyForStart()
+    return try await withCheckedContinuation { answer in set(value, by: writer) { answer.resume(returning: $0) } }.get()
+  }
+
   /// The write without a task. It calls back once, on any thread, and at once unless the node starts or has a disk.
-  package func set(_ value: Int64, completion: @escaping @Sendable (Result<Stamp, WriteError>) -> Void) {
+  package func set(
+    _ value: Int64, by writer: History.Source, completion: @escaping @Sendable (Result<Stamp, WriteError>) -> Void
+  ) {
     let readiness = readiness
     // The core would refuse it too, but in the same words as a write that the failure interrupted.
     if case .notStoring = readiness { return completion(.failure(.notReady(reason: readiness.inWords))) }
     guard let agent else { return completion(.failure(.notReady(reason: readiness.inWords))) }
-    agent.set(value) { completion($0.stamp) }
+    agent.set(value, by: writer) { completion($0.stamp) }
   }
 
   /// A write whose receipt may say anything. The wait ends early if it is withdrawn.
   package func set(
-    _ value: Int64, waitFor goal: CopyGoal, timeout: Duration, until withdrawal: Withdrawal
+    _ value: Int64, by writer: History.Source, waitFor goal: CopyGoal, timeout: Duration, until withdrawal: Withdrawal
   ) async throws(WriteError) -> Receipt {
     guard goal != .majority || configuration.size != nil else { throw .noSize }
-    let stamp = try await set(value)
+    let stamp = try await set(value, by: writer)
     let time = min(max(timeout, .zero), .seconds(3600))
     let answer: Answer? = await withTaskCancellationHandler {
       guard let agent else { return nil }

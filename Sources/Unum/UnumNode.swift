@@ -47,7 +47,7 @@ public final class UnumNode: Service {
   /// The settings that it was made with.
   public let configuration: Configuration
   package let logger: Logger
-  let shown = Published()
+  let shown: Published
   private let loop: any EventLoop
   private let threads: NIOThreadPool
   private let phase = NIOLockedValueBox(Phase.new)
@@ -67,6 +67,7 @@ public final class UnumNode: Service {
   ) {
     self.configuration = configuration
     self.logger = logger
+    shown = Published(Stamp(generation: 0, value: configuration.initialValue))
     loop = eventLoopGroup.next()
     threads = threadPool
   }
@@ -139,7 +140,7 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. It takes a few nanoseconds, and allocates nothing.
   ///
-  /// Until the node is ready, this is what its disk held, or 42.
+  /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
   public var current: Stamp { shown.stamp }
 
   /// The present stamp, and then always the newest. A slow reader skips those in between. It ends with the node.
@@ -203,6 +204,14 @@ extension UnumNode {
   package var hasBegun: Bool { agent != nil }
 
   package var readiness: ReadinessState { shown.readiness }
+
+  /// Whether the node is ready, or was when its stop began. It goes on gossiping while it drains.
+  package var knowsValue: Bool { shown.knowsValue }
+
+  /// The last values that the node held, in the order of their stamps.
+  package var history: [HistoryEntry] {
+    agent.map { agent in agent.history.withLockedValue { $0 }.entries(of: agent.identity.name) } ?? []
+  }
 
   /// Checks the notifies of members; nil for a node without keys.
   package var signatures: NotifySignatures? {

@@ -24,6 +24,10 @@ extension ClusterClient {
   /// The same as the node writes it. It throws as ``members()`` does.
   public func members(as format: Format) async throws(ClientError) -> String { try await page("members", as: format) }
 
+  /// The last values that the first node that answers has held, and who wrote them. It needs the scope `admin` where
+  /// there are tokens, and throws as ``members()`` does.
+  public func history(as format: Format) async throws(ClientError) -> String { try await page("history", as: format) }
+
   /// The metrics of the first node that answers, in Prometheus' text format. It throws as ``members()`` does.
   public func metrics() async throws(ClientError) -> String { try await page("metrics", as: .text) }
 

@@ -12,6 +12,8 @@ extension UnumRoutes {
     case .notify: return try await notify(call)
     case .watch: return try await watch(call)
     case .trace: return try trace(call)
+    case .flags: return await flags(call)
+    case .history: return await history(call.format)
     case .livez: return Reply(call.format, text: "alive\n", json: ["alive": true])
     case .readyz: return try readiness(call.format)
     case .members:
@@ -32,6 +34,12 @@ extension UnumRoutes {
     return status
   }
 
+  private func history(_ format: Format) async -> Reply {
+    await node.waitBrieflyForStart()
+    let history = NodeHistory(address: node.address?.description ?? "", entries: node.history)
+    return Reply(format, text: HistoryEntry.table(history.entries), json: history)
+  }
+
   private func readiness(_ format: Format) throws(Refusal) -> Reply {
     let state = node.readiness
     if state.isReady {
@@ -47,6 +55,8 @@ extension UnumRoutes {
   private func mergeSeen(_ call: Call) async throws(Refusal) {
     // A crawler that follows a link with HEAD must change nothing.
     guard let seen = try call.stamp("seen"), seen > node.current, call.request.method != .head else { return }
+    // Another node's initial value, which this one will never hold.
+    guard seen.generation > 0 else { return }
     let lacks = "This node does not hold generation \(seen.generation) yet"
     guard !rights(of: call).isDisjoint(with: [.notify, .write]) else {
       throw .notNow(
@@ -119,11 +129,13 @@ extension UnumRoutes {
     for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where call[name] != nil {
       topics.insert(topic)
     }
+    if call["flags"] != nil { topics.insert(.readiness) }
     let after = try call.stamp("after")
     // A browser that reconnects says in this field how far it got, and repeats the target unchanged.
     let last = call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
     try await mergeSeen(call)
-    let stream = EventStream(node: node, members: members, topics: topics, seen: last ?? after)
+    let stream = EventStream(
+      node: node, members: members, topics: topics, isForFlags: call["flags"] != nil, seen: last ?? after)
     var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
     reply.fields.append((.buffering, "no"))
     guard call.request.method != .head else { return reply }
@@ -176,13 +188,15 @@ extension UnumRoutes {
     guard copies?.goal != .majority || node.configuration.size != nil else { throw Refusal(.noSize) }
     let seat = copies == nil ? nil : try seat(for: call)
     try await mergeSeen(call)
+    let writer = writer(call.client, call.request.headers[values: .authorization])
     guard let copies, let seat else {
-      do { return written(.success(try await node.set(value)), call.format) } catch { throw Refusal(error) }
+      do { return written(.success(try await node.set(value, by: writer)), call.format) } catch { throw Refusal(error) }
     }
     return await seat.wait {
       do throws(WriteError) {
         return receipt(
-          try await node.set(value, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal), call.format)
+          try await node.set(value, by: writer, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal),
+          call.format)
       } catch {
         return written(.failure(error), call.format)
       }

@@ -22,6 +22,9 @@ public final class UnumRoutes: Sendable {
     public var opensNotify = false
     /// Host names that browsers may use, besides IP addresses, `localhost`, the node's name and that of its machine.
     public var allowedHosts: [String] = []
+    /// Sites whose pages may read flags, `/get` and `/watch`, each as in `https://shop.example.com:8443`. They can never
+    /// write.
+    public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
     /// How many clients may wait at once, for a change or for copies. Each takes 35 KB, or up to 90 with a huge request.
@@ -53,7 +56,9 @@ public final class UnumRoutes: Sendable {
     self.configuration = configuration
     room = WaitingRoom(
       limit: configuration.watchers, share: configuration.connectionsPerClient ?? configuration.watchers / 16)
-    browsers = BrowserRules(names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts)
+    browsers = BrowserRules(
+      names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
+      origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
     clusterName = node.configuration.cluster.queryEncoded
   }
@@ -68,7 +73,7 @@ public final class UnumRoutes: Sendable {
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
       HTTPRequest.Method.init(rawValue:))
     for route in routes {
-      for path in route == .set || route == .notify ? [route.path, route.path + "/**"] : [route.path] {
+      for path in route.takesArguments ? [route.path, route.path + "/**"] : [route.path] {
         for method in methods {
           router.on(RouterPath(path), method: method) { [self] request, context in
             let client = UnumRoutes.client(of: context)
@@ -108,6 +113,7 @@ public final class UnumRoutes: Sendable {
     } catch {
       reply = Reply(error, call.format)
     }
+    reply.fields += browsers.grants(for: call)
     let hasWaited = reply.stream != nil || call["wait"] != nil || call.request.headers.contains(.prefer)
     finish(&reply, of: call.route, after: hasWaited ? nil : .sinceBoot - began)
     guard call.request.method == .head else { return reply.response }
@@ -153,6 +159,12 @@ extension UnumRoutes {
 
   func rights(of call: Call) -> AccessRights {
     rights(call.request.headers[values: .authorization], isSealed: node.signatures?.areRequired == true)
+  }
+
+  /// Who writes, for the history.
+  func writer(_ client: Client, _ authorization: [String]) -> History.Source {
+    let name = authorization.isEmpty ? nil : access.withLockedValue { $0 }.nameOfToken(in: authorization)
+    return .client(client.address, token: name)
   }
 
   /// Whether a client may post this notify. One that a member has signed needs no token.

@@ -29,6 +29,10 @@ def resolved(document, item):
     return document["components"][kind][name]
 
 
+def filled(path):
+    return re.sub(r"{\w+}", "1", path.replace("{key}", "on"))
+
+
 def operations(document):
     for path, item in document["paths"].items():
         for method in METHODS & item.keys():
@@ -43,13 +47,13 @@ def test_the_document_has_the_methods_of_each_path_and_lists_json_first(node, do
     for _, path, _, responses in operations(document):
         for response in responses.values():
             kinds = list(resolved(document, response).get("content", []))
-            assert not any("json" in kind for kind in kinds[1:]), path
+            assert kinds == sorted(kinds, key=lambda kind: "json" not in kind), path
 
 
 def test_each_operation_takes_the_format_that_generated_clients_send(node, document):
     for method, path, parameters, _ in operations(document):
         assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
-        line = f"{method} {re.sub(r'{[a-z]+}', '1', path)}?format=json"
+        line = f"{method} {filled(path)}?format=json"
         assert node.connect().send(line, body="5" * (path == "/set")).head().status == 200, line
 
 
@@ -60,7 +64,7 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answe
         (node, "?last=1s", ["Via: 1.1 proxy"]), (start(tokens="read " + "r" * 24), "", []), (start("--trace-memory", "0"), "", [])]
     for method, path, _, responses in operations(document):
         for server, query, fields in circumstances if path != "/watch" else []:
-            line = f"{method} {re.sub(r'{[a-z]+}', '1', path)}{query}"
+            line = f"{method} {filled(path)}{query}"
             answer = server.ask(line, JSON, *fields, body="5" * (path == "/set"))
             response = resolved(document, responses.get(str(answer.status), responses["default"]))
             assert str(answer.status) in responses or str(answer.status) in response["description"], (line, answer)

@@ -18,7 +18,7 @@ def data(tmp_path):
 
 def generation_on_disk(node):
     """What the node found when it started."""
-    return int(until(lambda: re.search(r"Data: \S+ has -?\d+ of generation (\d+)", node.log()))[1])
+    return int(until(lambda: re.search(r"Data: \S+ has (?:no value yet|-?\d+ of generation (\d+))", node.log()))[1] or 0)
 
 
 def kill_during_writes(nodes, seconds):

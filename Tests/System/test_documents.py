@@ -23,7 +23,7 @@ from loopback import ENVIRONMENT, PROGRAM, ROOT, until
 
 GUIDE = ROOT / "Sources/Unum/Unum.docc"
 DOCUMENTS = sorted(
-    path for pattern in ("*.md", ".github/*.md", "deploy/*.md", "Sources/**/*.md", "Tests/**/*.md")
+    path for pattern in ("*.md", ".github/*.md", "deploy/*.md", "deploy/examples/*/*.md", "Sources/**/*.md", "Tests/**/*.md")
     for path in ROOT.glob(pattern) if ".pytest_cache" not in path.parts)
 each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
 
@@ -31,6 +31,7 @@ each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(
 ELSEWHERE = {
     r"swift (build|test)|\.ci/run|\.build-system/bin/pytest": "CI",
     r"Tests/(Fuzz|Mutation)/run|docker build --target test": "CI, each night",
+    r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
     r"Tests/Benchmarks/": "people, on a quiet machine; CI runs `counters`",
     r"docker (build|network|run|compose)": "test_containers.py",
     r"kubectl|unum keygen .* deploy/kubernetes-sealed": "test_manifests.py, which validates what they would apply",

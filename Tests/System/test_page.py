@@ -122,6 +122,18 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     until(lambda: page["number"].text == "8" and not page["token"].is_displayed())
 
 
+def test_the_page_shows_who_wrote_to_an_admin(start, browse):
+    admin = "0123456789abcdefghijkl"
+    node = start(tokens=f"admin {admin} alice\n").writable(f"Authorization: Bearer {admin}")
+    page = browse(node.url)
+    page.all("summary")[0].click()
+    until(lambda: "scope admin" in page["history-note"].text)
+    page["token"].send_keys(admin, Keys.ENTER)
+    until(lambda: "written by 127.0.0.1 as alice" in page["entries"].text)
+    node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", f"Authorization: Bearer {admin}")
+    until(lambda: re.search(r"43 brought by <b>x.*\n.* 42 written by .* overwritten by 1.43\n", page["entries"].text))
+
+
 STRANGER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
 <form id=f method=post action="NODE/set/668" target=frame></form><iframe name=frame></iframe>
 <script>
@@ -146,6 +158,31 @@ def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path
             page = browse(f"http://localhost:{site.server_port}/")
             until(lambda: page.title.startswith("tried"))
     assert (page.title, node.stamp()) == ("tried", "1.42")
+
+
+FRIEND = """<!doctype html><script type=module>
+  const headers = { Authorization: "Bearer TOKEN", "Content-Type": "application/json" };
+  const ask = (path, method, more) => fetch("NODE" + path, { method, headers: { ...headers, ...more } });
+  const flags = more => ask("/ofrep/v1/evaluate/flags", "POST", more);
+  const event = new Promise(done => new EventSource("NODE/watch?flags").onmessage = done);
+  document.title = [
+    "read", await (await ask("/get")).text(), (await flags({ "If-None-Match": (await flags()).headers.get("ETag") })).status,
+    JSON.parse((await event).data).type, await ask("/set/666", "POST").catch(() => "refused"), (await ask("/get?seen=9.666")).status,
+  ].join(" ");
+</script>"""
+
+
+def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(start, browse, tmp_path):
+    token = "0123456789abcdefghijkl"
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
+        origin, site.timeout = f"http://localhost:{site.server_port}", 0.1
+        node = start("--allowed-origin", origin, tokens=f"write {token}").writable(f"Authorization: Bearer {token}")
+        (tmp_path / "index.html").write_text(FRIEND.replace("NODE", node.url).replace("TOKEN", token))
+        with meanwhile(site.handle_request):
+            page = browse(origin)
+            until(lambda: page.title.startswith("read"))
+    assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 403", "1.42")
 
 
 # What a description cannot say: two parameters only make sense with another one, `cluster` has one right value, and stamps and

@@ -89,7 +89,8 @@ def test_what_means_nothing_to_a_node_is_ignored(node, line):
 
 
 @pytest.mark.parametrize("path, allowed", [
-    *((path, "GET, HEAD, OPTIONS") for path in "/ /get /watch /members /livez /readyz /metrics /trace /openapi.json".split()),
+    *((path, "GET, HEAD, OPTIONS") for path in "/ /get /watch /members /livez /readyz /metrics /trace /history /openapi.json".split()),
+    ("/ofrep/v1/evaluate/flags", "POST, OPTIONS"), ("/ofrep/v1/evaluate/flags/on", "POST, OPTIONS"),
     ("/set/5", "GET, POST, PUT, OPTIONS"), ("/set", "POST, PUT, OPTIONS"), ("/notify/7/3", "GET, POST, OPTIONS")])
 def test_options_and_a_wrong_method_list_the_right_ones(node, path, allowed):
     before = node.stamp()

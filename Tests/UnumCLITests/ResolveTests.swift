@@ -46,7 +46,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("log-level", "trace", "error"), ("log-format", "json", "text"), ("report-interval", "1", "2"),
     ("alone", "yes", "no"), ("drain", "1", "2"), ("allowed-host", "a", "b"), ("connections-per-client", "1", "2"),
     ("watchers", "1", "2"),
-    ("size", "1", "10000"),
+    ("size", "1", "10000"), ("initial", "0", "-1"), ("allowed-origin", "https://a", "http://a:3000"),
   ])
   func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
     setting: String, one: String, other: String
@@ -202,6 +202,8 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("report-interval", "86401"), ("report-interval", "5s"), ("report-interval", "9223372036854775808"),
     ("alone", "maybe"), ("alone", ""), ("drain", "-1"), ("drain", "1m"), ("connections-per-client", "0"),
     ("connections-per-client", "6%"), ("watchers", "0"), ("allowed-host", "unum.example:8080"),
+    ("initial", "1.5"), ("initial", "9223372036854775808"), ("allowed-origin", "*"), ("allowed-origin", "a.example"),
+    ("allowed-origin", "https://a.example/"), ("allowed-origin", "https://*.example"),
   ])
   func aWrongChoiceOrNumberIsRefused(setting: String, text: String) {
     #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }

@@ -16,7 +16,9 @@ import UnumHTTP
 
   @Test(arguments: [
     ("", "has no token"), ("# read \(good)", "has no token"), (good, "line 1 is not a scope and a token"),
-    ("\nwrites \(good)", "line 2 is not"), ("read \(good) x", "line 1 is not"), ("read short", "has 5 characters"),
+    ("\nwrites \(good)", "line 2 is not"), ("read \(good) x y", "line 1 is not"),
+    ("read \(good) \(good)", "is not a name"), ("read \(good) #ours", "is not a name"),
+    ("read short", "has 5 characters"),
     ("read \(good)\"", "no request may carry"), ("read " + String(repeating: "x", count: 257), "has 257 characters"),
     ("read " + String(repeating: "aF0", count: 10), "has 30 hexadecimal digits"),
   ])

@@ -46,6 +46,17 @@ import Unum
     }
   }
 
+  @Test func `flags name their stream under the prefix, and the history knows the application's writes`() async throws {
+    try await run { client, node in
+      let flags = try await client.execute(uri: "/unum/ofrep/v1/evaluate/flags", method: .post)
+      #expect(String(buffer: flags.body).contains(#""requestUri":"/unum/watch?flags""#))
+      try await node.set(7)
+      _ = try await client.execute(uri: "/unum/set/8", method: .post)
+      let history = String(buffer: try await client.execute(uri: "/unum/history", method: .get).body)
+      #expect(history.contains(/7 +n1 +written by the application .*\n.* 8 +n1 +written by a client/))
+    }
+  }
+
   @Test func `a long poll ends with a write inside the application`() async throws {
     try await run { client, node in
       async let poll = client.execute(uri: "/unum/get?after=0.42&wait=200s", method: .get)

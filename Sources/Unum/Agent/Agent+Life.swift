@@ -46,7 +46,7 @@ extension Agent {
         try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.given.forgetsMembers)
       }.get()
     }
-    if let disk { shown.change(.value) { $0.stamp = disk.restored.stamp } }
+    if let written = disk?.written { shown.change(.value) { $0.stamp = written.stamp } }
     var bound: Datagrams?
     do {
       let datagrams = try await bind(configuration.bind, on: loop)
@@ -98,11 +98,13 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
+    let first = disk?.written ?? Write(Stamp(generation: 0, value: configuration.given.initialValue))
+    history.withLockedValue { $0.add(first.stamp, from: disk?.written == nil ? .initial : .disk, at: Now.timeOfDay) }
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
-      now: .system, restored: disk?.restored ?? .initial, lastSeen: disk?.lastSeen ?? [])
+      now: .system, restored: first, lastSeen: disk?.lastSeen ?? [])
     core.withLockedValue { $0.node = node }
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)

@@ -28,6 +28,7 @@ final class Agent: Sendable {
   let core: NIOLockedValueBox<AgentCore>
   /// What clients see, under its own lock.
   let shown: Published
+  let history = NIOLockedValueBox(History())
   let bindings: NIOLockedValueBox<Bindings>
   let left = Latch()
   let stopped = Latch()
@@ -59,8 +60,8 @@ final class Agent: Sendable {
 
   // MARK: What clients ask; each completion is called exactly once, on any thread
 
-  func set(_ value: Int64, completion: @escaping @Sendable (Answer) -> Void) {
-    request(completion, isWrite: true) { .setRequested(value, $0) }
+  func set(_ value: Int64, by writer: History.Source, completion: @escaping @Sendable (Answer) -> Void) {
+    request(completion, writer: writer) { .setRequested(value, $0) }
   }
 
   func notify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void)
@@ -114,9 +115,9 @@ extension Agent {
   /// once.
   @discardableResult
   private func request(
-    _ completion: @escaping @Sendable (Answer) -> Void, isWrite: Bool = false, _ event: (RequestID) -> Event
+    _ completion: @escaping @Sendable (Answer) -> Void, writer: History.Source? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
-    let client = AgentCore.Client(answer: completion, isWrite: isWrite)
+    let client = AgentCore.Client(answer: completion, writer: writer)
     let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.Outcome, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
@@ -133,7 +134,10 @@ extension Agent {
   }
 
   private func give(_ answer: Answer, to client: AgentCore.Client?) {
-    if case .accepted(let stamp) = answer, client?.isWrite == true { log.write(accepted: stamp) }
+    if case .accepted(let stamp) = answer, let writer = client?.writer {
+      history.withLockedValue { $0.add(stamp, from: writer, at: Now.timeOfDay) }
+      log.write(accepted: stamp)
+    }
     client?.answer(answer)
   }
 }
@@ -161,7 +165,9 @@ extension Agent {
       case .store(let stamp, let lineage):
         disk?.store(stamp, lineage) { [weak self] failure in self?.handle(failure.map { .storeFailed($0) } ?? .stored) }
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
-      case .report(let report): log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
+      case .report(let report):
+        history.withLockedValue { $0.add(report, at: Now.timeOfDay) }
+        log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
       case .left: left.open()
       }
     }

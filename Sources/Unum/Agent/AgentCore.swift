@@ -26,8 +26,8 @@ struct AgentCore {
   /// A client that waits for an answer.
   struct Client: Sendable {
     let answer: @Sendable (Answer) -> Void
-    /// Whether the log shows an accepted stamp as written here.
-    let isWrite: Bool
+    /// Who writes, if this is a write. The log and the history then show an accepted stamp as written here.
+    let writer: History.Source?
   }
 
   /// What clients see. We change it under the node's lock, so they see changes in the order in which they happened.

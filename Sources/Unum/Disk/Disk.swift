@@ -32,6 +32,8 @@ package final class Disk: Sendable {
 
   /// What the file held at the start.
   let restored: Write
+  /// The same, if somebody wrote it. Generation 0 is only what an earlier process was started with.
+  var written: Write? { restored.stamp.generation > 0 ? restored : nil }
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
   let wasTorn: Bool
   /// The members that the previous process knew.

@@ -56,8 +56,8 @@ extension LogText {
 
   /// Says what the node's disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
-    let stamp = disk.restored.stamp
-    let line = LogLine(.info, "Data: \(disk.path) has \(stamp.value) of generation \(stamp.generation)")
+    let held = disk.written.map { "\($0.stamp.value) of generation \($0.stamp.generation)" }
+    let line = LogLine(.info, "Data: \(disk.path) has \(held ?? "no value yet")")
     let torn = LogLine(
       .notice,
       "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest whole one")

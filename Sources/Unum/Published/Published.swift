@@ -21,16 +21,19 @@ package struct Topics: OptionSet, Sendable {
 /// The published state of one node, under its own lock.
 final class Published: Sendable {
   private struct State {
-    var shown = PublishedState()
+    var shown: PublishedState
     var listeners: [Int: (topics: Topics, bell: Changes.Bell)] = [:]
     var lastListener = 0
     var isOver = false
   }
 
-  private let state = NIOLockedValueBox(State())
+  private let state: NIOLockedValueBox<State>
+
+  init(_ stamp: Stamp = .initial) { state = NIOLockedValueBox(State(shown: PublishedState(stamp: stamp))) }
 
   var stamp: Stamp { state.withLockedValue { $0.shown.stamp } }
   var readiness: ReadinessState { state.withLockedValue { $0.shown.readiness } }
+  var knowsValue: Bool { state.withLockedValue { $0.shown.knowsValue } }
   var memberChanges: UInt64 { state.withLockedValue { $0.shown.memberChanges } }
   var lines: [LogLine] { state.withLockedValue { $0.shown.lines } }
 

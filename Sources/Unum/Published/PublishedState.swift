@@ -8,6 +8,8 @@ import UnumCore
 struct PublishedState {
   var stamp = Stamp.initial
   private(set) var readiness = ReadinessState.starting
+  /// Whether the node is ready, or was when its stop began.
+  private(set) var knowsValue = false
   /// How often the members have changed.
   var memberChanges: UInt64 = 0
   /// The last lines of the log, oldest first.
@@ -15,7 +17,9 @@ struct PublishedState {
 
   /// Publishes the node's readiness. A stop shows at once, before the node hears of it, and is final.
   mutating func show(_ readiness: ReadinessState) {
-    if self.readiness != .leaving { self.readiness = readiness }
+    guard self.readiness != .leaving else { return }
+    self.readiness = readiness
+    if readiness != .leaving { knowsValue = readiness.isReady }
   }
 
   /// Keeps a line of the log for a while.

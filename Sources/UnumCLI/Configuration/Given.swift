@@ -82,6 +82,17 @@ struct Given {
     return names
   }
 
+  /// Sites as browsers name them. A path or a wildcard would match nothing, and nobody would learn why.
+  func origins() throws(ConfigurationError) -> [String] {
+    let origins = try hosts()
+    for origin in origins where Origin(origin) == nil {
+      throw error(
+        "'\(origin)' is not the origin of a site",
+        remedy: "name each site by its scheme, host and perhaps port, such as https://shop.example.com")
+    }
+    return origins
+  }
+
   /// What stands between the commas, trimmed, without the blanks.
   static func items(_ list: String) -> [String] { list.split(separator: ",").map(trimmed).filter { !$0.isEmpty } }
 
@@ -116,6 +127,13 @@ struct Given {
   func isYes() throws(ConfigurationError) -> Bool {
     enum Decision: String, CaseIterable { case yes, no }
     return try choice(of: Decision.self) == .yes
+  }
+
+  func integer() throws(ConfigurationError) -> Int64 {
+    guard let integer = Int64(text) else {
+      throw error("not an integer", remedy: "give a whole number from \(Int64.min) to \(Int64.max)")
+    }
+    return integer
   }
 
   /// A limit of at least one.

@@ -41,6 +41,10 @@ extension Setting {
       help: "How many nodes the cluster should have; a majority is more than half."
     ) { $0.node.size = try $1.count() },
     Setting(
+      "initial", .integer, variable: "INITIAL_VALUE", default: "\(Stamp.initial.value)",
+      help: "The value until somebody writes; give all nodes the same."
+    ) { $0.node.initialValue = try $1.integer() },
+    Setting(
       "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",
       help: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."
     ) { $0.node.notifyPeers = try $1.hosts() },
@@ -60,8 +64,12 @@ extension Setting {
       help: "Host names that browsers may use for this node, besides its own."
     ) { $0.server.routes.allowedHosts = try $1.hostNames() },
     Setting(
+      "allowed-origin", .list("origin,…"), variable: "ALLOWED_ORIGINS", default: "none",
+      help: "Sites whose pages may read flags, /get and /watch, but never write."
+    ) { $0.server.routes.allowedOrigins = try $1.origins() },
+    Setting(
       "token-file", .file, variable: "TOKEN_FILE", default: "none", mayGetSecret: true,
-      help: "Tokens that clients need, a scope and a token on each line."
+      help: "Tokens that clients need: a scope, a token and maybe a name per line."
     ) { $0.secrets.tokens = try $1.file(of: .tokens) },
     Setting(
       "open-notify", .flag, variable: "OPEN_NOTIFY", default: "no",

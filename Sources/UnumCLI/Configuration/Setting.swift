@@ -14,6 +14,8 @@ struct Setting: Sendable {
     /// Nothing. The variable takes yes or no.
     case flag
     case text(String)
+    /// It may begin with a minus, as options do.
+    case integer
     /// The flag may be repeated, and then its values add up.
     case list(String)
     case words(String, [String])
@@ -28,6 +30,7 @@ struct Setting: Sendable {
       switch self {
       case .flag: nil
       case .text(let name), .list(let name), .words(let name, _): name
+      case .integer: "value"
       case .file: "file"
       case .directory: "dir"
       }

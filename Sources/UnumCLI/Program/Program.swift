@@ -92,7 +92,8 @@ struct RootCommand: ParsableCommand {
     version: UnumNode.version,
     subcommands: [
       Serve.self, Local.self, GetCommand.self, SetCommand.self, WatchCommand.self, MembersCommand.self,
-      TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self, Simulate.self, Health.self,
+      HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self, Simulate.self,
+      Health.self,
     ],
     defaultSubcommand: Serve.self)
 }

@@ -22,7 +22,7 @@ struct ServeOptions: ParsableArguments, CustomReflectable {
       switch setting.value {
       case .flag: flags[setting.name] = try values.decode(Flag<Bool>.self, forKey: key).wrappedValue ? "yes" : nil
       case .list: flags[setting.name] = Self.joined(try values.decode(Option<[String]>.self, forKey: key).wrappedValue)
-      case .text, .words, .file, .directory:
+      case .text, .integer, .words, .file, .directory:
         flags[setting.name] = try values.decode(Option<String?>.self, forKey: key).wrappedValue
       }
     }
@@ -49,6 +49,7 @@ extension Setting {
     switch value {
     case .flag: Flag(wrappedValue: false, name: .customLong(name), help: argumentHelp())
     case .list: Option<[String]>(wrappedValue: [], name: .customLong(name), help: argumentHelp())
+    case .integer: Option<String?>(name: .customLong(name), parsing: .unconditional, help: argumentHelp())
     case .text, .words, .file, .directory:
       Option<String?>(name: .customLong(name), help: argumentHelp(), completion: completion)
     }
@@ -64,7 +65,7 @@ extension Setting {
     case .words(_, let words): .list(words)
     case .file: .file()
     case .directory: .directory
-    case .flag, .text, .list: nil
+    case .flag, .text, .integer, .list: nil
     }
   }
 

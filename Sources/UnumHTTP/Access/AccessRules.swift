@@ -61,6 +61,12 @@ struct AccessRules: Equatable, Sendable {
     return tokens.reduce([]) { $0.union(AccessRules.isEqual($1.bytes, token) ? $1.scope.rights : []) }
   }
 
+  /// The name of the token in these fields, if it has one. Only for clients that have been let in.
+  func nameOfToken(in fields: [String]) -> String? {
+    guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return nil }
+    return tokens.first { $0.name != nil && AccessRules.isEqual($0.bytes, token) }?.name
+  }
+
   /// The answer to a client that lacks a right.
   /// - Parameter fields: the values of its Authorization fields.
   func refusal(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> Refusal {

@@ -1,4 +1,4 @@
-// The format of a token file: one token per line, after its scope.
+// The format of a token file: one token per line, after its scope, and perhaps before its name.
 
 public import Unum
 
@@ -11,8 +11,12 @@ package enum AccessScope: String, CaseIterable, Sendable {
 package struct AccessToken: Equatable, Sendable {
   package var scope: AccessScope
   package var bytes: [UInt8]
+  /// Whose it is, for the history.
+  package var name: String?
 
-  package init(_ scope: AccessScope, _ bytes: [UInt8]) { (self.scope, self.bytes) = (scope, bytes) }
+  package init(_ scope: AccessScope, _ bytes: [UInt8], name: String? = nil) {
+    (self.scope, self.bytes, self.name) = (scope, bytes, name)
+  }
 
   /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.
   static let shortestSecret = 16
@@ -33,7 +37,8 @@ public struct AccessTokens: Sendable {
 
   /// Reads the text of a token file.
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
-  ///   Each scope includes those before it. Unless some token is for reading, everybody may read.
+  ///   A name of up to 21 characters may follow, which `/history` shows. Each scope includes those before it. Unless
+  ///   some token is for reading, everybody may read.
   /// - Throws: a `SecretProblem` if a line is something else, or there is no token.
   public init(text: String) throws(SecretProblem) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
 
@@ -43,13 +48,14 @@ public struct AccessTokens: Sendable {
     return String(decoding: best?.bytes ?? [], as: UTF8.self)
   }
 
-  private static let remedy = "write a scope (read, write or admin), a space and a token on each line"
+  private static let remedy = "write a scope (read, write or admin), a token and perhaps a name on each line"
 
   /// The tokens in the text, in order.
   package static func tokens(in text: [UInt8]) throws(SecretProblem) -> [AccessToken] {
     var tokens: [AccessToken] = []
     for (number, words) in SecretText.lines(in: text) {
-      guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), words.count == 2 else {
+      guard let scope = AccessScope(rawValue: String(decoding: words[0], as: UTF8.self)), (2...3).contains(words.count)
+      else {
         throw SecretProblem(problem: "line \(number) is not a scope and a token", remedy: remedy)
       }
       let token = Array(words[1])
@@ -70,10 +76,20 @@ public struct AccessTokens: Sendable {
           problem: "the token in line \(number) has \(token.count) hexadecimal digits, of four bits each",
           remedy: "use \(2 * AccessToken.shortestSecret) or more, as from openssl rand -hex 16")
       }
-      tokens.append(AccessToken(scope, token))
+      tokens.append(AccessToken(scope, token, name: words.count == 3 ? try name(words[2], in: number) : nil))
     }
     guard !tokens.isEmpty else { throw SecretProblem(problem: "has no token", remedy: remedy) }
     return tokens
+  }
+
+  /// A name is shorter than any token, so that a second token in its place is never shown.
+  private static func name(_ word: ArraySlice<UInt8>, in line: Int) throws(SecretProblem) -> String {
+    guard word.count < AccessToken.shortest, word.allSatisfy({ isPossible($0) || $0 == UInt8(ascii: "@") }) else {
+      throw SecretProblem(
+        problem: "the word after the token in line \(line) is not a name",
+        remedy: "use up to \(AccessToken.shortest - 1) letters, digits and - . _ @")
+    }
+    return String(decoding: word, as: UTF8.self)
   }
 
   /// Whether a token in a request may have this character (RFC 6750, section 2.1).

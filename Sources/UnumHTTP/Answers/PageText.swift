@@ -47,6 +47,8 @@ enum PageText {
         /set/5                   writes 5, also with GET
         /members                 who is there, and who holds which value
         /watch                   each new value as it comes
+        /history                 the last values, and who wrote them
+        /ofrep/v1/evaluate/flags the value as feature flags, for OpenFeature (POST)
         /readyz, /livez          whether this node knows the value; whether it runs
         /metrics                 figures for Prometheus
         /trace                   what this node did in the last minute, and why, for its own machine

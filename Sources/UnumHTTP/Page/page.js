@@ -226,6 +226,40 @@ function showLine(line) {
   if (line.message.startsWith("NewVal")) showWriter();
 }
 
+// Who wrote
+
+const origins = {
+  client: entry => `written by ${entry.from ?? "a client"}${entry.token ? ` as ${entry.token}` : ""}`,
+  application: () => "written by the application", notifier: entry => `brought by ${entry.from}`,
+  disk: () => "read from the disk", initial: () => "the initial value", clock: () => "taken when the clock was set back",
+};
+let shownHistory = "", historyTimer = 0;
+
+function historyRow(entry) {
+  const element = document.createElement("tr");
+  element.append(
+    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(entry.stamp.text),
+    cell(origins[entry.origin](entry)),
+    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.fate, entry.fate));
+  return element;
+}
+
+/** Asks only while the list is open, because it may need a token that the rest of the page does not. */
+async function lookBack() {
+  clearTimeout(historyTimer);
+  if (!the("history").open) return;
+  try {
+    const answer = await ask("/history?format=json"), text = await answer.text();
+    const needsToken = answer.status === 401 || answer.status === 403;
+    the("history-note").textContent = answer.ok ? "This node knows only its own clients; unum history asks all members."
+      : needsToken ? "This needs a token with the scope admin." : `/history answers ${answer.status} here.`;
+    if (text !== shownHistory) the("entries").replaceChildren(...answer.ok ? JSON.parse(text).entries.reverse().map(historyRow) : []);
+    shownHistory = text;
+  } catch { /* The stream of events says so. */ }
+  clearTimeout(historyTimer);
+  historyTimer = setTimeout(lookBack, document.hidden ? 5000 : 1000);
+}
+
 // This node's figures
 
 const samples = [];
@@ -300,9 +334,10 @@ function take(event) {
   if (name === "log") showLine(JSON.parse(data));
 }
 
-for (const id of ["write", "picture", "figures"]) the(id).hidden = false;
+for (const id of ["write", "picture", "figures", "past"]) the(id).hidden = false;
 the("write").addEventListener("submit", write);
 the("access").addEventListener("submit", useToken);
+the("history").addEventListener("toggle", lookBack);
 document.addEventListener("visibilitychange", () => { if (!document.hidden) look(); });
 watch();
 measure();

@@ -35,7 +35,7 @@ struct Refusal: Error, Sendable {
   static let noSuchPath = Refusal(
     .notFound, "not_found",
     "There is no such path here; the paths are /get, /set/<n>, /notify/<value>/<generation>, /watch, /members, /livez, "
-      + "/readyz, /metrics, /trace, /openapi.json and /.")
+      + "/readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
 
   init(_ error: WriteError) {
     switch error {

@@ -64,9 +64,33 @@ struct BrowserFields: Equatable {
 /// The rules of one node.
 struct BrowserRules: Sendable {
   private let names: [String]
+  private let origins: [Origin]
 
-  /// - Parameter names: the names under which browsers may ask this node, besides its IP addresses and `localhost`.
-  init(names: [String]) { self.names = names.map { $0.lowercased() } }
+  /// - Parameters:
+  ///   - names: the names under which browsers may ask this node, besides its IP addresses and `localhost`.
+  ///   - origins: the other sites whose pages may read.
+  init(names: [String], origins: [String]) {
+    self.names = names.map { $0.lowercased() }
+    self.origins = origins.compactMap(Origin.init)
+  }
+
+  /// The fields that let an allowed site's page see an answer (CORS). They grant nothing else: `check` refuses that
+  /// page's writes like any other's. Rejected: Hummingbird's middleware, which would cover an application's own routes.
+  func grants(for call: Call) -> Reply.Fields {
+    guard !origins.isEmpty, [.get, .watch, .flags].contains(call.route) else { return [] }
+    guard let origin = call.request.headers[.origin], Origin(origin).map(origins.contains) == true else {
+      return [(.vary, "Origin")]
+    }
+    let fields: Reply.Fields = [(.vary, "Origin"), (.accessControlAllowOrigin, origin)]
+    guard call.request.method == .options else {
+      return fields + [(.accessControlExposeHeaders, "ETag, Retry-After, Unum-Cluster, Unum-State")]
+    }
+    // GET and POST need no grant. Ten minutes spare nearly all preflights; each answer needs its own grant anyway.
+    return fields + [
+      (.accessControlAllowHeaders, "Authorization, Content-Type, If-None-Match, Last-Event-ID, Prefer"),
+      (.accessControlMaxAge, "600"),
+    ]
+  }
 
   /// Refuses what a browser must not ask.
   func check(_ call: Call) throws(Refusal) {
@@ -81,8 +105,8 @@ struct BrowserRules: Sendable {
           + "or localhost, or allow the name with --allowed-host (ALLOWED_HOSTS).")
     }
     let writes = call.route == .set || call.route == .notify || call["seen"] != nil
-    // A page of another site cannot fake the User-Agent: the browser would send a preflight, which the node does not
-    // grant.
+    // A page of another site cannot fake the User-Agent: the browser would ask in a preflight, and the node never
+    // grants that field.
     guard fields.isBrowser, writes, call.request.method != .options, let reason = reason(fields, host) else { return }
     throw Refusal(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }
@@ -109,10 +133,6 @@ struct BrowserRules: Sendable {
 
   /// Whether an origin is this host. A proxy in front may speak HTTPS for us.
   private static func isSame(_ origin: String, _ host: Authority) -> Bool {
-    for (scheme, usual) in [("http://", UInt16(80)), ("https://", 443)] where origin.lowercased().hasPrefix(scheme) {
-      guard let authority = Authority(String(origin.dropFirst(scheme.utf8.count))) else { return false }
-      return authority.host == host.host && (authority.port ?? usual) == (host.port ?? usual)
-    }
-    return false
+    Origin(origin).map { $0.host == host.host && $0.port == host.port ?? $0.usualPort } ?? false
   }
 }

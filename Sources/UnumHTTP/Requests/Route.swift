@@ -27,6 +27,10 @@ extension UnumRoutes {
     case openapi
     /// `/trace`: what the node did lately.
     case trace
+    /// `/history`: the last values, and who wrote them.
+    case history
+    /// `/ofrep/v1/evaluate/flags`, with or without a key: the value as feature flags, for OpenFeature.
+    case flags
   }
 }
 
@@ -34,7 +38,17 @@ typealias Route = UnumRoutes.Route
 
 extension Route {
   /// How the path begins.
-  var path: String { self == .summary ? "/" : self == .openapi ? "/openapi.json" : "/" + rawValue }
+  var path: String {
+    switch self {
+    case .summary: "/"
+    case .openapi: "/openapi.json"
+    case .flags: "/ofrep/v1/evaluate/flags"
+    default: "/" + rawValue
+    }
+  }
+
+  /// Whether more segments may follow.
+  var takesArguments: Bool { self == .set || self == .notify || self == .flags }
 
   /// The methods that it takes.
   ///
@@ -44,7 +58,9 @@ extension Route {
     switch self {
     case .set: (hasArguments ? [.get] : []) + [.post, .put, .options]
     case .notify: [.get, .post, .options]
-    case .get, .members, .watch, .livez, .readyz, .metrics, .summary, .openapi, .trace: [.get, .head, .options]
+    case .flags: [.post, .options]
+    case .get, .members, .watch, .livez, .readyz, .metrics, .summary, .openapi, .trace, .history:
+      [.get, .head, .options]
     }
   }
 
@@ -54,20 +70,20 @@ extension Route {
     switch self {
     case .get: ["seen", "after", "wait"]
     case .set: ["seen", "wait", "timeout"]
-    case .watch: ["seen", "after", "members", "log", "state"]
+    case .watch: ["seen", "after", "members", "log", "state", "flags"]
     case .trace: ["last", "about"]
     case .notify: nil
-    case .members, .livez, .readyz, .metrics, .summary, .openapi: []
+    case .members, .livez, .readyz, .metrics, .summary, .openapi, .history, .flags: []
     }
   }
 
   /// The rights that it needs.
   var needed: AccessRights {
     switch self {
-    case .get, .watch, .members, .metrics, .summary: .read
+    case .get, .watch, .members, .metrics, .summary, .flags: .read
     case .set: .write
     case .notify: .notify
-    case .trace: .admin
+    case .trace, .history: .admin
     // Orchestrators have no tokens, and the description of the interface is no secret.
     case .livez, .readyz, .openapi: []
     }

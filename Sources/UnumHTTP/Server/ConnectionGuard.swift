@@ -206,8 +206,8 @@ final class ConnectionGuard: ChannelDuplexHandler {
     case .notify(let notify):
       send(table.fastPath.take(notify))
       finishAnswer()
-    case .set(let value):
-      table.fastPath.set(value, on: context.eventLoop) { [self] bytes in
+    case .set(let value, let authorization):
+      table.fastPath.set(value, by: table.routes.writer(client, authorization), on: context.eventLoop) { [self] bytes in
         send(bytes)
         finishAnswer()
         advance()

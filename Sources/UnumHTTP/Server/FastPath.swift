@@ -15,7 +15,7 @@ import Unum
 final class FastPath {
   enum Command {
     case get
-    case set(Int64)
+    case set(Int64, authorization: [String])
     case notify(Call.Notify)
   }
 
@@ -55,16 +55,16 @@ final class FastPath {
       return routes.mayNotify(notify, authorization: authorization, signature: signatures.first) ? command : nil
     }
     let rights = routes.rights(authorization)
-    guard case .set = command else { return rights.contains(Route.get.needed) ? command : nil }
+    guard case .set(let value, _) = command else { return rights.contains(Route.get.needed) ? command : nil }
     // A write to a node that has not begun has to wait for that.
-    return rights.contains(Route.set.needed) && routes.node.hasBegun ? command : nil
+    return rights.contains(Route.set.needed) && routes.node.hasBegun ? .set(value, authorization: authorization) : nil
   }
 
   private func command(of head: HTTPRequestHead) -> Command? {
     if head.method == .GET, head.uri == "/get" { return .get }
     if head.method == .POST, head.uri.utf8.starts(with: "/notify/".utf8) { return notify(head.uri).map { .notify($0) } }
     guard head.method == .GET || head.method == .POST, head.uri.utf8.starts(with: "/set/".utf8) else { return nil }
-    return String(head.uri.utf8.dropFirst(5)).flatMap { Int64($0) }.map { .set($0) }
+    return String(head.uri.utf8.dropFirst(5)).flatMap { Int64($0) }.map { .set($0, authorization: []) }
   }
 
   /// A notify for our cluster of the stamp that we hold, which no node refuses.
@@ -102,9 +102,11 @@ final class FastPath {
   }
 
   /// Writes, and calls back on the loop with the answer: at once, unless the node has a disk.
-  func set(_ value: Int64, on loop: any EventLoop, _ completion: @escaping (ByteBuffer) -> Void) {
+  func set(
+    _ value: Int64, by writer: History.Source, on loop: any EventLoop, _ completion: @escaping (ByteBuffer) -> Void
+  ) {
     let (began, completion) = (Instant.sinceBoot, NIOLoopBound(completion, eventLoop: loop))
-    routes.node.set(value) { [routes] result in
+    routes.node.set(value, by: writer) { [routes] result in
       let answer: @Sendable () -> Void = {
         var reply = routes.written(result, .text)
         routes.finish(&reply, of: .set, after: .sinceBoot - began)

@@ -81,8 +81,10 @@ struct GuardedChannel: ServerChildChannel {
       responder: { (request, writer: consuming ResponseWriter, _) in
         let context = ServerContext(source: ServerContext.Source(logger: logger, client: client))
         var response = try await responder.respond(to: request, context: context)
-        // No route of ours says 404, so the router has found none.
-        if response.status == .notFound { response = noSuchPath(request, client) }
+        // Every answer of our routes has the field, so the router has found none.
+        if response.status == .notFound, !response.headers.contains(.unumState) {
+          response = noSuchPath(request, client)
+        }
         try await writer.write(response: response.head, body: response.body)
       }, configuration: HTTP1Channel.Configuration(httpDecoderConfiguration: limits))
   }

@@ -15,8 +15,8 @@ struct HTTPLimits: Sendable {
   static let head = 16_384
   /// Fields of one request, as a bound on allocations. Browsers send 15.
   static let fieldCount = 100
-  /// Bytes of a body. Only `/set` reads one, and needs twenty. Clients may send one anywhere, but a larger one is a
-  /// mistake.
+  /// Bytes of a body. `/set` needs twenty, and the context of a flag a few hundred. Clients may send one anywhere, but
+  /// a larger one is a mistake.
   static let body = 4096
   /// Bytes of a whole request, including blanks and the framing of chunks, which the other limits do not count.
   static let request = 32_768
@@ -68,7 +68,7 @@ extension Refusal {
     .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
   static let bodyTooLong = Refusal(
     .contentTooLarge, "too_large",
-    "A body has at most \(HTTPLimits.body) bytes; only POST /set needs one, with the value.")
+    "A body has at most \(HTTPLimits.body) bytes; POST /set needs only the value, and flags only the targetingKey.")
   static let tooSlow = Refusal(
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
   static let evicted = notNow(

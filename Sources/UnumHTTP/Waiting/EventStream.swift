@@ -19,6 +19,8 @@ struct EventStream: Sendable {
   let members: SharedMembers
   /// What the client wants.
   let topics: Topics
+  /// Whether the client is an OpenFeature provider, which listens only to events without a name.
+  let isForFlags: Bool
   /// The greatest stamp that the client has, from here or from another node.
   var seen: Stamp?
   var shownState: String?
@@ -61,6 +63,7 @@ struct EventStream: Sendable {
       seen = stamp
       text += "id: \(stamp.text)\n" + event("value", stamp)
     }
+    if isForFlags, !text.isEmpty { text += "data: {\"type\":\"refetchEvaluation\"}\n\n" }
     if topics.contains(.members) { text += memberNews() }
     if topics.contains(.log) {
       for line in node.recentLines where line.number > shownLine {

@@ -1,0 +1,82 @@
+// The last values that a node held, and where each came from.
+//
+// A write only appends to a ring; text, order and the fate of writes are worked out when somebody asks. Threads may
+// deliver a write and its loss in either order, so losses have their own ring, and name writes by their stamps.
+// Rejected: gossiping the writer, which every datagram would pay for. `unum history` asks the members instead.
+
+import NIOCore
+package import UnumCore
+
+/// What a node remembers of its values.
+package struct History: Sendable {
+  /// Where a value came from.
+  package enum Source: Sendable {
+    /// A write over HTTP, with the client's address and the name of its token, as far as they are known.
+    case client(Address?, token: String?)
+    /// A write inside the process.
+    case application
+    /// A member, or whoever sent a notify under this name.
+    case notifier(String)
+    /// What the node started with.
+    case disk, initial
+    /// It replaced a stamp that no clock allows.
+    case clock
+  }
+
+  private enum Loss {
+    case overwritten(Stamp, by: Stamp)
+    case unknown(count: UInt64, before: Stamp)
+  }
+
+  /// Months of what people write by hand, in 40 kB. More would make each answer longer, and a program that writes in a
+  /// loop fills any ring.
+  private static let limit = 500
+
+  private var values = CircularBuffer<(stamp: Stamp, source: Source, time: UInt64)>()
+  /// Each concerns at least one write, so as many reach back at least as far as the values do.
+  private var losses = CircularBuffer<Loss>()
+
+  /// - Parameter time: microseconds since 1970.
+  mutating func add(_ stamp: Stamp, from source: Source, at time: UInt64) {
+    if values.count == History.limit { values.removeFirst() }
+    values.append((stamp, source, time))
+  }
+
+  /// Takes what a report says about values, if anything.
+  mutating func add(_ report: Report, at time: @autoclosure () -> UInt64) {
+    switch report {
+    case .valueChanged(_, let stamp, let notifier): add(stamp, from: .notifier(notifier), at: time())
+    case .stampGivenUp(_, let stamp): add(stamp, from: .clock, at: time())
+    case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
+    case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))
+    default: break
+    }
+  }
+
+  private mutating func add(_ loss: Loss) {
+    if losses.count == History.limit { losses.removeFirst() }
+    losses.append(loss)
+  }
+
+  /// The values in the order of their stamps.
+  func entries(of node: String) -> [HistoryEntry] {
+    var entries = values.map { HistoryEntry($0.stamp, from: $0.source, at: $0.time, on: node) }
+    entries.sort { $0.stamp < $1.stamp }
+    // Our writes that nothing has been said about yet, in order.
+    var open = entries.indices.filter { entries[$0].isWrite }
+    for loss in losses {
+      switch loss {
+      case .overwritten(let write, let winner):
+        guard let place = open.firstIndex(where: { entries[$0].stamp == write }) else { continue }
+        let index = open.remove(at: place)
+        (entries[index].fate, entries[index].overwrittenBy) = (.overwritten, winner)
+      case .unknown(let count, let stamp):
+        // The report does not name them. They are the latest that the new stamp has passed.
+        let places = open.prefix { entries[$0].stamp < stamp }.indices.suffix(Int(clamping: count))
+        for index in open[places] { entries[index].fate = .unknown }
+        open.removeSubrange(places)
+      }
+    }
+    return entries
+  }
+}

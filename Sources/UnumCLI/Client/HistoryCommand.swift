@@ -1,0 +1,97 @@
+// `unum history`: who wrote what, when, and what was overwritten.
+//
+// Only the node that accepted a write knows its client and its fate, so the command asks all members.
+
+import ArgumentParser
+import Unum
+import UnumClient
+
+/// Prints the members' histories as one list.
+struct HistoryCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "history", abstract: "Print who wrote which value, when, and what was overwritten.",
+    discussion: """
+      It asks all active members, and warns of those that do not answer. With an https address it asks only the nodes \
+      that you name, so that the token never travels in clear. Where there are tokens, it needs the scope admin.
+
+      \(ClientOptions.statuses)
+      """)
+
+  @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
+  var addresses: [String] = []
+  @Flag(help: "Print the list as JSON.") var json = false
+
+  /// How many nodes are asked at once. Each takes a file, and one that hangs holds up its group for five seconds.
+  private static let group = 32
+
+  func run() async throws {
+    try await ClusterClient.run(addresses, json: json) { client in
+      let members = try await client.members().members.filter(\.isActive)
+      var answers = await HistoryCommand.ask(client.addresses)
+      // If all that the user named refuse, so would the others.
+      if answers.histories.isEmpty, let error = client.addresses.compactMap({ answers.errors[$0] }).first {
+        throw error
+      }
+      let isSecure = client.addresses.contains { $0.hasPrefix("https://") }
+      let others = members.filter { answers.histories[$0.address] == nil }
+      if !isSecure { answers = await HistoryCommand.ask(others.compactMap(\.http), adding: answers) }
+      for member in others where answers.histories[member.address] == nil {
+        let why = member.http.flatMap { answers.errors[$0] }.map { "\($0)" } ?? "add its address to the command"
+        Terminal.complain("the list lacks what \(ForeignText.name(member.name ?? member.address)) knows: \(why)")
+      }
+      let entries = HistoryCommand.merged(answers.histories.values.flatMap(\.entries))
+      try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
+    }
+  }
+
+  /// Histories by the address at which their node gossips, and errors by the address that was asked.
+  private struct Answers {
+    var histories: [String: NodeHistory] = [:]
+    var errors: [String: any Error] = [:]
+  }
+
+  private static func ask(_ addresses: [String], adding earlier: Answers = Answers()) async -> Answers {
+    var answers = earlier
+    for start in stride(from: 0, to: addresses.count, by: group) {
+      await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
+        for address in addresses[start...].prefix(group) { tasks.addTask { (address, await history(at: address)) } }
+        for await (address, result) in tasks {
+          switch result {
+          case .success(let history): answers.histories[history.address] = history
+          case .failure(let error): answers.errors[address] = error
+          }
+        }
+      }
+    }
+    return answers
+  }
+
+  private struct Unreadable: Error, CustomStringConvertible {
+    let description: String
+  }
+
+  private static func history(at address: String) async -> Result<NodeHistory, any Error> {
+    do {
+      let text = try await ClusterClient.configured([address]).history(as: .json)
+      return JSON.value(NodeHistory.self, from: text).map { .success($0) }
+        ?? .failure(Unreadable(description: "the answer of \(address) is not a history"))
+    } catch {
+      return .failure(error)
+    }
+  }
+
+  /// Every write, and for each other stamp the first node that held it. The order is that of the stamps, which decides
+  /// who wins, and not that of the clocks, which may differ.
+  private static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
+    let inOrder = entries.sorted { ($0.stamp, $0.time, $0.node) < ($1.stamp, $1.time, $1.node) }
+    var shown = Set(entries.filter(\.isWrite).map(\.stamp))
+    return inOrder.filter { $0.isWrite || shown.insert($0.stamp).inserted }
+  }
+}
+
+extension MemberList.Member {
+  /// Where it serves HTTP, if other machines can reach that.
+  fileprivate var http: String? {
+    httpPort.flatMap { port in address.lastIndex(of: ":").map { "\(address[...$0])\(port)" } }
+  }
+}

@@ -1,0 +1,84 @@
+// The views of the one integer that OpenFeature's providers can ask for. They convert no types, so each has its key.
+
+import Crypto
+import Unum
+
+/// A feature flag.
+enum Flag: Sendable {
+  case value, text, on, rollout
+  case bit(Int)
+
+  static let all = [value, text, on, rollout] + (0..<64).map(bit)
+  private static let byKey = Dictionary(uniqueKeysWithValues: all.map { ($0.key, $0) })
+
+  static func named(_ key: String) -> Flag? { byKey[key] }
+
+  var key: String {
+    switch self {
+    case .value: "value"
+    case .text: "text"
+    case .on: "on"
+    case .rollout: "rollout"
+    case .bit(let number): "bit-\(number)"
+    }
+  }
+
+  /// The flag's value, or why it has none.
+  /// - Parameter target: the context's `targetingKey`.
+  func evaluate(_ integer: Int64, for target: String?) -> Evaluation {
+    switch self {
+    case .value: return Evaluation(key: key, value: .integer(integer), variant: String(integer), reason: "STATIC")
+    case .text: return Evaluation(key: key, value: .text(String(integer)), variant: String(integer), reason: "STATIC")
+    case .on: return Evaluation(key, isOn: integer != 0)
+    case .bit(let number): return Evaluation(key, isOn: integer >> number & 1 == 1)
+    case .rollout:
+      guard let target, !target.isEmpty else {
+        return Evaluation(key, error: "TARGETING_KEY_MISSING", "A rollout needs a targetingKey, such as a user's ID.")
+      }
+      return Evaluation(key, isOn: Flag.bucket(of: target) < integer, reason: "SPLIT")
+    }
+  }
+
+  /// From 0 to 99: the first four bytes of the key's SHA-256, big-endian, modulo 100. The guide promises this, and any
+  /// change would move users between the groups. Rejected: a faster hash, because this one is in every language.
+  private static func bucket(of target: String) -> Int64 {
+    SHA256.hash(data: Array(target.utf8)).prefix(4).reduce(0) { $0 << 8 | Int64($1) } % 100
+  }
+}
+
+/// What OFREP says about one flag: a value or an error.
+struct Evaluation: Encodable {
+  enum Value: Encodable {
+    case integer(Int64)
+    case text(String)
+    case boolean(Bool)
+
+    func encode(to encoder: any Encoder) throws {
+      switch self {
+      case .integer(let value): try value.encode(to: encoder)
+      case .text(let value): try value.encode(to: encoder)
+      case .boolean(let value): try value.encode(to: encoder)
+      }
+    }
+  }
+
+  /// Nil for an error that concerns all flags.
+  var key: String?
+  var value: Value?
+  /// The protocol calls it optional, but Python's provider needs it.
+  var variant: String?
+  var reason: String?
+  var errorCode: String?
+  var errorDetails: String?
+}
+
+extension Evaluation {
+  init(_ key: String, isOn: Bool, reason: String = "STATIC") {
+    self.init(key: key, value: .boolean(isOn), variant: isOn ? "on" : "off", reason: reason)
+  }
+
+  /// - Parameter error: one of OpenFeature's codes.
+  init(_ key: String?, error: String, _ details: String) {
+    self.init(key: key, errorCode: error, errorDetails: details)
+  }
+}

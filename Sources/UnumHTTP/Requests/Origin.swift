@@ -1,0 +1,18 @@
+// A site, as a browser names it in the field Origin (RFC 6454).
+
+/// A scheme, a host and a port.
+package struct Origin: Equatable, Sendable {
+  /// The port of its scheme: 80 or 443.
+  let usualPort: UInt16
+  let host: String
+  let port: UInt16
+
+  /// Parses `http://host` or `https://host`, each with an optional port; nil for everything else.
+  package init?(_ text: String) {
+    let parts = text.lowercased().split(separator: "://", maxSplits: 1)
+    guard parts.count == 2, parts[0] == "http" || parts[0] == "https", let authority = Authority(String(parts[1]))
+    else { return nil }
+    usualPort = parts[0] == "http" ? 80 : 443
+    (host, port) = (authority.host, authority.port ?? usualPort)
+  }
+}
