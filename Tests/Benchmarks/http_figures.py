@@ -144,6 +144,23 @@ def fast_path(binary, responder, _):
                 f"99 % within {latency / 1000:.2f} ms ({of[2]:.2f})")
 
 
+def flags(binary, _, scratch):
+    """An evaluation of the flag that costs most, in turn with /get: on its fast path, and through the router as flags go."""
+    script = os.path.join(scratch, "flag.lua")
+    with open(script, "w") as file:
+        file.write("""wrk.method, wrk.body = "POST", '{"context":{"targetingKey":"user-12345"}}'\n"""
+                   """wrk.headers["Content-Type"] = "application/json"\n""")
+    targets = {"/get": ("/get", None), "/get?format=json": ("/get?format=json", None),
+               "OFREP rollout": ("/ofrep/v1/evaluate/flags/rollout", script)}
+    with node(binary) as unum:
+        unum.wait(is_ready)
+        rounds = [[wrk(unum, path, ROUND_SECONDS, script) for path, script in targets.values()] for _ in range(ROUNDS)]
+    for name, taken in zip(targets, zip(*rounds)):
+        rate, _, latency = (statistics.median(column) for column in zip(*taken))
+        share = statistics.median(ours[0] / first[0] for ours, (first, *_) in zip(taken, rounds))
+        yield f"wrk -t1 -c64, {name}", f"{rate:.0f}/s ({share:.2f} of /get), 99 % within {latency / 1000:.2f} ms"
+
+
 def exact(binary, _, scratch):
     """Instructions without the kernel. Unlike times, these counts are repeatable."""
     stripped = os.path.join(scratch, "unum")
@@ -271,5 +288,5 @@ def together(binary, *_):
     yield "100 start together: all know all", f"{statistics.median(times):.2f} s median, {max(times):.2f} worst"
 
 
-PARTS = {"fast-path": fast_path, "exact": exact, "mixed": mixed, "memory": memory, "start": start,
+PARTS = {"fast-path": fast_path, "flags": flags, "exact": exact, "mixed": mixed, "memory": memory, "start": start,
          "together": together}
