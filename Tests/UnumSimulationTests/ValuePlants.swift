@@ -27,8 +27,11 @@ enum ValuePlants {
     Plant("a change that a member brought is not published", .publishedIsHeld, onlyIt: true) { bug in
       bug.plant { event, effects in event.isReceived ? effects.filter { !$0.isPublish } : effects }
     },
-    Plant("the value is written one too high on the wire", .stampsAreWritten) { bug in
-      bug.plant { _, effects in effects.retold { message, _ in message.stamp.value += 1 } }
+    Plant("the value is written one too high on the wire", .stampsAreWritten, under: [.writes]) { bug in
+      // Nobody would adopt generation 0.
+      bug.plant { _, effects in
+        effects.retold { message, _ in if message.stamp.generation > 0 { message.stamp.value += 1 } }
+      }
     },
     Plant("a stamp is accepted from anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
       var seen = SeenCookies()
