@@ -130,7 +130,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   /// BoringSSL says each of these in 250 characters, and has no types for them.
   private static let tlsFaults: KeyValuePairs = [
-    "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted",
+    "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
     "failedToValidateHostname": "its certificate is for another name",
     "WRONG_VERSION_NUMBER": "it does not speak TLS, so try http://",
   ]

@@ -8,6 +8,7 @@
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
+import NIOSSL
 @_exported public import UnumCore
 
 #if canImport(FoundationEssentials)
@@ -49,6 +50,7 @@ public final class ClusterClient: Sendable {
   let loop: any EventLoop
   private let httpClient: HTTPClient
   private let token: String?
+  private let tls: TLSConfiguration?
   private let statedCluster: String?
   private let lastGood = NIOLockedValueBox(0)
   private let seen: NIOLockedValueBox<ClusterSession?>
@@ -58,17 +60,19 @@ public final class ClusterClient: Sendable {
   ///   - addresses: `host` (port 8080), `host:port`, or an `http` or `https` URL, whose path is where the routes are
   ///     mounted.
   ///   - token: sent with each request, for nodes that want one.
+  ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
+  ///     of the system's. A node's certificate must have the host of its address in any case.
   ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first value decides.
   ///   - session: what an earlier client has seen.
   ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
   ///     holds back a write for up to 4 s after its start.
-  ///   - httpClient: decides which certificates are trusted. Redirects are never followed, whatever it says. The shared
-  ///     one retries a failed connection, so a dead address costs 2 s, and the error does not say why. To avoid both,
-  ///     pass one without `retryConnectionEstablishment`.
+  ///   - httpClient: makes the connections. Redirects are never followed, whatever it says. The shared one retries a
+  ///     failed connection, so a dead address or a bad certificate costs 2 s, and the error does not say why. To avoid
+  ///     both, pass one without `retryConnectionEstablishment`.
   /// - Throws: ``ClientError/invalid(_:)``.
   public init(
-    addresses: [String], token: String? = nil, cluster: String? = nil, session: ClusterSession? = nil,
-    timeout: Duration = .seconds(5), httpClient: HTTPClient = .shared
+    addresses: [String], token: String? = nil, authorities: String? = nil, cluster: String? = nil,
+    session: ClusterSession? = nil, timeout: Duration = .seconds(5), httpClient: HTTPClient = .shared
   ) throws(ClientError) {
     guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
     guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
@@ -78,9 +82,22 @@ public final class ClusterClient: Sendable {
       throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
     }
     nodes = try addresses.map(Endpoint.init)
+    tls = try authorities.map(Self.trusting)
     (self.token, statedCluster, self.timeout, self.httpClient) = (token, cluster, timeout, httpClient)
     loop = httpClient.eventLoopGroup.any()
     seen = NIOLockedValueBox(session)
+  }
+
+  /// Whether a text can be given as `authorities`.
+  package static func hasCertificates(_ text: String) -> Bool { (try? trusting(text)) != nil }
+
+  private static func trusting(_ authorities: String) throws(ClientError) -> TLSConfiguration {
+    guard let roots = try? NIOSSLCertificate.fromPEMBytes(Array(authorities.utf8)) else {
+      throw .invalid("the authorities are not certificates in PEM format")
+    }
+    var tls = TLSConfiguration.makeClientConfiguration()
+    tls.trustRoots = .certificates(roots)
+    return tls
   }
 
   /// Reads the value from the first node that is ready.
@@ -248,7 +265,7 @@ public final class ClusterClient: Sendable {
     // Two seconds are enough for one lost SYN, which is sent again after a second. Who allows more time has a slower way.
     let connectTime = max(.seconds(2), timeout * 0.4)
     return Exchange(node, call, connectTime: connectTime, time: time, take: take, end: end).start(
-      token: token, with: httpClient, on: loop)
+      token: token, tls: tls, with: httpClient, on: loop)
   }
 }
 

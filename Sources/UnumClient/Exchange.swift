@@ -8,6 +8,7 @@ import AsyncHTTPClient
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
+import NIOSSL
 import UnumCore
 
 #if canImport(FoundationEssentials)
@@ -124,13 +125,15 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   /// Sends the request, and returns a function that cancels it.
-  func start(token: String?, with client: HTTPClient, on loop: any EventLoop) -> @Sendable () -> Void {
+  func start(token: String?, tls: TLSConfiguration?, with client: HTTPClient, on loop: any EventLoop)
+    -> @Sendable () -> Void
+  {
     var fields: HTTPHeaders = ["Accept": call.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
     do {
       // Writes use POST, because proxies repeat GET and PUT.
       let request = try HTTPClient.Request(
-        url: node.url(of: call), method: call.isWrite ? .POST : .GET, headers: fields)
+        url: node.url(of: call), method: call.isWrite ? .POST : .GET, headers: fields, body: nil, tlsConfiguration: tls)
       // The connection shares the timer's loop, so a request cannot leave while we give it up as not sent.
       let task = client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
       task.futureResult.whenFailure { self.finish($0) }

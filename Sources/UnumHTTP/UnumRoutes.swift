@@ -124,6 +124,7 @@ public final class UnumRoutes: Sendable {
   /// Checks what is the same for all routes, and then answers.
   private func admit(_ call: Call) async throws(Refusal) -> Reply {
     try call.checkCluster(node.configuration.cluster)
+    try call.checkEncryption()
     let (method, methods) = (call.request.method, call.route.methods(hasArguments: !call.arguments.isEmpty))
     let allowed = methods.map(\.rawValue).joined(separator: ", ")
     guard methods.contains(method) else {

@@ -37,9 +37,11 @@ ELSEWHERE = {
     r"kubectl|unum keygen .* deploy/kubernetes-sealed": "test_manifests.py, which validates what they would apply",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r"deploy/chaos": "test_chaos.py",
+    r".*(deploy/examples/nginx-maintenance|\bweb[12]\b)": "test_watch_recipes.py",
 }
 # What runs in place of the reader's words: the program under test, and an end for a stream.
 STAND_INS = {r"^(swift run (-c release )?|\.build/release/)unum": "unum", r"^curl -N .*": r"\g<0> --max-time 1 || true"}
+STAND_INS[r"^unum watch .*"] = r"timeout 2 \g<0> || [ $? = 124 ]"
 STARTS_NODES = r"unum (local|serve|--(?!version|help))"
 # What differs from run to run: times of day, free ports, incarnations and names of keys, and measured times.
 VARYING = (

@@ -15,7 +15,8 @@ from selenium import webdriver
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 
-from loopback import ENVIRONMENT, PROGRAM, meanwhile, run, tool, until
+from loopback import ENVIRONMENT, PROGRAM, meanwhile, run, tool, until, write_secret
+from test_tls import TOKEN, files
 
 
 @pytest.fixture
@@ -132,6 +133,17 @@ def test_the_page_shows_who_wrote_to_an_admin(start, browse):
     until(lambda: "written by 127.0.0.1 as alice" in page["entries"].text)
     node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", f"Authorization: Bearer {admin}")
     until(lambda: re.search(r"43 brought by <b>x.*\n.* 42 written by .* overwritten by 1.43\n", page["entries"].text))
+
+
+def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"read {TOKEN}")
+    network.host("10.0.0.1/24").start("--https", "0.0.0.0", *files(tmp_path), "--token-file", tokens)
+    network.join("10.0.0.2/24")
+    page = browse("http://10.0.0.1:8080")
+    until(page["token"].is_displayed)
+    page["token"].send_keys(TOKEN, Keys.ENTER)
+    until(lambda: "https://" in page["token"].get_attribute("placeholder"))
+    assert page["token"].is_displayed() and page.execute_script("return sessionStorage.length") == 0
 
 
 STRANGER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>

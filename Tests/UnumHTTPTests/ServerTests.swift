@@ -52,6 +52,16 @@ import Unum
     }
   }
 
+  @Test func `a secure address without a certificate does not start`() async throws {
+    var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
+    configuration.secureAddress = "127.0.0.1:0"
+    let node = UnumNode(configuration: .init(bind: "127.0.0.1:0"), logger: Log().logger)
+    let error = await #expect(throws: StartError.self) {
+      try await UnumServer(node: node, configuration: configuration).run()
+    }
+    #expect(error?.settings == [.https])
+  }
+
   @Test func `a port in use is named, and the node never joins`() async throws {
     let first = server()
     try await running(first) {

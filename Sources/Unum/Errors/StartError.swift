@@ -38,6 +38,8 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
     case dataDirectory
     /// The address of the HTTP server.
     case http
+    /// The address at which the HTTP server speaks TLS.
+    case https
   }
 
   /// What is to blame.
@@ -71,9 +73,9 @@ extension StartError {
     StartError(.configuration, problem, remedy: remedy, with: [setting])
   }
 
-  /// What the failure to bind the socket of `bind` or `http` means.
+  /// What the failure to bind the socket of `bind`, `http` or `https` means.
   package static func binding(_ setting: Setting, to address: Address, _ error: any Error) -> StartError {
-    let socket = "\(setting == .http ? "HTTP" : "UDP") address \(address)"
+    let socket = "\(setting == .bind ? "UDP" : setting.rawValue.uppercased()) address \(address)"
     let number = (error as? IOError).map { Errno(rawValue: $0.errnoCode) }
     guard number != .addressInUse else {
       return StartError(

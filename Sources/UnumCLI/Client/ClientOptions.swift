@@ -6,7 +6,6 @@
 import ArgumentParser
 import AsyncHTTPClient
 import NIOPosix
-import NIOSSL
 import Unum
 import UnumClient
 import UnumCore
@@ -20,11 +19,12 @@ struct ClientOptions: ParsableArguments {
       "Remember the last value in this file; later commands never show an older one.", valueName: "file"),
     completion: .file())
   private var session: String?
+  @OptionGroup var trust: TrustOptions
 
   static let statuses = """
     An address is host, host:port, or an http or https URL. If a node does not answer, the others are used. Default: \
     UNUM_ADDR, else 127.0.0.1:8080. If nodes want a token, UNUM_TOKEN_FILE names a file with one, as in --token-file. \
-    For https with a private CA, UNUM_CA_FILE names its certificate (PEM). UNUM_SESSION stands in for --session.
+    UNUM_CA_FILE stands in for --ca-file, and UNUM_SESSION for --session.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
     itself is wrong.
@@ -37,7 +37,7 @@ struct ClientOptions: ParsableArguments {
   /// Runs a command with a client that continues the session. If the file cannot be used, no node is asked.
   func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {
     let session = try sessionFile?.merge(nil)
-    try await ClusterClient.run(addresses, session: session, json: json) { client in
+    try await ClusterClient.run(addresses, trust: trust, session: session, json: json) { client in
       do {
         try await command(client)
       } catch ClientError.refused(let refusal) where refusal.reason == "other_cluster" && !json {
@@ -55,14 +55,15 @@ extension ClusterClient {
   /// Runs a command with a client for these addresses, and turns its errors into a line and an exit status.
   /// - Parameter given: the addresses as typed; if there are none, `UNUM_ADDR`, or else this machine.
   static func run(
-    _ given: [String], session: ClusterSession? = nil, json: Bool = false,
+    _ given: [String], trust: TrustOptions, session: ClusterSession? = nil, json: Bool = false,
     _ command: (ClusterClient) async throws -> Void
   ) async throws {
     let variable = CurrentProcess.variable("UNUM_ADDR") ?? ""
     let listed = (given.isEmpty ? [variable] : given).flatMap { $0.split(separator: ",") }.map(String.init)
     let addresses = listed.isEmpty ? ["127.0.0.1"] : listed
     do {
-      try await command(try configured(addresses, session: session))
+      try trust.checkIsUsed(for: addresses)
+      try await command(try configured(addresses, trust: trust, session: session))
     } catch ClientError.invalid(let problem) {
       throw ConfigurationError(
         given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: problem,
@@ -82,9 +83,13 @@ extension ClusterClient {
     }
   }
 
-  /// A client with the token and the certificates that the environment names.
-  static func configured(_ addresses: [String], session: ClusterSession? = nil) throws -> ClusterClient {
-    try ClusterClient(addresses: addresses, token: token(), session: session, httpClient: HTTPClient.ofProcess.get())
+  /// A client with the token that the environment names.
+  static func configured(_ addresses: [String], trust: TrustOptions, session: ClusterSession? = nil) throws
+    -> ClusterClient
+  {
+    try ClusterClient(
+      addresses: addresses, token: token(), authorities: trust.authorities(), session: session,
+      httpClient: HTTPClient.ofProcess.get())
   }
 
   /// The token with the widest scope, from a file in the same format as a node's; nil if no file is named.
@@ -101,15 +106,6 @@ extension HTTPClient {
     try OpenFiles.raiseToAsk()
     var configuration = Configuration()
     configuration.connectionPool.retryConnectionEstablishment = false
-    if let path = CurrentProcess.variable("UNUM_CA_FILE"), !path.isEmpty {
-      guard let certificates = try? NIOSSLCertificate.fromPEMFile(path) else {
-        throw ConfigurationError(
-          given: "UNUM_CA_FILE=\(path)", problem: "no certificate can be read from it",
-          remedy: "name a file in PEM format")
-      }
-      configuration.tlsConfiguration = .makeClientConfiguration()
-      configuration.tlsConfiguration?.trustRoots = .certificates(certificates)
-    }
     // Not NIO's shared loops: there is one for each processor, and each takes three of the files that may be open.
     return HTTPClient(eventLoopGroup: MultiThreadedEventLoopGroup(numberOfThreads: 1), configuration: configuration)
   }
@@ -130,7 +126,7 @@ extension ClientError {
     }
     guard status == 2 else { return description }
     return description.contains("not trusted")
-      ? "\(self); name its authority's certificate in UNUM_CA_FILE" : "\(self); name others, or set UNUM_ADDR"
+      ? "\(self); name its authority's certificate with --ca-file" : "\(self); name others, or set UNUM_ADDR"
   }
 
   /// The last error that a node sent.

@@ -16,9 +16,10 @@ struct KeysCommand: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
+  @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    try await ClusterClient.run(addresses) { client in
+    try await ClusterClient.run(addresses, trust: trust) { client in
       try Terminal.answer(KeysCommand.text(members: try await client.members().members))
     }
   }

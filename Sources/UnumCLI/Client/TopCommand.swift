@@ -18,12 +18,13 @@ struct TopCommand: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
+  @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    try await ClusterClient.run(addresses) { client in
+    try await ClusterClient.run(addresses, trust: trust) { client in
       // If nobody answers, exit before we take over the terminal.
       let text = try await client.members(as: .text)
-      let nodes = try client.addresses.map { Node(name: $0, client: try .configured([$0])) }
+      let nodes = try client.addresses.map { Node(name: $0, client: try .configured([$0], trust: trust)) }
       guard let screen = Screen() else {
         try Terminal.answer(text)
         return

@@ -21,10 +21,11 @@ struct TraceCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Only what concerns this member, by name or address.", valueName: "member")) var about:
     String?
   @Flag(help: "Print JSON, as the node sends it.") var json = false
+  @OptionGroup var trust: TrustOptions
 
   func run() async throws {
     let time = try Quantity.time("--last", last, atMost: WaitTime.longestTrace)
-    try await ClusterClient.run(addresses) { client in
+    try await ClusterClient.run(addresses, trust: trust) { client in
       for try await line in try await client.trace(last: time, about: about, as: json ? .json : .text) {
         guard try Terminal.answer(line) else { return }
       }

@@ -8,7 +8,10 @@ import UnumHTTP
 /// A file of secrets, and where its name came from.
 struct SecretFile: Sendable {
   /// What it holds.
-  enum Kind: String, Sendable { case tokens, keys }
+  enum Kind: String, Sendable {
+    case tokens, keys, certificates
+    case privateKeys = "private keys"
+  }
 
   let kind: Kind
   /// As it was given, for messages: `--token-file /etc/unum/tokens`.
@@ -30,7 +33,7 @@ struct SecretFile: Sendable {
     }
   }
 
-  private func text() throws(ConfigurationError) -> [UInt8] {
+  func text() throws(ConfigurationError) -> [UInt8] {
     let (file, text): (Stat, [UInt8])
     do {
       let stored = try FileDescriptor.reading(path)
@@ -39,20 +42,22 @@ struct SecretFile: Sendable {
       text = file.type == .regular ? try stored.content(limit: SecretFile.longest) : []
     } catch {
       throw ConfigurationError(
-        given: given, problem: "cannot be read (\(error))", remedy: "name a file of \(kind)")
+        given: given, problem: "cannot be read (\(error))", remedy: "name a file of \(kind.rawValue)")
     }
     guard file.type == .regular else {
-      throw ConfigurationError(given: given, problem: "is not a regular file", remedy: "name a file of \(kind)")
+      throw ConfigurationError(
+        given: given, problem: "is not a regular file", remedy: "name a file of \(kind.rawValue)")
     }
-    guard file.permissions.isDisjoint(with: .otherReadWrite) else {
+    // A certificate is no secret.
+    guard kind == .certificates || file.permissions.isDisjoint(with: .otherReadWrite) else {
       throw ConfigurationError(
         given: given, problem: "every user of this machine may read or change it",
-        remedy: "take that away with chmod o= and make new \(kind)")
+        remedy: "take that away with chmod o= and make new \(kind.rawValue)")
     }
     guard text.count < SecretFile.longest else {
       throw ConfigurationError(
         given: given, problem: "has \(SecretFile.longest) bytes or more",
-        remedy: "leave out \(kind) that nobody uses")
+        remedy: "leave out \(kind.rawValue) that nobody uses")
     }
     return text
   }

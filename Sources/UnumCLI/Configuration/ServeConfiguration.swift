@@ -10,6 +10,7 @@ struct ServeConfiguration: Sendable {
   var server = UnumServer.Configuration()
   var log = LogSettings()
   var secrets = SecretSettings()
+  var certificate = CertificateFiles()
 
   init() {
     node.reportInterval = .seconds(5)

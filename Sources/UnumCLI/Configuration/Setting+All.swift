@@ -9,7 +9,7 @@ import UnumCore
 import UnumHTTP
 
 extension Setting {
-  static let all = node + security + server + [logLevel, logFormat]
+  static let all = node + security + tls + server + [logLevel, logFormat]
 
   private static let node: [Setting] = [
     Setting(
@@ -89,6 +89,21 @@ extension Setting {
       throw given.error(
         "there are no keys", remedy: "name a file of them with --key-file (KEY_FILE), or leave this out")
     },
+  ]
+
+  static let tls: [Setting] = [
+    Setting(
+      "https", .text("ip:port"), variable: "HTTPS_ADDR", default: "none",
+      help: "Also listen here, with TLS; other machines must send tokens this way."
+    ) { $0.server.secureAddress = $1.text },
+    Setting(
+      "tls-cert-file", .file, variable: "TLS_CERT_FILE", default: "none", mayGetSecret: true,
+      help: "The certificate for --https, and then its chain, in PEM format."
+    ) { $0.certificate.chain = try $1.file(of: .certificates) },
+    Setting(
+      "tls-key-file", .file, variable: "TLS_KEY_FILE", default: "none", mayGetSecret: true,
+      help: "The certificate's private key, in PEM format."
+    ) { $0.certificate.key = try $1.file(of: .privateKeys) },
   ]
 
   private static let server: [Setting] = [

@@ -75,7 +75,7 @@ struct Setting: Sendable {
     case .seeds: named("join")
     case .notifyPeers: named("notify")
     case .dataDirectory: named("data")
-    case .bind, .advertise, .name, .cluster, .size, .http: named(setting.rawValue)
+    case .bind, .advertise, .name, .cluster, .size, .http, .https: named(setting.rawValue)
     }
   }
 
@@ -112,9 +112,11 @@ struct GivenOptions {
     for setting in settings {
       if let given = given(setting) { try setting.apply(&configuration, given) }
     }
+    try checkTLS(among: settings)
     do throws(StartError) {
       try configuration.node.validate()
       _ = try configuration.server.bindAddress()
+      _ = try configuration.server.secureBindAddress()
     } catch {
       let culprit = error.settings.first.flatMap { given(.of($0)) }?.description ?? "the options"
       throw ConfigurationError(given: culprit, problem: error.problem, remedy: error.remedy)

@@ -20,14 +20,17 @@ enum CurrentProcess {
   /// The number of processors that can be used; at least one.
   static var cores: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
 
-  /// Whether the process should end when its terminal closes. `nohup` and the like say no: they ignore the signal
-  /// before the program starts.
-  static var endsWithItsTerminal: Bool {
+  /// Whether SIGHUP is ignored, as `nohup` and the like arrange before the program starts.
+  static var ignoresHangUps: Bool {
     var action = sigaction()
     guard unsafe sigaction(SIGHUP, nil, &action) == 0 else { return false }
     // The structure begins with the handler. `SIG_IGN` is the number 1 in place of a function.
-    let isIgnored = unsafe withUnsafeBytes(of: &action) { unsafe $0.load(as: Int.self) } == 1
-    guard !isIgnored else { return false }
+    return unsafe withUnsafeBytes(of: &action) { unsafe $0.load(as: Int.self) } == 1
+  }
+
+  /// Whether the process should end when its terminal closes.
+  static var endsWithItsTerminal: Bool {
+    guard !ignoresHangUps else { return false }
     // The standard streams may lead elsewhere, or to somebody else's terminal. `/dev/tty` is the process's own
     // terminal, and cannot be opened if it has none.
     let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)

@@ -1,14 +1,15 @@
 // Refuses an option that is given twice, whatever the subcommand.
 //
 // ArgumentParser keeps the last value and drops the others without a word. Once it has accepted a command line, every
-// word that begins with two dashes is an option: it takes no such word as a value, except after `--`. So counting those
-// words covers all options, including next year's. Rejected: making each option an array and checking its length.
+// word that begins with two dashes is an option: it takes no such word as a value, except after `--` or `--exec`. So
+// counting those words covers all options, including next year's. Rejected: making each option an array and checking
+// its length.
 
 enum RepeatedOption {
   /// - Parameter arguments: a command line that ArgumentParser has accepted, without the program's name.
   static func refuseAny(in arguments: some Sequence<String>) throws(ConfigurationError) {
     var seen: Set<Substring> = []
-    for word in arguments.prefix(while: { $0 != "--" }) where word.hasPrefix("--") {
+    for word in arguments.prefix(while: { $0 != "--" && !WatchCommand.beginsCommand($0) }) where word.hasPrefix("--") {
       let option = word.prefix { $0 != "=" }
       guard !seen.insert(option).inserted, !Setting.all.contains(where: { $0.isList && $0.flag == option }) else {
         continue

@@ -18,7 +18,7 @@ struct Serve: AsyncParsableCommand {
 
       On SIGTERM or SIGINT the node finishes open requests and tells the others that it is leaving, in less than five \
       seconds. A second signal ends it at once. SIGHUP stops a node that runs in a terminal; any other node reloads its \
-      tokens and keys.
+      tokens, keys and certificate.
 
       The exit status is 0 after an orderly stop, 1 if the node cannot start, 64 if an option is wrong, 65 if the value \
       on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
@@ -31,12 +31,14 @@ struct Serve: AsyncParsableCommand {
     configuration.server.openFiles = try OpenFiles.raiseForNode()
     let (logger, secrets) = (makeLogger(configuration.log), configuration.secrets)
     (configuration.server.routes.tokens, configuration.node.keys) = try secrets.read()
+    configuration.server.certificate = try configuration.certificate.read()
     // This comes before anything is bound, so that we do not miss a signal during the start.
     let signals = await StopSignals()
     let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let server = Threads().server(configuration.node, configuration.server, logger: logger)
     let service = ServedNode(
-      server: server, drainTime: configuration.server.drainTime, secrets: secrets, hangUps: hangUps, logger: logger)
+      server: server, drainTime: configuration.server.drainTime, secrets: secrets,
+      certificate: configuration.certificate, hangUps: hangUps, logger: logger)
     try await supervise(service, until: signals, serving: service.drainTime, logger: logger) { hangUp.yield() }
   }
 }
@@ -46,6 +48,7 @@ private struct ServedNode: Service {
   let server: UnumServer
   let drainTime: Duration
   let secrets: SecretSettings
+  let certificate: CertificateFiles
   let hangUps: AsyncStream<Void>
   let logger: Logger
 
@@ -63,8 +66,27 @@ private struct ServedNode: Service {
     }
   }
 
+  /// Neither part depends on the other: a certificate that has expired must not keep a stolen token valid.
   private func reload() {
-    guard let names = secrets.names else { return logger.info("SIGHUP: ignored, because there is nothing to reload") }
+    if let names = secrets.names { reloadSecrets(names) }
+    if certificate.chain != nil {
+      reloadCertificate()
+    } else if secrets.names == nil {
+      logger.info("SIGHUP: ignored, because there is nothing to reload")
+    }
+  }
+
+  private func reloadCertificate() {
+    do {
+      guard let new = try certificate.read() else { return }
+      server.replaceCertificate(with: new)
+      logger.notice("SIGHUP: reloaded the certificate, which is valid until \(new.expiry)")
+    } catch {
+      logger.error("SIGHUP: the certificate stays as it is: \(error)")
+    }
+  }
+
+  private func reloadSecrets(_ names: String) {
     do {
       let (tokens, keys) = try secrets.read()
       server.routes.replaceTokens(with: tokens)

@@ -91,7 +91,7 @@ struct AccessRules: Equatable, Sendable {
   }
 
   /// The token in the value of an Authorization field (RFC 6750, section 2.1); nil if it has none.
-  private static func token(in field: String) -> [UInt8]? {
+  static func token(in field: String) -> [UInt8]? {
     let words = field.utf8.split(separator: UInt8(ascii: " "))
     guard words.count == 2, String(words[0])?.lowercased() == "bearer" else { return nil }
     return Array(words[1])

@@ -15,6 +15,11 @@ async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
   const answer = await fetch(base + path, { ...options, headers: token ? { Authorization: `Bearer ${token}` } : {} });
   if (answer.status === 401 || answer.status === 403 && token) the("access").hidden = false;
+  // A token that needs TLS must not cross the network again with each retry.
+  if (answer.status === 403 && token && (await answer.clone().text()).includes("only over https://")) {
+    sessionStorage.removeItem("token");
+    the("token").placeholder = "Only over https://";
+  }
   return answer;
 }
 

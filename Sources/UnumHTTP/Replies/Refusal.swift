@@ -37,6 +37,12 @@ struct Refusal: Error, Sendable {
     "There is no such path here; the paths are /get, /set/<n>, /notify/<value>/<generation>, /watch, /members, /livez, "
       + "/readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
 
+  /// It comes too late for this token, but a client that never works gets repaired.
+  static let tokenInClear = Refusal(
+    .forbidden, "tls_needed",
+    "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
+      + "replace it if anyone could listen.")
+
   init(_ error: WriteError) {
     switch error {
     case .notReady: self = .notNow("not_ready", error.description)

@@ -54,6 +54,13 @@ struct Call: Sendable {
       "Nothing was done: this node does not belong to the cluster \(quoted(other.value)); check the address.")
   }
 
+  /// Refuses a token that others could read on its way, whether it is valid or not.
+  func checkEncryption() throws(Refusal) {
+    guard client.avoidsTLS else { return }
+    let fields = request.headers[values: .authorization]
+    guard fields.allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
+  }
+
   /// Refuses what would otherwise be dropped in silence: a request may ask for a guarantee, and a typing error must not
   /// take that away.
   func checkParameters() throws(Refusal) {

@@ -12,8 +12,14 @@ final class Client: Sendable {
   let presence = Withdrawal()
   /// How many seats it has in the waiting room: one while it waits.
   let seats = NIOLockedValueBox(0)
+  /// Whether it speaks TLS with `UnumServer`.
+  let isSecure: Bool
+  /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
+  let avoidsTLS: Bool
 
-  init(address: Address?) { self.address = address }
+  init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false) {
+    (self.address, self.isSecure, self.avoidsTLS) = (address, isSecure, avoidsTLS)
+  }
 
   var isWaiting: Bool { seats.withLockedValue { $0 > 0 } }
 

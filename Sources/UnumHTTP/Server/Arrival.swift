@@ -16,7 +16,7 @@ struct Arrival {
 
   /// Checks what is wrong with a head, whatever its route.
   /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
-  init(_ head: HTTPRequestHead, knownHost: inout String) throws(Refusal) {
+  init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(Refusal) {
     guard head.version.major == 1 else { throw .otherProtocol }
     guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }
     self.head = head
@@ -35,7 +35,7 @@ struct Arrival {
     guard hosts == 1 || hosts == 0 && head.version == .http1_0 else {
       throw .badRequest("A request has exactly one Host field, and this one has \(hosts).")
     }
-    try normalizeTarget()
+    try normalizeTarget(scheme: isSecure ? "https://" : "http://")
   }
 
   private mutating func take(_ name: String, _ value: String) throws(Refusal) {
@@ -64,14 +64,14 @@ struct Arrival {
 
   /// Leaves only a path and a query, in ASCII. A server must take `http://host/get` too, whose host counts instead of
   /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
-  private mutating func normalizeTarget() throws(Refusal) {
+  private mutating func normalizeTarget(scheme: String) throws(Refusal) {
     guard head.method != .CONNECT, head.uri.utf8.allSatisfy({ $0 < 0x80 }) else { throw .noSuchPath }
     // No client should send a fragment, and it is not part of a name.
     if let fragment = head.uri.utf8.firstIndex(of: UInt8(ascii: "#")) { head.uri.removeSubrange(fragment...) }
     if head.uri.utf8.first == UInt8(ascii: "/") { return }
     if head.method == .OPTIONS, head.uri == "*" { return head.uri = "/" }
-    guard head.uri.lowercased().hasPrefix("http://") else { throw .noSuchPath }
-    let rest = head.uri.dropFirst("http://".count)
+    guard head.uri.lowercased().hasPrefix(scheme) else { throw .noSuchPath }
+    let rest = head.uri.dropFirst(scheme.count)
     let host = rest.prefix { !"/?".contains($0) }
     try Arrival.check(host: String(host), mayBeEmpty: false)
     head.headers.replaceOrAdd(name: "Host", value: String(host))

@@ -44,7 +44,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   let meter = ByteMeter()
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
-  /// The place in the pipeline from which bytes go straight to the socket.
+  /// The place in the pipeline from which bytes go straight to the socket, or to its TLS.
   private var wire: ChannelHandlerContext?
   private var phase = Phase.reading
   private var arriving: Arrival?
@@ -91,7 +91,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     do throws(Refusal) {
       switch unwrapInboundIn(data) {
       case .head where meter.isOtherProtocol: throw .otherProtocol
-      case .head(let head): arriving = try Arrival(head, knownHost: &knownHost)
+      case .head(let head): arriving = try Arrival(head, isSecure: client.isSecure, knownHost: &knownHost)
       case .body(let bytes): try arriving?.add(bytes)
       case .end: if let request = arriving.take() { enqueue(.success(request)) }
       }
@@ -199,7 +199,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   private func answer(_ request: Arrival, _ context: ChannelHandlerContext) {
-    switch table.isDraining ? nil : table.fastPath.command(of: request) {
+    switch table.isDraining ? nil : table.fastPath.command(of: request, from: client) {
     case .get:
       send(table.fastPath.get())
       finishAnswer()

@@ -33,13 +33,14 @@ final class FastPath {
   init(_ routes: UnumRoutes) { self.routes = routes }
 
   /// What a request asks for, if it is plain and the client may do that; otherwise nil.
-  func command(of request: Arrival) -> Command? {
+  func command(of request: Arrival, from client: Client) -> Command? {
     guard request.head.version == .http1_1, !request.isLast, request.body == nil,
       let command = command(of: request.head)
     else { return nil }
     var (authorization, signatures): ([String], [String]) = ([], [])
     for (name, value) in request.head.headers {
       if name.isField("authorization") {
+        if client.avoidsTLS { return nil }
         authorization.append(value)
       } else if name.isField("unum-signature") {
         signatures.append(value)

@@ -1,4 +1,7 @@
 // Hummingbird's HTTP/1.1, with our guard in each connection's pipeline, and the client in each request's context.
+//
+// Each connection with TLS takes the certificate of the moment, and keeps it. Rejected: HummingbirdTLS, which fixes the
+// certificate at the start.
 
 import HTTPTypes
 import Hummingbird
@@ -7,6 +10,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
+import NIOSSL
 import Unum
 
 /// The context of `UnumServer`'s own router.
@@ -41,17 +45,28 @@ struct GuardedChannel: ServerChildChannel {
   }
 
   private let routes: UnumRoutes
+  private let isSecure: Bool
+  private let certificate: NIOLockedValueBox<ServerCertificate?>
   private let responder: RouterResponder<ServerContext>
   private let table: NIOLoopBound<ConnectionTable>
 
-  init(routes: UnumRoutes, table: NIOLoopBound<ConnectionTable>) {
+  /// - Parameters:
+  ///   - isSecure: whether these connections speak TLS.
+  ///   - certificate: the server's, which its plain listener gets too; nil if it has no TLS.
+  init(
+    routes: UnumRoutes, table: NIOLoopBound<ConnectionTable>, isSecure: Bool,
+    certificate: NIOLockedValueBox<ServerCertificate?>
+  ) {
+    (self.isSecure, self.certificate) = (isSecure, certificate)
     let router = Router(context: ServerContext.self)
     routes.add(to: router)
     (self.routes, self.table, responder) = (routes, table, router.buildResponder())
   }
 
   func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
-    let client = Client(address: channel.remoteAddress.flatMap { Address($0) })
+    let (address, tls) = (channel.remoteAddress.flatMap { Address($0) }, certificate.withLockedValue { $0?.context })
+    let avoidsTLS = tls != nil && !isSecure && !Self.isLocal(address, on: channel)
+    let client = Client(address: address, isSecure: isSecure, avoidsTLS: avoidsTLS)
     return http(for: client, logger).setup(channel: channel, logger: logger).flatMapThrowing { http in
       let value = Value(http: http, client: client)
       try channel.syncOptions?.setOption(
@@ -59,6 +74,7 @@ struct GuardedChannel: ServerChildChannel {
       try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
       try channel.syncOptions?.setOption(.autoRead, value: false)
       let pipeline = channel.pipeline.syncOperations
+      if isSecure, let tls { try pipeline.addHandler(NIOSSLServerHandler(context: tls), position: .first) }
       let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
       let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
       let connection = ConnectionGuard(client: client, table: table.value, wire: wire)
@@ -66,6 +82,12 @@ struct GuardedChannel: ServerChildChannel {
       try pipeline.addHandler(connection, position: .after(decoder))
       return value
     }
+  }
+
+  /// Whether a client is on this machine. One that asks an address of its own machine comes from that address.
+  private static func isLocal(_ client: Address?, on channel: any Channel) -> Bool {
+    guard let client else { return false }
+    return client.isLoopback || client == channel.localAddress.flatMap { Address($0) }?.with(port: client.port)
   }
 
   func handle(value: Value, logger: Logger) async {

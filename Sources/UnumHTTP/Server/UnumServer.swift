@@ -13,13 +13,18 @@ public import NIOPosix
 public import ServiceLifecycle
 public import Unum
 
-/// Runs a node, and serves HTTP/1.1 for it, with limits on what a client may cost.
+/// Runs a node, and serves HTTP/1.1 for it, also over TLS, with limits on what a client may cost.
 public final class UnumServer: Service {
   /// Where and how to serve.
   public struct Configuration: Sendable {
     /// The address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one. On loopback it
     /// serves only this machine, and members elsewhere learn no port.
     public var address: String
+    /// A second address, in the same form, that speaks TLS and needs a ``certificate``. Both share the limits. With it,
+    /// ``address`` refuses tokens from other machines.
+    public var secureAddress: String?
+    /// What ``secureAddress`` shows its clients, until ``UnumServer/replaceCertificate(with:)``.
+    public var certificate: ServerCertificate?
     /// Who may ask what. The limit on watchers is lowered if there are too few files for it.
     public var routes: UnumRoutes.Configuration
     /// How long to keep serving after a graceful shutdown has begun, while `/readyz` already says 503.
@@ -38,6 +43,12 @@ public final class UnumServer: Service {
     public func bindAddress() throws(StartError) -> Address {
       try Address(listening: address, defaultPort: DefaultPort.http, for: .http)
     }
+
+    /// The same for ``secureAddress``; nil if there is none. Its port is 8443, unless it names one.
+    public func secureBindAddress() throws(StartError) -> Address? {
+      guard let secureAddress else { return nil }
+      return try Address(listening: secureAddress, defaultPort: 8443, for: .https)
+    }
   }
 
   /// The node that it runs.
@@ -47,7 +58,9 @@ public final class UnumServer: Service {
   private let configuration: Configuration
   private let limits: HTTPLimits
   private let loop: any EventLoop
-  private let bound = NIOLockedValueBox<Address?>(nil)
+  /// The real addresses of the listeners that are open.
+  private let bound = NIOLockedValueBox<[StartError.Setting: Address]>([:])
+  private let certificate: NIOLockedValueBox<ServerCertificate?>
 
   /// The limit for requests in progress at a stop. A client that needs longer is not just waiting for an integer.
   private static let finishingTime: TimeAmount = .seconds(2)
@@ -65,6 +78,7 @@ public final class UnumServer: Service {
     self.node = node
     self.configuration = configuration
     loop = eventLoopGroup.next()
+    certificate = NIOLockedValueBox(configuration.certificate)
     limits = HTTPLimits(
       openFiles: configuration.openFiles ?? Machine.openFiles, watchers: max(configuration.routes.watchers, 0),
       share: configuration.routes.connectionsPerClient)
@@ -74,13 +88,33 @@ public final class UnumServer: Service {
   }
 
   /// The address at which it listens, with the real port; nil until the node has started.
-  public var address: Address? { bound.withLockedValue { $0 } }
+  public var address: Address? { bound.withLockedValue { $0.count == listenerCount ? $0[.http] : nil } }
+
+  /// The same for TLS; also nil if it speaks none.
+  public var secureAddress: Address? { bound.withLockedValue { $0.count == listenerCount ? $0[.https] : nil } }
+
+  private var listenerCount: Int { configuration.secureAddress == nil ? 1 : 2 }
+
+  /// Shows this certificate to new connections. Open ones go on as they are. A server without TLS ignores it.
+  public func replaceCertificate(with new: ServerCertificate) {
+    certificate.withLockedValue { if $0 != nil { $0 = new } }
+  }
 
   /// Runs the node and serves until a graceful shutdown or the task's cancellation. After ``Configuration/drainTime``,
   /// a stop takes five seconds at most.
   /// - Throws: a `StartError` if a setting, a port or the directory cannot be used.
   public func run() async throws {
-    try await node.run { try await serve(at: try configuration.bindAddress()) }
+    try await node.run {
+      guard (configuration.secureAddress == nil) == (configuration.certificate == nil) else {
+        throw StartError(
+          .configuration, "TLS needs a secure address and a certificate", remedy: "give both or neither", with: [.https]
+        )
+      }
+      let addresses = [
+        StartError.Setting.http: try configuration.bindAddress(), .https: try configuration.secureBindAddress(),
+      ]
+      try await serve(at: addresses.compactMapValues { $0 })
+    }
   }
 
   /// Returns once the server's loop and the node's have run, for a watchdog. If either hangs, it never returns.
@@ -91,7 +125,7 @@ public final class UnumServer: Service {
     try await loop.submit { [node] in _ = node.current }.get()
   }
 
-  private func serve(at address: Address) async throws {
+  private func serve(at addresses: [StartError.Setting: Address]) async throws {
     let table = try await loop.submit { [self] in
       NIOLoopBound(ConnectionTable(routes: routes, limits: limits), eventLoop: loop)
     }.get()
@@ -100,35 +134,88 @@ public final class UnumServer: Service {
     // The node says what matters; the libraries would add how they work.
     var quiet = node.logger
     quiet.logLevel = max(quiet.logLevel, .error)
-    let server = GuardedChannel(routes: routes, table: table).server(
-      configuration: ServerConfiguration(
-        address: .hostname(address.host, port: Int(address.port)), backlog: limits.connections),
-      onServerRunning: { [self] listener in await begin(listener, table) }, eventLoopGroup: loop, logger: quiet)
+    let server = Listeners(all: addresses.map { ($0, $1, listener($0, at: $1, table, logger: quiet)) }) {
+      [bound] setting in
+      bound.withLockedValue { $0[setting] != nil }
+    }
     let drain = Drain(node: node, time: configuration.drainTime) { [loop] in
       loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
     }
     // A group stops its services from last to first. Without names, it would describe them by reflection.
-    let services = [(server, "http"), (drain, "drain")].map {
+    let services = [(server as any Service, "http"), (drain, "drain")].map {
       ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: $1)
     }
     do {
       try await ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: quiet)).run()
     } catch is CancellationError {
       return
-    } catch {
-      throw self.address == nil ? StartError.binding(.http, to: address, error) : error
     }
   }
 
-  private func begin(_ listener: any Channel, _ table: NIOLoopBound<ConnectionTable>) async {
+  private func listener(
+    _ setting: StartError.Setting, at address: Address, _ table: NIOLoopBound<ConnectionTable>, logger: Logger
+  ) -> Server<GuardedChannel> {
+    Server(
+      childChannelSetup: GuardedChannel(
+        routes: routes, table: table, isSecure: setting == .https, certificate: certificate),
+      configuration: ServerConfiguration(
+        address: .hostname(address.host, port: Int(address.port)), backlog: limits.connections),
+      onServerRunning: { [self] in await opened($0, setting, at: address, table) }, eventLoopGroup: loop, logger: logger
+    )
+  }
+
+  private func opened(
+    _ listener: any Channel, _ setting: StartError.Setting, at address: Address, _ table: NIOLoopBound<ConnectionTable>
+  ) async {
     // This fails only if the listener is closed already.
     try? await loop.submit { [limits] in
       try listener.pipeline.syncOperations.addHandler(AcceptGuard(table: table.value, limits: limits), position: .first)
     }.get()
-    let address = listener.localAddress.flatMap { Address($0) }
-    bound.withLockedValue { $0 = address }
-    let open = routes.rights([], isSealed: node.signatures?.areRequired == true)
-    node.begin(http: address, isOpen: !open.isDisjoint(with: [.write, .notify]))
+    let isLast = bound.withLockedValue { bound in
+      bound[setting] = listener.localAddress.flatMap { Address($0) } ?? address
+      return bound.count == listenerCount
+    }
+    if isLast { begin() }
+  }
+
+  /// Lets the node begin. It waits for all listeners, so that members never meet a node that cannot have its ports.
+  private func begin() {
+    let rights = routes.rights([], isSealed: node.signatures?.areRequired == true)
+    let isOpen = !rights.isDisjoint(with: [.write, .notify])
+    node.begin(http: address, isOpen: isOpen)
+    guard let secureAddress, let expiry = configuration.certificate?.expiry else { return }
+    node.logger.info("HTTPS \(secureAddress), with a certificate that is valid until \(expiry)")
+    guard isOpen, !secureAddress.isLoopback else { return }
+    node.logger.warning(
+      "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token (--token-file)")
+  }
+}
+
+/// The listeners as one service, so that they stop at the same time.
+private struct Listeners: Service {
+  let all: [(setting: StartError.Setting, address: Address, server: Server<GuardedChannel>)]
+  let isBound: @Sendable (StartError.Setting) -> Bool
+
+  func run() async throws {
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      for (setting, address, server) in all {
+        tasks.addTask {
+          do {
+            try await server.run()
+          } catch {
+            throw error is CancellationError || isBound(setting)
+              ? error : StartError.binding(setting, to: address, error)
+          }
+        }
+      }
+      // If one ends, all do. Hummingbird would log a cancellation as an error.
+      let first = await tasks.nextResult()
+      if !Task.isShuttingDownGracefully, !Task.isCancelled {
+        for listener in all { try? await listener.server.shutdownGracefully() }
+      }
+      try first?.get()
+      try await tasks.waitForAll()
+    }
   }
 }
 

@@ -1,0 +1,108 @@
+// The command of `unum watch --exec`, and when it runs.
+//
+// It runs until a run with the newest value has succeeded. Rejected: a queue of changes. A slow command would fall ever
+// further behind, and act on values that were replaced long ago.
+
+import NIOConcurrencyHelpers
+import Subprocess
+import SystemPackage
+import Unum
+import UnumCore
+
+/// Runs a program whenever the value changes, one run at a time.
+final class ChangeCommand: Sendable {
+  /// The last run did not succeed.
+  private struct Failure {
+    var value: Int64
+    var pause: Duration
+    var retry: ContinuousClock.Instant
+  }
+
+  /// The pause before another try doubles from the first to the last. A hiccup then costs a second, and a command that
+  /// is broken for good two lines of log a minute.
+  private static let pauses = Duration.seconds(1)...Duration.seconds(30)
+
+  private let program: String
+  private let arguments: [String]
+  private let timeout: Duration
+  private let newest = NIOLockedValueBox<Stamp?>(nil)
+  /// What a run gets when it has to end.
+  private let signal = NIOLockedValueBox(Signal.terminate)
+  /// Has an element whenever a run may be due.
+  private let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+  init(_ program: String, arguments: [String], timeout: Duration) {
+    (self.program, self.arguments, self.timeout) = (program, arguments, timeout)
+  }
+
+  func take(_ stamp: Stamp) {
+    newest.withLockedValue { $0 = stamp }
+    news.continuation.yield()
+  }
+
+  /// Chooses the signal that the command gets when the task of `run` is cancelled.
+  func stop(with number: Int32) { signal.withLockedValue { $0 = Signal(rawValue: number) } }
+
+  /// Runs the command as often as needed, until the task is cancelled.
+  /// - Throws: a `ConfigurationError` if the first run cannot even start, which is usually a typing error.
+  func run() async throws {
+    try await withThrowingDiscardingTaskGroup { timers in
+      var previous: Int64?
+      var failure: Failure?
+      for await _ in news.stream where !Task.isCancelled {
+        guard let stamp = newest.withLockedValue({ $0 }) else { continue }
+        // A failed run may have done half of its work, so after it even the previous value needs a run.
+        guard failure.map({ stamp.value != $0.value || .now >= $0.retry }) ?? (stamp.value != previous) else {
+          continue
+        }
+        guard let problem = try await attempt(stamp, after: previous, isFirst: previous == nil && failure == nil) else {
+          (previous, failure) = (stamp.value, nil)
+          continue
+        }
+        guard !Task.isCancelled else { break }
+        let doubled = failure.flatMap { $0.value == stamp.value ? $0.pause * 2 : nil }
+        let pause = min(doubled ?? Self.pauses.lowerBound, Self.pauses.upperBound)
+        failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
+        Terminal.complain("\(program) \(problem), for the value \(stamp.value); trying again within \(pause.inWords)")
+        timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.news.continuation.yield() } }
+      }
+    }
+  }
+
+  /// Runs the command once, and returns what went wrong, if anything.
+  private func attempt(_ stamp: Stamp, after previous: Int64?, isFirst: Bool) async throws -> String? {
+    let environment = Environment.inherit.updating([
+      "UNUM_VALUE": "\(stamp.value)", "UNUM_GENERATION": "\(stamp.generation)",
+      "UNUM_PREVIOUS": previous.map { "\($0)" } ?? "",
+    ])
+    do {
+      return switch try await status(in: environment) {
+      case .exited(0): nil
+      case .exited(let status): "failed with status \(status)"
+      case .signaled(let number): "was ended by signal \(number)"
+      case nil: "took longer than \(timeout.inWords) (--timeout)"
+      }
+    } catch let error as SubprocessError {
+      let problem = "cannot be started (\(error.underlyingError?.description ?? "there is no such program"))"
+      guard isFirst else { return problem }
+      throw ConfigurationError(
+        given: "--exec \(program)", problem: problem,
+        remedy: "name a program and its arguments, or give a shell's line to sh -c")
+    }
+  }
+
+  /// How a run ended; nil if it was stopped.
+  private func status(in environment: Environment) async throws -> TerminationStatus? {
+    try await withThrowingTaskGroup(of: TerminationStatus?.self) { tasks in
+      tasks.addTask { [self] in
+        try await ProcessGroup().run(program, arguments, in: environment) { signal.withLockedValue { $0 } }
+      }
+      tasks.addTask { [timeout] in
+        try? await Task.sleep(for: timeout)
+        return nil
+      }
+      defer { tasks.cancelAll() }
+      return try await tasks.next() ?? nil
+    }
+  }
+}

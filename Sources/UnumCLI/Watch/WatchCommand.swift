@@ -1,0 +1,108 @@
+// `unum watch`: each new value, from whichever node has it first. It is printed, kept in a file, or given to a command.
+
+import ArgumentParser
+import UnixSignals
+import UnumClient
+import UnumCore
+
+/// Follows the value.
+struct WatchCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "watch", abstract: "Print the value of a cluster and each new one, or act on them, until Ctrl-C.",
+    discussion: """
+      It follows all addresses at once, and warns on standard error while the value may be stale.
+
+      The command of --exec gets UNUM_VALUE, UNUM_GENERATION, and in UNUM_PREVIOUS the value of its last run that \
+      succeeded. One runs at a time, always with the newest value, and a run that fails is tried again. With --exec or \
+      --file, the value is not printed.
+
+      \(ClientOptions.statuses)
+      """)
+
+  @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
+  var addresses: [String] = []
+  @Flag(help: "Go back to an older value if all nodes stay behind, as when the cluster has started over.")
+  var followReset = false
+  @OptionGroup var options: ClientOptions
+  @Option(
+    help: ArgumentHelp("Keep the value in this file, replaced atomically.", valueName: "file"), completion: .file())
+  var file: String?
+  @Option(help: ArgumentHelp("How long one run of the command may take; 60s if unset.", valueName: "time"))
+  var timeout: String?
+  @Option(
+    parsing: .remaining,
+    help: ArgumentHelp(
+      "Run the rest of the line at the start, and whenever the value changes.", valueName: "command"))
+  var exec: [String] = []
+
+  /// Whether the words after this one belong to the user's command.
+  static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
+
+  func run() async throws {
+    let (command, file) = (try command(), try file.map(ValueFile.init))
+    guard command != nil || file != nil else {
+      // A reader that went away, as `head` does, has seen enough.
+      return try await follow { try Terminal.answer(options.line($0, $0)) }
+    }
+    guard !options.json else {
+      throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
+    }
+    try await act(keeping: file, running: command)
+  }
+
+  private func command() throws(ConfigurationError) -> ChangeCommand? {
+    guard let program = exec.first, !program.isEmpty else {
+      if CommandLine.arguments.contains(where: Self.beginsCommand) {
+        throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
+      }
+      guard let timeout else { return nil }
+      throw ConfigurationError(given: "--timeout \(timeout)", problem: "there is no command", remedy: "add --exec")
+    }
+    // There is always a limit, because a run that hangs would hold up all later values.
+    let limit = try Quantity.time("--timeout", timeout ?? "60s", atMost: .seconds(86_400))
+    guard limit > .zero else {
+      throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
+    }
+    return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit)
+  }
+
+  /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all others.
+  private func act(keeping file: ValueFile?, running command: ChangeCommand?) async throws {
+    let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
+    let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask {
+        for await signal in signals { return command?.stop(with: signal.rawValue) ?? () }
+      }
+      tasks.addTask {
+        var written: Int64?
+        try await follow { stamp in
+          // The file comes first, so that the command may read it.
+          if stamp.value != written { try file?.write(stamp.value) }
+          written = stamp.value
+          command?.take(stamp)
+          return true
+        }
+      }
+      if let command { tasks.addTask { try await command.run() } }
+      defer { tasks.cancelAll() }
+      try await tasks.next()
+    }
+  }
+
+  /// Passes on each stamp, until `take` returns false.
+  private func follow(_ take: (Stamp) throws -> Bool) async throws {
+    try await options.withClient(addresses) { client in
+      for try await event in client.watch(followsReset: followReset) {
+        switch event {
+        case .value(let stamp), .reset(let stamp):
+          try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
+          guard try take(stamp) else { return }
+        case .warning(.behind(let stamp)) where !followReset:
+          Terminal.complain("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
+        case .warning(let warning): Terminal.complain(warning.description)
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,80 @@
+// What a server shows its clients over TLS.
+//
+// It is checked when it is made, so that a mistake is one line at the start or at a reload, and not a handshake that
+// fails for every client.
+
+import NIOCore
+import NIOSSL
+import Unum
+
+/// A certificate with its chain and its private key, for ``UnumServer/Configuration/certificate``.
+public struct ServerCertificate: Sendable {
+  /// Why a chain and a key cannot be used.
+  public struct Problem: Error, Equatable, Sendable, CustomStringConvertible {
+    /// Whether the key is to blame, and not the chain.
+    public let isOfKey: Bool
+    /// What is wrong. It never quotes the key.
+    public let problem: String
+    /// What to do about it.
+    public let remedy: String
+
+    /// Both in one line.
+    public var description: String { "\(problem); \(remedy)" }
+  }
+
+  /// The end of its validity, in UTC, as in RFC 3339.
+  package let expiry: String
+  let context: NIOSSLContext
+
+  /// Checks that the certificate is valid now, and that the key belongs to it.
+  /// - Parameters:
+  ///   - chain: in PEM format: the server's certificate, and then those of intermediate authorities.
+  ///   - key: in PEM format, without a passphrase.
+  public init(chain: String, key: String) throws(Problem) {
+    guard let chain = try? NIOSSLCertificate.fromPEMBytes(Array(chain.utf8)), let own = chain.first else {
+      throw Problem(isOfKey: false, problem: "no certificate can be read from it", remedy: "give one in PEM format")
+    }
+    try Self.checkDates(of: own)
+    expiry = Self.text(seconds: own.notValidAfter)
+    var configuration = TLSConfiguration.makeServerConfiguration(
+      certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.privateKey(key)))
+    // RFC 8996 forbids the older versions.
+    configuration.minimumTLSVersion = .tlsv12
+    configuration.applicationProtocols = ["http/1.1"]
+    // `ConnectionGuard` decides how long a client has to close. One that is evicted must not keep its file any longer.
+    configuration.shutdownTimeout = .zero
+    do {
+      context = try NIOSSLContext(configuration: configuration)
+    } catch NIOSSLError.failedToLoadPrivateKey {
+      throw Problem(
+        isOfKey: true, problem: "the key does not belong to the certificate",
+        remedy: "give the key that it was made for, and put the server's own certificate first in its file")
+    } catch {
+      throw Problem(
+        isOfKey: false, problem: "TLS cannot use this certificate", remedy: "give one for signing with RSA or ECDSA")
+    }
+  }
+
+  private static func privateKey(_ text: String) throws(Problem) -> NIOSSLPrivateKey {
+    // Without a callback, the library may ask the terminal for a passphrase.
+    let key = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem) { (give: ([UInt8]) -> Void) in give([]) }
+    guard let key else {
+      throw Problem(
+        isOfKey: true, problem: "no private key can be read from it",
+        remedy: "give one in PEM format, without a passphrase")
+    }
+    return key
+  }
+
+  private static func checkDates(of certificate: NIOSSLCertificate) throws(Problem) {
+    let (now, from, until) = (Int(Now.timeOfDay / 1_000_000), certificate.notValidBefore, certificate.notValidAfter)
+    guard now < from || now > until else { return }
+    let fault = now < from ? "is not valid before \(text(seconds: from))" : "expired at \(text(seconds: until))"
+    throw Problem(
+      isOfKey: false, problem: "the certificate \(fault)", remedy: "get another, or correct this machine's clock")
+  }
+
+  private static func text(seconds: Int) -> String {
+    Timestamp.text(microseconds: UInt64(clamping: seconds) * 1_000_000)
+  }
+}
