@@ -16,6 +16,8 @@ from cluster import Failed, Host, address, until
 class SerfNode(Host):
     """A host with Serf's agent, with its defaults for a local network."""
 
+    options = []
+
     def __init__(self, index):
         super().__init__(index)
         self.failures, self.events = {}, {}
@@ -25,7 +27,7 @@ class SerfNode(Host):
         joins = [f"-join={seed}" for seed in seeds.split(",") if seed != address(self.index)]
         here = address(self.index)
         self.spawn(["serf", "agent", f"-node={self.name}", f"-bind={here}", f"-rpc-addr={here}:7373", "-profile=lan",
-                    "-retry-interval=1s"] + [join.replace("-join", "-retry-join") for join in joins], {},
+                    "-retry-interval=1s", *self.options] + [join.replace("-join", "-retry-join") for join in joins], {},
                    subprocess.PIPE)
         threading.Thread(target=self.watch, args=(self.process.stdout,), daemon=True).start()
 
