@@ -20,21 +20,22 @@ struct HistoryCommand: AsyncParsableCommand {
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
   @Flag(help: "Print the list as JSON.") var json = false
+  @OptionGroup var trust: TrustOptions
 
   /// How many nodes are asked at once. Each takes a file, and one that hangs holds up its group for five seconds.
   private static let group = 32
 
   func run() async throws {
-    try await ClusterClient.run(addresses, json: json) { client in
+    try await ClusterClient.run(addresses, trust: trust, json: json) { client in
       let members = try await client.members().members.filter(\.isActive)
-      var answers = await HistoryCommand.ask(client.addresses)
+      var answers = await ask(client.addresses)
       // If all that the user named refuse, so would the others.
       if answers.histories.isEmpty, let error = client.addresses.compactMap({ answers.errors[$0] }).first {
         throw error
       }
       let isSecure = client.addresses.contains { $0.hasPrefix("https://") }
       let others = members.filter { answers.histories[$0.address] == nil }
-      if !isSecure { answers = await HistoryCommand.ask(others.compactMap(\.http), adding: answers) }
+      if !isSecure { answers = await ask(others.compactMap(\.http), adding: answers) }
       for member in others where answers.histories[member.address] == nil {
         let why = member.http.flatMap { answers.errors[$0] }.map { "\($0)" } ?? "add its address to the command"
         Terminal.complain("the list lacks what \(ForeignText.name(member.name ?? member.address)) knows: \(why)")
@@ -50,11 +51,13 @@ struct HistoryCommand: AsyncParsableCommand {
     var errors: [String: any Error] = [:]
   }
 
-  private static func ask(_ addresses: [String], adding earlier: Answers = Answers()) async -> Answers {
+  private func ask(_ addresses: [String], adding earlier: Answers = Answers()) async -> Answers {
     var answers = earlier
-    for start in stride(from: 0, to: addresses.count, by: group) {
+    for start in stride(from: 0, to: addresses.count, by: Self.group) {
       await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
-        for address in addresses[start...].prefix(group) { tasks.addTask { (address, await history(at: address)) } }
+        for address in addresses[start...].prefix(Self.group) {
+          tasks.addTask { (address, await history(at: address)) }
+        }
         for await (address, result) in tasks {
           switch result {
           case .success(let history): answers.histories[history.address] = history
@@ -70,9 +73,9 @@ struct HistoryCommand: AsyncParsableCommand {
     let description: String
   }
 
-  private static func history(at address: String) async -> Result<NodeHistory, any Error> {
+  private func history(at address: String) async -> Result<NodeHistory, any Error> {
     do {
-      let text = try await ClusterClient.configured([address]).history(as: .json)
+      let text = try await ClusterClient.configured([address], trust: trust).history(as: .json)
       return JSON.value(NodeHistory.self, from: text).map { .success($0) }
         ?? .failure(Unreadable(description: "the answer of \(address) is not a history"))
     } catch {
