@@ -73,12 +73,28 @@ struct WatchView {
       cluster = first?.head?.cluster
     }
     let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
-    let best = ours.filter { $0.head?.state != .unready }.compactMap(\.stamp).max()
+    let stamps = ours.filter { $0.head?.state != .unready }.compactMap(\.stamp)
+    let best = stamps.max()
+    if best?.generation == 0, last?.generation ?? 0 == 0 {
+      if let first = initialStamp(among: stamps, at: now) {
+        (last, hasReported) = (first, true)
+        return .value(first)
+      }
+      return report(warning(ours: ours, best: nil), at: now)
+    }
     if let best, last.map({ hasReported ? best > $0 : best >= $0 }) ?? true {
       (last, hasReported) = (best, true)
       return .value(best)
     }
     return report(warning(ours: ours, best: best), at: now)
+  }
+
+  /// What to report while nobody has written; nil if there is nothing new. Each node has its own initial value, and the
+  /// greatest may be that of one that lacks the option. So the first address decides, for as long as any node agrees.
+  private func initialStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
+    if hasReported, let last, stamps.contains(last) { return nil }
+    let isChoosing = sources.first { $0.stamp != nil || $0.failure == nil }?.stamp == nil
+    return isChoosing && now - began < Self.choosingTime ? nil : stamps.first
   }
 
   /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token will not.

@@ -2,6 +2,7 @@
 
 import HTTPTypes
 import Hummingbird
+import NIOConcurrencyHelpers
 import Unum
 
 extension UnumRoutes {
@@ -36,7 +37,8 @@ extension UnumRoutes {
 
   private func history(_ format: Format) async -> Reply {
     await node.waitBrieflyForStart()
-    let history = NodeHistory(address: node.address?.description ?? "", entries: node.history)
+    let history = NodeHistory(
+      address: node.address?.description ?? "", httpsPort: securePort.withLockedValue { $0 }, entries: node.history)
     return Reply(format, text: HistoryEntry.table(history.entries), json: history)
   }
 

@@ -48,6 +48,8 @@ public final class UnumRoutes: Sendable {
   private let access: NIOLockedValueBox<AccessRules>
   /// The value of `Unum-Cluster`.
   private let clusterName: String
+  /// Where the server of these routes speaks TLS, if it does.
+  let securePort = NIOLockedValueBox<UInt16?>(nil)
   private let date = NIOLockedValueBox((second: UInt64.zero, text: ""))
 
   /// Makes the routes of a node, which you run as a service of its own.

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Draws the three pictures of README.md from kept numbers: `plot.py` (Debian: python3-matplotlib).
+"""Draws the pictures of README.md from kept numbers: `plot.py` (Debian: python3-matplotlib).
 
 convergence.svg and kills.svg come from figures.json (`run --json figures.json`), detection.svg from detection.csv, which
-the simulation writes. People who cannot tell red from green can tell these colours apart (Okabe and Ito's palette).
+the simulation writes, and size.svg from size.json (`size --json size.json`).
+People who cannot tell red from green can tell these colours apart (Okabe and Ito's palette).
 """
 
 import csv
@@ -124,7 +125,30 @@ def detection():
     save(figure, "detection.svg")
 
 
+def size():
+    """What each node spends to meet the others, and then while it is idle."""
+    with open(os.path.join(HERE, "size.json")) as file:
+        figures = json.load(file)
+    figure, grid = pyplot.subplots(2, 2, figsize=(8, 5.5), sharex=True)
+    panels = [("meet", "packets", "packets to meet"), ("meet", "processor", "processor seconds to start and meet"),
+              ("idle", "packets a second", "idle: packets a second"), ("idle", "percent of a core", "idle: % of a core")]
+    for axes, (stage, name, title) in zip(grid.flat, panels):
+        for system, marker, colour in [("Unum", "o-", BLUE), ("Serf", "s-", ORANGE)]:
+            points = {int(nodes): stages[stage][name] / (int(nodes) if stage == "meet" else 1)
+                      for nodes, stages in figures[system].items() if stage in stages}
+            axes.plot(list(points), list(points.values()), marker, color=colour, label=system)
+        ticks = [int(nodes) for nodes in figures["Unum"]]
+        axes.set(xscale="log", title=title, ylim=(0, None))
+        axes.set_xticks(ticks, [str(tick) for tick in ticks])
+        axes.minorticks_off()
+        axes.grid(alpha=0.3)
+    grid[0, 0].legend(frameon=False)
+    figure.supxlabel("for each node, over the number of real processes on two cores", fontsize=10)
+    save(figure, "size.svg")
+
+
 if __name__ == "__main__":
     convergence()
     kills()
     detection()
+    size()

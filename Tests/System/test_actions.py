@@ -115,6 +115,20 @@ def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
     until(lambda: not is_running(child))
 
 
+def test_a_run_that_fails_leaves_no_child_behind(watch):
+    child = watch(script="sleep 100 & echo $!; exit 1").line()
+    until(lambda: not is_running(child))
+
+
+def test_a_node_that_lacks_the_initial_value_does_not_decide_it(start):
+    zero, forgetful = start("--initial", "0"), start()
+    one = Watch([PROGRAM, "watch", zero.url, forgetful.url], None)
+    assert one.line() == "0"
+    forgetful.writable()
+    assert one.line() == "42" and forgetful.stamp() == "1.42"
+    one.process.terminate()
+
+
 def test_under_nohup_it_outlives_its_terminal(node, watch):
     one = watch(script="echo $UNUM_VALUE", before=["nohup"])
     assert one.line() == "1"

@@ -224,6 +224,17 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
         status, text = unum("get", url, *trust)
         assert status == 2 and "is not trusted" in text and "--ca-file" in text
     for complaint, arguments in {
-            "no address uses TLS": [root, node.url], "(No such file": ["/missing", url], "no certificate": ["/dev/null", url]}.items():
+            "does not use TLS": [root, url, node.url], "(No such file": ["/missing", url], "no certificate": ["/dev/null", url]}.items():
         status, text = unum("get", "--ca-file", *arguments)
         assert status == 64 and complaint in text
+
+
+def test_the_history_asks_other_members_over_tls_even_if_the_first_is_asked_in_clear(network, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"admin {TOKEN} alice")
+    options = ["--https", "0.0.0.0", *files(tmp_path), "--token-file", tokens]
+    far, near = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
+    far.start(*options)
+    near.start(*options, "--join", "10.0.0.1")
+    command = f"UNUM_TOKEN_FILE={tokens} UNUM_CA_FILE={tmp_path}/root.pem {PROGRAM}"
+    far.run(f"{command} set 5")
+    until(lambda: "written by 127.0.0.1 as alice" in near.run(f"{command} history"))

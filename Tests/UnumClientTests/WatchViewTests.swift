@@ -39,6 +39,17 @@ import UnumCore
 
   private func stamp(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: 5) }
 
+  @Test func `until somebody writes, the first address decides, whatever others or the session have`() throws {
+    var watcher = try Watcher(floor: Stamp(generation: 0, value: 42))
+    try watcher.open(1, 0)
+    try watcher.send(1, "value", #"{"generation":0,"value":42}"#)
+    #expect(try watcher.events() == [])
+    try watcher.open(0, 0)
+    #expect(try watcher.events(for: 9) == [.value(stamp(0))])
+    try watcher.open(1, 1)
+    #expect(try watcher.events() == [.value(stamp(1))])
+  }
+
   @Test func `only a greater stamp of a ready node is reported`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 2)

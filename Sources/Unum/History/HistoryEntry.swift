@@ -66,7 +66,11 @@ package struct HistoryEntry: Codable, Sendable {
 package struct NodeHistory: Codable, Sendable {
   /// Where the node gossips. Names need not be unique, and this is.
   package let address: String
+  /// Where it speaks TLS; nil if it does not.
+  package let httpsPort: UInt16?
   package let entries: [HistoryEntry]
 
-  package init(address: String, entries: [HistoryEntry]) { (self.address, self.entries) = (address, entries) }
+  package init(address: String, httpsPort: UInt16?, entries: [HistoryEntry]) {
+    (self.address, self.httpsPort, self.entries) = (address, httpsPort, entries)
+  }
 }

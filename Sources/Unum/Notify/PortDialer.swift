@@ -10,12 +10,15 @@ enum PortDialer {
   /// Returns whether the port accepted a connection, and closes that at once. The future fails if nothing answers.
   ///
   /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we try several
-  /// times ourselves, and do not give up one try for the next: a distant member answers the first after all have begun.
+  /// times ourselves, and give up all but the first and the last for the next one: those two are for distant members.
   /// Call it on any thread.
   static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
     let answer = loop.makePromise(of: Bool.self)
     let tries = (0..<tries).map { number in
-      loop.scheduleTask(in: spacing * Int64(number)) { attempt(address, on: loop).whenSuccess(answer.succeed) }
+      let time = number == 0 || number == Self.tries - 1 ? timeout : spacing
+      return loop.scheduleTask(in: spacing * Int64(number)) {
+        attempt(address, for: time, on: loop).whenSuccess(answer.succeed)
+      }
     }
     let end = loop.scheduleTask(in: timeout) { answer.fail(ChannelError.connectTimeout(timeout)) }
     // If the loop ends first.
@@ -29,9 +32,10 @@ enum PortDialer {
   /// Longer than any round trip that the protocol waits for.
   private static let timeout: TimeAmount = .seconds(1)
 
-  private static func attempt(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
+  private static func attempt(_ address: Address, for time: TimeAmount, on loop: any EventLoop) -> EventLoopFuture<Bool>
+  {
     loop.makeCompletedFuture { try SocketAddress(address) }
-      .flatMap { ClientBootstrap(group: loop).connectTimeout(timeout).connect(to: $0) }
+      .flatMap { ClientBootstrap(group: loop).connectTimeout(time).connect(to: $0) }
       .flatMap { $0.close().map { true } }
       .flatMapErrorThrowing { error in
         guard NotifyConnection.isRefusal(error) else { throw error }

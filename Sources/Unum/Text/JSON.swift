@@ -21,9 +21,10 @@ package enum JSON {
   }
 
   /// Reads keys in snake_case or as they are; nil if the text is not JSON of this shape.
-  package static func value<Value: Decodable>(_ type: Value.Type, from text: String) -> Value? {
+  package static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
+  {
     let decoder = JSONDecoder()
-    decoder.keyDecodingStrategy = .convertFromSnakeCase
+    decoder.keyDecodingStrategy = keepsNames ? .useDefaultKeys : .convertFromSnakeCase
     return try? decoder.decode(type, from: Data(text.utf8))
   }
 }

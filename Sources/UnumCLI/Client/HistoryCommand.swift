@@ -11,8 +11,8 @@ struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "history", abstract: "Print who wrote which value, when, and what was overwritten.",
     discussion: """
-      It asks all active members, and warns of those that do not answer. With an https address it asks only the nodes \
-      that you name, so that the token never travels in clear. Where there are tokens, it needs the scope admin.
+      It asks all active members, and warns of those that do not answer. If the node that you name speaks TLS, it asks the \
+      others over TLS, on the same port. Where there are tokens, it needs the scope admin.
 
       \(ClientOptions.statuses)
       """)
@@ -33,11 +33,14 @@ struct HistoryCommand: AsyncParsableCommand {
       if answers.histories.isEmpty, let error = client.addresses.compactMap({ answers.errors[$0] }).first {
         throw error
       }
-      let isSecure = client.addresses.contains { $0.hasPrefix("https://") }
       let others = members.filter { answers.histories[$0.address] == nil }
-      if !isSecure { answers = await ask(others.compactMap(\.http), adding: answers) }
+      let securePort = answers.histories.values.compactMap(\.httpsPort).min()
+      // Behind a proxy that speaks TLS, we know no way to the others that keeps the token secret.
+      let isProxied = securePort == nil && client.addresses.contains { $0.hasPrefix("https://") }
+      if !isProxied { answers = await ask(others.compactMap { $0.url(securePort: securePort) }, adding: answers) }
       for member in others where answers.histories[member.address] == nil {
-        let why = member.http.flatMap { answers.errors[$0] }.map { "\($0)" } ?? "add its address to the command"
+        let error = member.url(securePort: securePort).flatMap { answers.errors[$0] }
+        let why = error.map { "\($0)" } ?? "add its address to the command"
         Terminal.complain("the list lacks what \(ForeignText.name(member.name ?? member.address)) knows: \(why)")
       }
       let entries = HistoryCommand.merged(answers.histories.values.flatMap(\.entries))
@@ -93,8 +96,9 @@ struct HistoryCommand: AsyncParsableCommand {
 }
 
 extension MemberList.Member {
-  /// Where it serves HTTP, if other machines can reach that.
-  fileprivate var http: String? {
-    httpPort.flatMap { port in address.lastIndex(of: ":").map { "\(address[...$0])\(port)" } }
+  /// Where to ask it; nil if other machines cannot reach that.
+  fileprivate func url(securePort: UInt16?) -> String? {
+    guard let httpPort, let host = address.lastIndex(of: ":").map({ address[..<$0] }) else { return nil }
+    return securePort.map { "https://\(host):\($0)" } ?? "\(host):\(httpPort)"
   }
 }

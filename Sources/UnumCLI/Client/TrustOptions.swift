@@ -35,8 +35,9 @@ struct TrustOptions: ParsableArguments {
 
   /// Somebody who types the option expects TLS, and must not send a token in clear for want of a scheme.
   func checkIsUsed(for addresses: [String]) throws(ConfigurationError) {
-    guard let caFile, !addresses.contains(where: { $0.hasPrefix("https://") }) else { return }
+    guard let caFile, let plain = addresses.first(where: { !$0.hasPrefix("https://") }) else { return }
     throw ConfigurationError(
-      given: "--ca-file \(caFile)", problem: "no address uses TLS", remedy: "give one such as https://node1:8443")
+      given: "--ca-file \(caFile)", problem: "\(plain) does not use TLS",
+      remedy: "give addresses such as https://node1:8443")
   }
 }

@@ -6,7 +6,7 @@ import NIOConcurrencyHelpers
 import Subprocess
 import SystemPackage
 
-/// Runs one program, and ends all of its processes if the task is cancelled.
+/// Runs one program. All of its processes end with it, or when the task is cancelled.
 final class ProcessGroup: Sendable {
   private typealias Leader = Execution<NoInput, FileDescriptorOutput, FileDescriptorOutput>
 
@@ -25,11 +25,8 @@ final class ProcessGroup: Sendable {
     options.createSession = true
     // The library must know its signals in advance, so we send the first one. A stopped process needs this one to see it.
     options.teardownSequence = [.send(signal: .resume, toProcessGroup: true, allowedDurationToNextStep: Self.grace)]
-    defer {
-      // The library waits only for the leader.
-      let (leader, sent) = state.withLockedValue { $0 }
-      if sent != nil { try? leader?.send(signal: .kill, toProcessGroup: true) }
-    }
+    // The library waits only for the leader.
+    defer { try? state.withLockedValue { $0.leader }?.send(signal: .kill, toProcessGroup: true) }
     return try await withTaskCancellationHandler {
       try await Subprocess.run(
         program.contains("/") ? .path(FilePath(program)) : .name(program), arguments: Arguments(arguments),

@@ -172,7 +172,9 @@ struct Admission: Equatable, Sendable {
     var answer = page ?? Outgoing(acknowledging: stranger.message, at: stranger.replyAddress, context)
     answer?.isStranger = true
     if answer?.body == .ack, mayChallenge(stranger, context) {
-      answer?.challenge = shares.challenge(inAnswerTo: sender.address, at: context.time)
+      // The answer goes to the source, and can prove no other address.
+      answer?.challenge =
+        stranger.source == sender.address ? shares.challenge(inAnswerTo: sender.address, at: context.time) : 0
     }
     let spent = answer?.fit(into: budget.answer, from: context.ourselves, accusation: accusation)
     if let answer, spent != nil { outbox.send(answer) }
@@ -191,11 +193,11 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Whether a stranger is verifying us, and we would not verify it in turn. Only its own address may see the challenge.
+  /// Whether a stranger is verifying us, and we would not verify it in turn.
   private func mayChallenge(_ stranger: Stranger, _ context: Context) -> Bool {
     let sender = stranger.message.sender
-    return sender.wantsIntroduction && stranger.budget.expectedRecord == nil && stranger.source == sender.address
-      && !context.isActive(sender.address) && context.canVerify(sender.address, seenAt: stranger.source)
+    return sender.wantsIntroduction && stranger.budget.expectedRecord == nil && !context.isActive(sender.address)
+      && context.canVerify(sender.address, seenAt: stranger.source)
   }
 
   /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
@@ -260,10 +262,7 @@ struct Admission: Equatable, Sendable {
     case (.ack, .verification):
       let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
       if let teller { shares.returnHearsay(to: teller, at: context.time) }
-      guard let challenge = incoming.message.challenge else { return }
-      outbox.send(
-        Outgoing(
-          body: .ack, destination: request.target, nonce: challenge, first: [context.ownRecord], isStranger: true))
+      if let challenge = incoming.message.challenge { answer(challenge, of: request.target, context, into: &outbox) }
     case (.misdirected, .verification): verifications.misdirected(request.target, into: &outbox)
     // Either we contacted that node under an alias, or we list it as dead and it is about to object.
     case (.ack, .join) where !context.isActive(incoming.sender):
@@ -274,6 +273,15 @@ struct Admission: Equatable, Sendable {
       outbox.tell(.reachedByHelper(target, incarnation: incarnation, helper: incoming.sender))
     default: break
     }
+  }
+
+  /// A member that we have verified does not list us. If it cannot challenge us, a long ping pays for it to verify us.
+  private func answer(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
+    guard challenge != 0 else {
+      return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
+    }
+    outbox.send(
+      Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isStranger: true))
   }
 
   /// Verifies the address in a member's hint. The node there becomes a member only if it answers.

@@ -16,7 +16,7 @@
 // addresses do not get that far, so each machine has its share. SYN cookies do the same for TCP (Bernstein 1996).
 //
 // A member that mentions others uses up its share only for those that do not answer. So an honest member can introduce
-// a thousand others in a moment, and a liar is cut off after a hundred.
+// a thousand others in a moment, and a liar is cut off after about a hundred.
 //
 // Rejected: one share for all (3,000 small datagrams a second kept newcomers out for minutes), admitting only sources
 // that come twice (a forger comes twice), and a proof of work (phones join slower than attackers).

@@ -9,7 +9,7 @@ extension FailureDetector {
     incoming.locate(in: context)
     noteArrival(of: incoming, &context, into: &outbox)
     let (sender, records) = (incoming.message.sender, incoming.message.rumours)
-    let isPulled = incoming.message.body.kind == .page
+    let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
     // The sender's own record comes first, because the others may name it as their accuser.
     for record in records where record.address == sender.address {
       guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }

@@ -14,6 +14,7 @@
 // In a large cluster only a few *witnesses* press the suspect like this. If all did, a member that is merely slow would be
 // buried, and never answer in time again. The others are *bystanders*. They wait until the suspicion looks grave, and
 // then check once, each in its own turn. If that goes unanswered and a member has declared the death, they declare it too.
+// Without such a verdict, or after an answer, they check once in each window, and need as many misses as a witness.
 
 /// One member that is suspect here.
 struct Suspicion: Equatable, Sendable {
@@ -41,6 +42,9 @@ struct Suspicion: Equatable, Sendable {
   /// How many of our pings it has missed since it last answered, not counting one whose answer may still arrive.
   private(set) var unanswered: Int
   private var isAwaiting = false
+  /// Whether it has answered us since it became suspect, in any incarnation. Then a verdict proves nothing: a liar who keeps
+  /// repeating one would only have to wait for a single lost ping.
+  var hasAnswered = false
   /// An answered notify over HTTP has excused it once, and it has answered no datagram since.
   private var isExcused = false
   /// When the next ping is due, if we still need one. Deaths are declared only at these times, so that the last ping has
@@ -164,6 +168,7 @@ struct Suspicion: Equatable, Sendable {
   /// It answered: whatever others say, it was alive a round trip ago.
   mutating func answered() {
     unanswered = 0
+    hasAnswered = true
     isAwaiting = false
     isExcused = false
     if hasEvidence { evidence = .withdrawn }

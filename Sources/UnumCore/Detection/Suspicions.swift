@@ -72,7 +72,7 @@ struct Suspicions: Equatable, Sendable {
     of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
     using generator: inout Generator
   ) {
-    // Our own probe has just pinged it; of the members that hear of the suspicion, a few ping at once, or all if there
+    // Our own probe has just pinged it; of the witnesses that hear of the suspicion, a few ping at once, or all if there
     // is evidence.
     let share = context.isLarge ? 1 : Double(context.settings.suspectPingers) / Double(context.members.activeCount)
     let waits = !accusation.hasEvidence && (accusation.isOurs || !generator.chance(share))
@@ -84,6 +84,7 @@ struct Suspicions: Equatable, Sendable {
     if !accusation.isOurs, !Suspicions.isWitness(of: member.address, context) {
       suspicion.standBy(delay: context.turn(using: &generator), context.settings)
     }
+    suspicion.hasAnswered = self[member.address]?.hasAnswered ?? false
     remove(member.address)
     list.append(suspicion)
   }
@@ -149,7 +150,7 @@ struct Suspicions: Equatable, Sendable {
       list[index].pingWentUnanswered()
       let (unanswered, expiry) = (list[index].unanswered, list[index].expiry(wanted: wanted, settings))
       if unanswered == settings.pingsBeforeDeath { verdicts.unresponsive.append(list[index].address) }
-      let follows = list[index].isBystander && list[index].isConfirmed
+      let follows = list[index].isBystander && list[index].isConfirmed && !list[index].hasAnswered
       let hasChecked = unanswered >= (follows ? checksNeeded : settings.pingsBeforeDeath)
       if hasChecked && expiry <= context.time || list[index].isProven(by: follows ? checksNeeded : pingsNeeded) {
         verdicts.expired.append(list[index].address)

@@ -7,7 +7,7 @@ extension Event {
     switch self {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
-    case .dropped(let reason, let from): "a datagram from \(from), dropped because of its seal: \(reason.rawValue)"
+    case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
     case .setRequested(let value, let request): "request \(request.number): set \(value)"
     case .notified(let stamp, _, let notifier, let request):
       "request \(request.number): notify of \(stamp.inWords) by \(notifier)"

@@ -3,7 +3,7 @@
 // A socket hands out its oldest datagram first. A node that is seconds behind would answer only questions whose askers have
 // given up, and be suspected however hard it works. So its owner drops what is too old, unread, which is many times
 // quicker. As in CoDel (RFC 8289), only a queue that stays counts: a node that had to wait for a processor, and then
-// catches up at once, loses nothing. The newest datagrams are always handled.
+// catches up at once, loses nothing. The last few datagrams of a queue are always handled.
 
 /// Decides when the owner of a node drops datagrams as `DropReason.stale`.
 package struct Backlog: Sendable {

@@ -18,7 +18,8 @@ package struct Message: Equatable, Sendable {
   /// where no answer is wanted.
   package var nonce: UInt64
   package var body: Body
-  /// In an `ack`: a nonce that the receiver may answer in turn, to be listed without a ping (see `Verifications`).
+  /// In an `ack`: a nonce that the receiver may answer in turn, to be listed without a ping (see `Verifications`). Zero
+  /// says that the sender does not list the receiver either, but has seen it at another address than its own.
   package var challenge: UInt64?
   /// News of members, most urgent first.
   package var rumours: [Record]

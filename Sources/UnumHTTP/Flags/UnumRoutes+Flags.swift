@@ -53,7 +53,8 @@ extension UnumRoutes {
   /// Nil if the body is something else. People who try a flag with curl send none.
   private func question(of call: Call) async -> Question? {
     guard let body = try? await call.request.body.collect(upTo: HTTPLimits.body) else { return nil }
-    return body.readableBytes == 0 ? Question() : JSON.value(Question.self, from: String(buffer: body))
+    return body.readableBytes == 0
+      ? Question() : JSON.value(Question.self, from: String(buffer: body), keepsNames: true)
   }
 
   private func allFlags(_ call: Call, for target: String?) -> Reply {

@@ -182,6 +182,7 @@ public final class UnumServer: Service {
   private func begin() {
     let rights = routes.rights([], isSealed: node.signatures?.areRequired == true)
     let isOpen = !rights.isDisjoint(with: [.write, .notify])
+    routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }
     node.begin(http: address, isOpen: isOpen)
     guard let secureAddress, let expiry = configuration.certificate?.expiry else { return }
     node.logger.info("HTTPS \(secureAddress), with a certificate that is valid until \(expiry)")

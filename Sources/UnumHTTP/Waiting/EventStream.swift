@@ -111,9 +111,9 @@ final class SharedMembers: Sendable {
 
 extension Stamp {
   /// Whether to show this stamp to a client that has another. No node will ever hold a generation above the ceiling:
-  /// that client has made a mistake, or has a stamp that was given up.
+  /// that client has made a mistake, or has a stamp that was given up. And each node has its own initial value.
   func isNews(after known: Stamp) -> Bool {
-    self > known
+    self > known || known.generation == 0 && self != known
       || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers
   }
 }

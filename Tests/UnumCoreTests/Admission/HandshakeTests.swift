@@ -31,7 +31,7 @@ import Testing
 
   @Test func `a challenge goes only to the address that it proves, and only if the ping pays for it`() throws {
     var stage = Stage.settled(2)
-    #expect(try Self.answer(&stage, source: Peer(901).address).message.challenge == nil)
+    #expect(try Self.answer(&stage, source: Peer(901).address).message.challenge == 0)
     #expect(try Self.answer(&stage, spare: 7).message.challenge == nil)
   }
 
@@ -45,6 +45,21 @@ import Testing
     let answers = (0..<2).flatMap { _ in stage.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
     #expect(answers.map(\.message.nonce) == [77] && answers.map(\.message.rumours) == [[stage.own]])
     #expect(answers.map(\.to) == [Self.newcomer.address])
+  }
+
+  @Test func `behind a port mapping we get no challenge, and introduce ourselves with a long ping`() throws {
+    var stage = Stage.settled(2)
+    let asked = try #require(stage.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
+    var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
+    ack.challenge = 0
+    let effects = stage.handle(.received(Wire.encode(ack, cluster: Stage.cluster), from: Self.newcomer.address))
+    #expect(effects.sent(.ack).isEmpty && effects.sent(.ping).map(\.size) == [Wire.introductionSize])
+  }
+
+  @Test func `a page that we did not ask for cannot make us skip our turn`() {
+    var stage = Stage.crowded(200)
+    #expect(
+      stage.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
   }
 
   /// When the newcomer gets its first ping, in milliseconds.

@@ -64,6 +64,17 @@ import Testing
     #expect(death == nil && zip(pings, pings.dropFirst()).allSatisfy { $1 - $0 >= 402 })
   }
 
+  @Test func `once a suspect has answered, no later verdict makes one lost ping a death`() {
+    var stage = Self.bystander()
+    stage.answering.append(Self.suspect)
+    stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
+    stage.pass(.milliseconds(500))
+    stage.answering.removeLast()
+    stage.receive(from: Peer(1), rumours: [Self.suspect.record(.dead, incarnation: Self.suspect.incarnation + 9)])
+    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    #expect(pings.count == 4 && death != nil, "\(pings)")
+  }
+
   @Test func `without a verdict a bystander waits for the witnesses, and then needs four pings`() {
     var stage = Self.bystander()
     stage.receive(from: Peer(1), rumours: [Self.claim(.suspect)])
