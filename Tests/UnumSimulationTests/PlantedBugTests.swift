@@ -42,7 +42,8 @@ private struct Finding: Sendable {
       let trial = plant.trial(start + seed)
       finding.caught.append(trial)
       if plant.isFoundByNoOther, start == starts[0] {
-        let other = trial.run(mutation: plant.make(), ignoring: [plant.rule]).violation
+        // Nodes that never agree also never stop talking.
+        let other = trial.run(mutation: plant.make(), ignoring: [plant.rule, .stormsEnd]).violation
         if let other { finding.withoutTheRule.append("seed \(trial.seed): \(other)") }
       }
     }

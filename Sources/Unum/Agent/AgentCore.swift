@@ -9,7 +9,7 @@ struct AgentCore {
     var effects: [Effect] = []
     /// Those who wait for what has just been published.
     var bells: [Changes.Bell] = []
-    /// Whether the timer would fire too late for the new deadline.
+    /// Whether the timer would fire too late for the new deadline, or much too early.
     var mustArm = false
 
     /// Removes the answer to this request from the effects, if it is among them.
@@ -62,12 +62,16 @@ struct AgentCore {
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
     var outcome = Outcome(effects: effects)
     for effect in effects { publish(effect, waking: &outcome.bells) }
-    if !moreFollow, let deadline = node?.nextDeadline, deadline < armed {
+    if !moreFollow, let deadline = node?.nextDeadline, deadline < armed || deadline - armed > AgentCore.slack {
       armed = deadline
       outcome.mustArm = true
     }
     return outcome
   }
+
+  /// A timer that is early by more than this is set again. After each ack it would otherwise wake an idle node for a second
+  /// ping that is not needed. Setting it at every change would cost a stream of writes more than it saves.
+  private static let slack: Duration = .milliseconds(100)
 
   private func publish(_ effect: Effect, waking bells: inout [Changes.Bell]) {
     switch effect {

@@ -157,9 +157,7 @@ extension FailureDetector {
     _ = context.members.insert(MemberEntry(record: record, since: context.time))
     becameActive(record.address, context, using: &generator, into: &outbox)
     outbox.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason))
-    // A newcomer introduces itself to all members. Announcing it makes up for loss sooner than a pull would, but if all of
-    // a large cluster did that for each other, they would do little else.
-    if !context.isLarge { outbox.tell(.rumour(Rumour(record, accuser: nil))) }
+    outbox.tell(.newcomer(Rumour(record, accuser: nil)))
   }
 
   /// Replaces the record of a member.
@@ -210,7 +208,7 @@ extension FailureDetector {
     var record = claim
     record.state = .suspect
     change(to: record, because: reason, &context, using: &generator, into: &outbox)
-    spread(Rumour(record, accuser: accusation.accuser), context, into: &outbox)
+    spread(Rumour(record, accuser: accusation.accuser, hasEvidence: accusation.hasEvidence), context, into: &outbox)
   }
 
   /// One more member accuses a suspect.

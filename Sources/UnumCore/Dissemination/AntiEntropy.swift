@@ -42,7 +42,7 @@ struct AntiEntropy: Equatable, Sendable {
   private(set) var isRestarting = false
   private(set) var pathSize: PathSize
   /// Until this time we count as a new node.
-  private let joinsUntil: Instant
+  private var joinsUntil: Instant
   /// `Context.window`, when the list last changed.
   private var window = Duration.zero
 
@@ -112,8 +112,7 @@ struct AntiEntropy: Equatable, Sendable {
   ///   - last: the greatest address of its records.
   ///   - learnt: whether they changed our list.
   mutating func pageCame(
-    ofPull number: UInt64, more: Bool, last: Address?, learnt: Bool, _ context: Context,
-    using generator: inout Generator, into outbox: inout Outbox
+    ofPull number: UInt64, more: Bool, last: Address?, learnt: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     guard var current = pull, current.number == number else { return }
     let settings = context.settings
@@ -124,8 +123,8 @@ struct AntiEntropy: Equatable, Sendable {
     // The cursor must advance with each page, or a liar could keep us pulling for ever.
     let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
     if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
-      let peer = context.randomPeers(1, except: current.peer, using: &generator).first ?? current.peer
-      pull(from: peer, after: last, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
+      // The same peer, because it has more. While many join, most others know little, and would end the pull early.
+      pull(from: current.peer, after: last, peersLeft: AntiEntropy.peersPerPage, context, into: &outbox)
     } else {
       ended(learnt: current.learnt, at: context.time, settings)
     }
@@ -137,6 +136,14 @@ struct AntiEntropy: Equatable, Sendable {
     wait = interval(at: now, settings)
     notBefore = min(notBefore, now + wait)
   }
+
+  /// A new node stays new for as long as it keeps meeting members.
+  mutating func memberArrived(at now: Instant) {
+    if now < joinsUntil { joinsUntil = max(joinsUntil, now + AntiEntropy.joining / 2) }
+  }
+
+  /// A large page has come, perhaps too late for its pull.
+  mutating func largePageCame(at now: Instant) { pathSize = PathSize(at: now) }
 
   /// Our list is out of date, so we need a new one; if there is nobody to join, it is still the best there is.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {
@@ -150,18 +157,23 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// The records of the buckets whose digests differ from these, in address order, as many as fit.
   ///
+  /// Of a long list, a newcomer that knows only us gets a single page, from a place of its own, and pulls the rest from
+  /// those members. Otherwise a seed would send the whole list to each, and all would turn to the same few members first.
+  ///
   /// - Parameters:
   ///   - after: where the previous page ended.
   ///   - room: bytes for records.
   ///   - prepare: turns a record into the form that we send.
   static func makePage(
     for recipient: Address, after: Address?, _ theirs: [UInt64], room: Int, of members: Membership,
-    prepare: (Record) -> Record
+    sampledAbove: Int = .max, prepare: (Record) -> Record
   ) -> (records: [Record], more: Bool) {
     let ours = members.buckets(foldedTo: theirs.count)
     var records: [Record] = []
     var room = room
-    var index = after.map { members.insertionIndex(of: $0) } ?? 0
+    let isSample = after == nil && members.count > sampledAbove && theirs.count { $0 != 0 } <= 2
+    let start = isSample ? Int(Membership.hash(of: recipient) % UInt64(members.count - sampledAbove / 2)) : 0
+    var index = after.map { members.insertionIndex(of: $0) } ?? start
     while index < members.count {
       let member = members[index]
       index += 1
@@ -171,7 +183,7 @@ struct AntiEntropy: Equatable, Sendable {
       }
       let record = prepare(member.record)
       room -= Wire.size(of: record)
-      guard room >= 0 else { return (records, true) }
+      guard room >= 0 else { return (records, !isSample) }
       records.append(record)
     }
     return (records, false)

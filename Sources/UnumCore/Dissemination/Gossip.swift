@@ -23,7 +23,24 @@ struct Gossip: Equatable, Sendable {
   /// Pushes a claim to a few members, and puts it on every datagram for a while.
   mutating func spread(_ rumour: Rumour, _ context: Context) {
     rumours.add(rumour, limit: 2 * context.settings.maximumMembers)
-    newsRounds.added(at: context.time, context.settings)
+    if Gossip.isUrgent(rumour, context) { newsRounds.added(context) }
+  }
+
+  /// Suspicions and refutations of a flapping member only ride along. If each were pushed, one slow member would keep all
+  /// others busy, and where they share its processor it would never recover. Its death is pushed.
+  private static func isUrgent(_ rumour: Rumour, _ context: Context) -> Bool {
+    guard rumour.state < .dead, !rumour.hasEvidence, let index = context.members.index(of: rumour.address) else {
+      return true
+    }
+    return !context.members[index].isFlapping
+  }
+
+  /// Tells others of a newcomer. It introduces itself to all of them, so this only makes up for loss sooner than a pull
+  /// would. If many start together, or all of a large cluster did it, they would do little else.
+  mutating func announce(_ newcomer: Rumour, _ context: Context) {
+    guard !context.isLarge else { return }
+    rumours.add(newcomer, limit: 2 * context.settings.maximumMembers)
+    newsRounds.addedNewcomer(context)
   }
 
   /// Pushes our stamp. A lone node has nobody to push to; a newcomer will cause a push anyway.
@@ -36,7 +53,9 @@ struct Gossip: Equatable, Sendable {
   /// A member became active, or is gone.
   mutating func membersChanged(byArrival: Bool, _ context: Context) {
     antiEntropy.listChanged(window: context.window, at: context.time, context.settings)
-    if byArrival { ticker.memberReturned() }
+    guard byArrival else { return }
+    antiEntropy.memberArrived(at: context.time)
+    ticker.memberReturned()
   }
 
   /// Takes the rumours for one datagram.
@@ -75,16 +94,17 @@ struct Gossip: Equatable, Sendable {
   /// Pulls from a node that has answered our `join`, and goes on with a pull whose page has come.
   /// - Parameter learnt: whether the datagram has changed our list.
   mutating func receive(
-    _ incoming: Incoming, learnt: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    _ incoming: Incoming, learnt: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     switch (incoming.message.body, incoming.answered?.purpose) {
     case (.ack, .join?) where context.isActive(incoming.sender):
       antiEntropy.met(incoming.sender, context, into: &outbox)
     case (.page(let more), .pull(let number)?):
+      if incoming.size > Wire.safePlainSize { antiEntropy.largePageCame(at: context.time) }
       // A page may begin with an accusation of us, which is not in address order.
       let last = incoming.message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
       antiEntropy.pageCame(
-        ofPull: number, more: more, last: last, learnt: learnt, context, using: &generator, into: &outbox)
+        ofPull: number, more: more, last: last, learnt: learnt, context, into: &outbox)
     default: break
     }
   }
@@ -123,7 +143,7 @@ struct Gossip: Equatable, Sendable {
     let accusation = suspicions.accusation(of: recipient, context).map { Wire.size(of: $0) } ?? 0
     let page = AntiEntropy.makePage(
       for: recipient, after: after, buckets, room: limit - AntiEntropy.pageOverhead - accusation, of: context.members,
-      prepare: suspicions.withAccuser)
+      sampledAbove: context.settings.smallCluster, prepare: suspicions.withAccuser)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
       first: page.records, limit: limit, isStranger: true)

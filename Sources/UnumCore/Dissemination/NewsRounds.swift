@@ -16,17 +16,25 @@ struct NewsRounds: Equatable, Sendable {
   /// When the last first round went out, and how many rounds have since, including that one.
   private var began: Instant
   private var rounds = 0
+  private var lastNewcomer: Instant
   private var tokens: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
     began = now - settings.pushSpacing
+    lastNewcomer = now - NewsRounds.crowdGap
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
   }
 
   /// There is one more rumour.
-  mutating func added(at now: Instant, _ settings: Settings) {
+  mutating func added(_ context: Context) {
     waiting += 1
-    schedule(at: now, settings)
+    schedule(context)
+  }
+
+  /// The same for a newcomer. One that follows another gets no round, and rides on other datagrams.
+  mutating func addedNewcomer(_ context: Context) {
+    if context.time - lastNewcomer >= NewsRounds.crowdGap { added(context) }
+    lastNewcomer = context.time
   }
 
   /// The receivers of the round that is due, if one is.
@@ -38,21 +46,25 @@ struct NewsRounds: Equatable, Sendable {
     if waiting > 0 { (began, rounds) = (context.time, 0) }
     waiting = max(0, min(waiting, rumours) - NewsRounds.rumoursOfARound)
     rounds += 1
-    schedule(at: context.time, context.settings)
+    schedule(context)
     return peers
   }
 
   /// Repeats leave half of the budget to first rounds.
-  private mutating func schedule(at now: Instant, _ settings: Settings) {
+  private mutating func schedule(_ context: Context) {
+    let (now, settings) = (context.time, context.settings)
     if waiting > 0 {
       deadline = max(began + settings.pushSpacing, tokens.ready(settings.fanout, at: now))
     } else if rounds < settings.pushes.count {
-      deadline = max(began + settings.pushes[rounds], tokens.ready(settings.fanout + settings.newsBurst / 2, at: now))
+      let ready = tokens.ready(settings.fanout + settings.newsBurst / 2, at: now)
+      deadline = max(began + settings.pushes[rounds], ready)
     } else {
       deadline = .distantFuture
     }
   }
 
+  /// Newcomers that follow each other within this time have started together.
+  private static let crowdGap: Duration = .seconds(2)
   /// About how many records fit into a datagram: accusations of members with names like those of pods.
   private static let rumoursOfARound = 24
 }

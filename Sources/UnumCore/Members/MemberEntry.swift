@@ -106,6 +106,7 @@ struct MemberEntry: Equatable, Sendable {
   mutating func apply(_ record: Record, at now: Instant) {
     assert(record.address == address)
     if !isActive, record.state < .dead, now - since > MemberEntry.absence { roundTrip.interrupted(at: now) }
+    if state == .alive, record.state == .suspect { noteSuspicion(at: now) }
     if state != record.state { since = now }
     state = record.state
     name = record.name
@@ -116,11 +117,24 @@ struct MemberEntry: Equatable, Sendable {
     forgetStamp()
   }
 
-  /// The member's flags. Two Booleans would make each member eight bytes longer.
+  /// Whether it was suspected twice in a row, each time soon after it had joined or refuted. It is probably just slow.
+  var isFlapping: Bool { traits.contains(.flapping) }
+
+  private mutating func noteSuspicion(at now: Instant) {
+    guard now - since < MemberEntry.steady else { return traits.subtract([.shaky, .flapping]) }
+    traits.insert(traits.contains(.shaky) ? .flapping : .shaky)
+  }
+
+  /// A member that stays alive for this long is healthy again: it has passed two dozen probes.
+  private static let steady: Duration = .seconds(10)
+
+  /// The member's flags. Booleans would make each member eight bytes longer.
   private struct Traits: OptionSet {
     let rawValue: UInt8
     static let elsewhere = Traits(rawValue: 1)
     static let lossy = Traits(rawValue: 2)
+    static let shaky = Traits(rawValue: 4)
+    static let flapping = Traits(rawValue: 8)
   }
 
   /// A member that returns after more than this time was really gone. A distant member that we declared dead before we

@@ -149,7 +149,7 @@ package struct Node: Equatable, Sendable {
     presence.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
     gossip.compareLists(with: incoming, context, into: &outbox)
     detector.receive(incoming, owing: owed, &context, using: &generator, into: &outbox)
-    gossip.receive(incoming, learnt: learnt, context, using: &generator, into: &outbox)
+    gossip.receive(incoming, learnt: learnt, context, into: &outbox)
     gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, detector.suspicions, context, into: &outbox)
   }
 
@@ -212,6 +212,7 @@ package struct Node: Equatable, Sendable {
       summaries.changed(member)
     case .changed(let member): summaries.changed(member)
     case .rumour(let rumour): gossip.spread(rumour, context)
+    case .newcomer(let rumour): gossip.announce(rumour, context)
     case .hint(let record, let teller, let isPulled):
       admission.verify(record, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
     case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context, using: &generator)

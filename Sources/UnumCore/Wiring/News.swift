@@ -13,6 +13,8 @@ enum News: Equatable, Sendable {
   case changed(Address)
   /// The other members should hear this claim.
   case rumour(Rumour)
+  /// We have listed a member for the first time.
+  case newcomer(Rumour)
   /// A member says that a node runs at an address that we do not list as active. Unless we pulled that, all members
   /// hear it now.
   case hint(Record, by: Address, isPulled: Bool)
@@ -45,7 +47,7 @@ struct Rumour: Equatable, Sendable {
   var state: Record.State
   /// The accuser, when the state is suspect or dead.
   var accuser: Address?
-  /// Whether the accuser found a member dead by evidence. For a suspect, its suspicion says so.
+  /// Whether the accuser has evidence. For a suspect we send what its suspicion says by then.
   var hasEvidence = false
 }
 

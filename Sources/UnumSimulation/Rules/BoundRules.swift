@@ -15,6 +15,9 @@ struct BoundRules {
     }
     let bound = BoundRules.effectsOfOneEvent + 4 * members + 2 * BoundRules.recordsReceived(in: step.event)
     guard step.effects.count > bound else { return }
+    // Each of several seeds may have dozens of addresses to contact (see `TrafficRule`).
+    let contacts = step.effects.count { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind == .join } else { false } }
+    guard step.effects.count - contacts > bound else { return }
     findings.broken(.effectsAreBounded, "\(step.effects.count) effects of one event")
   }
 

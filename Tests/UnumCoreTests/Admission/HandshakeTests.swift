@@ -56,6 +56,15 @@ import Testing
     #expect(effects.sent(.ack).isEmpty && effects.sent(.ping).map(\.size) == [Wire.introductionSize])
   }
 
+  @Test func `of a long list each newcomer gets one page, from a place of its own`() throws {
+    var stage = Stage.crowded(200)
+    let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.buckets))
+    let pages = (900..<920).flatMap { stage.receive(empty, from: Peer($0), nonce: 1, padded: 1184).sent(.page) }
+    #expect(
+      pages.count == 20 && pages.allSatisfy { $0.message.body == .page(more: false) && $0.message.rumours.count > 30 })
+    #expect(Set(pages.flatMap(\.message.rumours).map(\.address)).count > 170)
+  }
+
   @Test func `a page that we did not ask for cannot make us skip our turn`() {
     var stage = Stage.crowded(200)
     #expect(

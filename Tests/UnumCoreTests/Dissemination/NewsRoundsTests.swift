@@ -54,6 +54,33 @@ import Testing
     }
   }
 
+  /// Whether a suspicion of a member is pushed, and whether its refutation is, a second later.
+  private static func flap(_ stage: inout Stage, hasEvidence: Bool = false) -> [Bool] {
+    var record = stage.answering[1].record(.suspect, accuser: Peer(1).address)
+    record.hasEvidence = hasEvidence
+    stage.answering[1].incarnation += 1
+    return [record, stage.answering[1].record()].map { news in
+      defer { stage.pass(.seconds(1)) }
+      return !stage.receive(from: Peer(1), rumours: [news]).sent(.gossip).isEmpty
+    }
+  }
+
+  @Test func `a member that keeps flapping causes no more pushes, until it has been steady for a while`() {
+    var stage = Self.stage(10)
+    stage.pass(.seconds(10))
+    #expect((0..<4).map { _ in Self.flap(&stage) } == [[true, true], [true, true], [false, false], [false, false]])
+    #expect(Self.flap(&stage, hasEvidence: true) == [true, false])
+    stage.pass(.seconds(10))
+    #expect(Self.flap(&stage) == [true, true])
+  }
+
+  @Test func `of newcomers that follow each other only the first is pushed, and the others ride along`() {
+    var stage = Self.stage(10)
+    var effects: [Effect] = []
+    for number in 20..<30 { effects += stage.join([Peer(number)]) + stage.pass(.milliseconds(500)) }
+    #expect(effects.sent(.gossip).count == 12 && !effects.told(of: Peer(29).address).isEmpty)
+  }
+
   @Test(arguments: [(10, true), (70, false)])
   func `a newcomer is announced only in a small cluster`(members: Int, isAnnounced: Bool) {
     var stage = Self.stage(members)
