@@ -193,7 +193,8 @@ struct Suspicion: Equatable, Sendable {
     guard evidence == .sought || evidence == .seen, unanswered < Settings.mostPingsNeeded else {
       return nextPing = now + stretched(interval)
     }
-    let mayDecide = unanswered + 1 == settings.pingsBeforeDeath || unanswered + 1 >= needed
+    let mayExpire = began + stretched(settings.suspicionMinimum) <= now + evidenceTimeout
+    let mayDecide = unanswered + 1 >= (mayExpire ? settings.pingsBeforeDeath : needed)
     nextPing = now + (mayDecide ? evidenceTimeout : settings.evidenceInterval)
   }
 

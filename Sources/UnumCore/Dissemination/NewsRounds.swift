@@ -20,7 +20,7 @@ struct NewsRounds: Equatable, Sendable {
   private var tokens: TokenBucket
 
   init(at now: Instant, _ settings: Settings) {
-    began = now - settings.pushSpacing
+    began = now - NewsRounds.largeSpacing
     lastNewcomer = now - NewsRounds.crowdGap
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
   }
@@ -54,7 +54,9 @@ struct NewsRounds: Equatable, Sendable {
   private mutating func schedule(_ context: Context) {
     let (now, settings) = (context.time, context.settings)
     if waiting > 0 {
-      deadline = max(began + settings.pushSpacing, tokens.ready(settings.fanout, at: now))
+      deadline = max(
+        began + (context.isLarge ? NewsRounds.largeSpacing : settings.pushSpacing),
+        tokens.ready(settings.fanout, at: now))
     } else if rounds < settings.pushes.count {
       let ready = tokens.ready(settings.fanout + settings.newsBurst / 2, at: now)
       deadline = max(began + settings.pushes[rounds], ready)
@@ -63,6 +65,9 @@ struct NewsRounds: Equatable, Sendable {
     }
   }
 
+  /// The least time between two first rounds in a large cluster, where the news of a mass failure comes over most of a
+  /// second. Otherwise the first dozen changes would use up the burst.
+  private static let largeSpacing: Duration = .milliseconds(40)
   /// Newcomers that follow each other within this time have started together.
   private static let crowdGap: Duration = .seconds(2)
   /// About how many records fit into a datagram: accusations of members with names like those of pods.

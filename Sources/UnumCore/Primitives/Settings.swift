@@ -165,9 +165,9 @@ package struct Settings: Equatable, Sendable {
   /// loss in fifty; a first round that has to wait loses a write.
   package var pushReserve = 60
   /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough for
-  /// one death with all its rounds. If more members change, each datagram carries more of them (see `NewsRounds`). With
-  /// half the rate, each hop of a mass failure's news would wait 80 ms on average.
-  package var newsRate = 50
+  /// one death with all its rounds. If more members change, each datagram carries more of them (see `NewsRounds`). At
+  /// 50 a second, these datagrams alone keep two cores busy that 500 nodes share.
+  package var newsRate = 20
   package var newsBurst = 48
   /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and a burst of
   /// `replyBurst` after a quiet time. A reply helps only its receiver, and in a stream of writes pushes reach it just

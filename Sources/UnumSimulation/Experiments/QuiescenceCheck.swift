@@ -49,7 +49,9 @@ package enum QuiescenceCheck {
       cluster.run(for: .seconds(1))
       let sent = sentWithoutContacts(cluster) - before
       guard sent > idle else { return }
-      if cluster.time >= end { cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idle) are idle") }
+      if cluster.time >= end {
+        return cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idle) are idle")
+      }
     }
   }
 

@@ -13,6 +13,10 @@ struct AnswerRules {
   mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout Findings) {
     note(step.event, held: held, &history)
     for effect in step.effects {
+      // A write that had to wait may reach the disk unanswered, and so the next process.
+      if case .store(let stamp, _) = effect, outstanding.contains(where: { $0.value == stamp.value }) {
+        history.mayHold(stamp)
+      }
       guard case .answer(let request, let answer) = effect else { continue }
       guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
         findings.broken(.answeredOnce, "an answer to \(request) that nobody waits for")

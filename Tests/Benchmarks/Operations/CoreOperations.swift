@@ -26,6 +26,8 @@ struct CoreOperations {
   private init(members count: Int) {
     var settings = Settings()
     settings.firstStampTimeout = .zero
+    // Otherwise the node would wait for its turn to meet members, and to push.
+    (settings.smallCluster, settings.newsRate) = (.max, settings.pushRate)
     settings.reportInterval = .zero
     (settings.period, settings.notifyInterval) = (.seconds(3600), .seconds(3600))
     (settings.reportSpacing, settings.mismatchGrace) = (.seconds(3600), .seconds(3600))

@@ -121,7 +121,7 @@ import Testing
     return (stage, nil)
   }
 
-  @Test func `a node merges a page, and asks another member for the next one`() throws {
+  @Test func `a node merges a page, and asks the same member for the next one`() throws {
     var (stage, pull) = Self.pulling(1...4)
     let nonce = try #require(pull).message.nonce
     let news = [Peer(50).record(), Peer(51).record()]
@@ -129,7 +129,7 @@ import Testing
     let effects = stage.introduce([Peer(50)], after: page)
     #expect(stage.member(Peer(50))?.status == .alive && stage.member(Peer(51)) == nil)
     let next = try #require(effects.sent(.pull).first)
-    #expect(next.to != Peer(2).address)
+    #expect(next.to == Peer(2).address)
     guard case .pull(let after, _) = next.message.body else { return }
     #expect(after == Peer(51).address)
   }

@@ -16,7 +16,7 @@ import Testing
     Peer(number).record(incarnation: Peer(number).incarnation + times)
   }
 
-  @Test func `changes that keep coming cost fifty datagrams a second, and none waits for long`() {
+  @Test func `changes that keep coming cost twenty datagrams a second, and none waits for long`() {
     var stage = Self.stage(10)
     var (pushes, lastNews) = (0, 0)
     for number in 1...1000 {
@@ -25,10 +25,10 @@ import Testing
       let sent = (stage.receive(from: Peer(1), rumours: [record]) + stage.pass(.milliseconds(5))).sent(.gossip)
       pushes += sent.count
       if !sent.isEmpty { lastNews = number }
-      #expect(number - lastNews <= 17)
+      #expect(number - lastNews <= 41)
     }
     // The burst and five seconds' worth.
-    #expect((290...300).contains(pushes), "\(pushes)")
+    #expect((140...150).contains(pushes), "\(pushes)")
   }
 
   @Test func `hundreds of changes at once take as many rounds as they fill, and each is pushed`() {
@@ -44,13 +44,21 @@ import Testing
     #expect(Set(pushes.flatMap(\.message.rumours).map(\.address)).count == 240)
   }
 
+  @Test(arguments: [(10, 1), (70, 40)])
+  func `in a large cluster, a change waits a moment if another has just been pushed`(members: Int, gap: Int) throws {
+    var stage = Self.stage(members)
+    #expect(stage.receive(from: Peer(1), rumours: [Self.restart(2)]).sent(.gossip).count == 4)
+    stage.receive(from: Peer(1), rumours: [Self.restart(3)])
+    #expect(stage.timeline(.milliseconds(50)).first { ![$0.effect].sent(.gossip).isEmpty }?.at == gap)
+  }
+
   @Test func `repeats leave room for the first round of the next change`() {
     var stage = Self.stage(10)
     for number in 1...50 {
       let record = Self.restart(2, times: UInt64(number))
       stage.answering[1].incarnation = record.incarnation
       #expect(stage.receive(from: Peer(1), rumours: [record]).sent(.gossip).count == 4)
-      stage.pass(.milliseconds(100))
+      stage.pass(.milliseconds(250))
     }
   }
 
@@ -58,11 +66,12 @@ import Testing
   private static func flap(_ stage: inout Stage, hasEvidence: Bool = false) -> [Bool] {
     var record = stage.answering[1].record(.suspect, accuser: Peer(1).address)
     record.hasEvidence = hasEvidence
+    let suspicion = stage.receive(from: Peer(1), rumours: [record])
+    stage.pass(.seconds(1))
     stage.answering[1].incarnation += 1
-    return [record, stage.answering[1].record()].map { news in
-      defer { stage.pass(.seconds(1)) }
-      return !stage.receive(from: Peer(1), rumours: [news]).sent(.gossip).isEmpty
-    }
+    let refutation = stage.receive(from: Peer(1), rumours: [stage.answering[1].record()])
+    stage.pass(.seconds(1))
+    return [suspicion, refutation].map { !$0.sent(.gossip).isEmpty }
   }
 
   @Test func `a member that keeps flapping causes no more pushes, until it has been steady for a while`() {
