@@ -135,7 +135,7 @@ def size():
     for axes, (stage, name, title) in zip(grid.flat, panels):
         for system, marker, colour in [("Unum", "o-", BLUE), ("Serf", "s-", ORANGE)]:
             points = {int(nodes): stages[stage][name] / (int(nodes) if stage == "meet" else 1)
-                      for nodes, stages in sorted(figures[system].items(), key=lambda item: int(item[0])) if stage in stages}
+                      for nodes, stages in sorted(figures.get(system, {}).items(), key=lambda item: int(item[0])) if stage in stages}
             axes.plot(list(points), list(points.values()), marker, color=colour, label=system)
         ticks = [int(nodes) for nodes in figures["Unum"]]
         axes.set(xscale="log", title=title, ylim=(0, None))

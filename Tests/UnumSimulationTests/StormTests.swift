@@ -123,14 +123,16 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
     try cluster.check()
   }
 
-  @Test func `a far member that is killed is known to all within little more than four round trips`() throws {
+  @Test func `a far member that is killed is usually known to all within four round trips`() throws {
     var far = Conditions.lan
     far.delay = .milliseconds(150)
-    var cluster = acquainted(6, Experiment(hosts: 6).settings, far, quiet: .seconds(60))
-    cluster.perform(.crash(3))
-    cluster.run(for: .milliseconds(1350))
-    let deaths = cluster.membershipLog.trueDeaths
-    #expect(deaths == 5)
-    try cluster.check()
+    let deaths = try (1...9).map { (seed: UInt64) in
+      var cluster = acquainted(6, Experiment(hosts: 6).settings, far, seed: seed, quiet: .seconds(60))
+      cluster.perform(.crash(3))
+      cluster.run(for: .milliseconds(1200))
+      try cluster.check()
+      return cluster.membershipLog.trueDeaths
+    }
+    #expect(deaths.count { $0 == 5 } >= 5, "\(deaths)")
   }
 }
