@@ -57,7 +57,7 @@ import UnumSimulation
   }
 
   @Test func `slow members accuse fewer healthy ones with Lifeguard, and declare none dead with the defaults`() throws {
-    let (hosts, seconds, seeds) = isFull ? (128, 30, 3) : (128, 8, 1)
+    let (hosts, seconds, seeds) = isFull ? (128, 30, 3) : (128, 14, 1)
     var lifeguard = LifeguardTests.swim()
     lifeguard.maximumLocalHealth = 8
     lifeguard.confirmations = 3

@@ -41,7 +41,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
     return (seconds, each)
   }
 
-  @Test func `all start together, and meet in little more than three datagrams for each pair`() throws {
+  @Test func `all start together, and each meets the others in a few hundred datagrams`() throws {
     var cluster = Cluster(seed: 1)
     for host in 0..<size { cluster.addHost(seeds: host == 0 ? [] : [[0]], settings: Experiment(hosts: size).settings) }
     cluster.perform(Self.processor)
@@ -51,7 +51,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
         cluster.run(for: .milliseconds(2))
       }
     }
-    #expect(datagrams < size * 5 / 2)
+    #expect(datagrams < 220 + size / 3)
     let alarms = cluster.membershipLog.falseAlarms
     #expect(alarms.deaths == 0)
   }
@@ -123,7 +123,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
     try cluster.check()
   }
 
-  @Test func `a far member that is killed is usually known to all within four round trips`() throws {
+  @Test func `a far member that is killed is known to all within four round trips`() throws {
     var far = Conditions.lan
     far.delay = .milliseconds(150)
     let deaths = try (1...9).map { (seed: UInt64) in
@@ -133,6 +133,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
       try cluster.check()
       return cluster.membershipLog.trueDeaths
     }
-    #expect(deaths.count { $0 == 5 } >= 5, "\(deaths)")
+    // A node whose notify is answered after the kill gives up its evidence, and takes longer.
+    #expect(deaths.reduce(0, +) >= 43, "\(deaths)")
   }
 }

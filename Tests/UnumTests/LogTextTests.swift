@@ -76,6 +76,10 @@ import UnumCore
         .init(.info, "Member: n2 10.0.0.2:7946 is alive: 10.0.0.1:7946 reaches it, and we do not")
       ),
       (
+        .memberChanged(name: "n2", two, from: nil, to: .alive, because: .presumed(toldBy: one)),
+        .init(.info, "Member: n2 10.0.0.2:7946 is alive: 10.0.0.1:7946 told us, and we have not pinged it yet")
+      ),
+      (
         .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(unansweredPings: 4)),
         .init(
           .notice,

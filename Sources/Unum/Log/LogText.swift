@@ -237,6 +237,7 @@ package struct LogText: Sendable {
     // An unknown member that answers us has joined.
     case .told(let member) where to == .alive: "\(member) reaches it, and we do not"
     case .told(let member): "\(member) told us"
+    case .presumed(let member): "\(member) told us, and we have not pinged it yet"
     case .refuted: "it answered again"
     case .probeFailed: "it answered neither our pings nor our helpers'"
     case .suspicionExpired(let pings): "it did not refute the suspicion in time, nor answer \(pings) pings"

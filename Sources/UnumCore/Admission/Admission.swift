@@ -171,6 +171,7 @@ struct Admission: Equatable, Sendable {
     let (sender, budget) = (stranger.message.sender, stranger.budget)
     var answer = page ?? Outgoing(acknowledging: stranger.message, at: stranger.replyAddress, context)
     answer?.isStranger = true
+    if stranger.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
     if answer?.body == .ack, mayChallenge(stranger, context) {
       // The answer goes to the source, and can prove no other address.
       answer?.challenge =
@@ -193,11 +194,25 @@ struct Admission: Equatable, Sendable {
     }
   }
 
+  /// Two more members for a newcomer to a large cluster to turn to. Its seed may be too busy to answer it a second time.
+  private static func contacts(for newcomer: Address, _ context: Context) -> [Record] {
+    guard context.isLarge, !context.isActive(newcomer) else { return [] }
+    return (0..<2).compactMap { number in
+      context.members.active(Hash.mix(Membership.hash(of: newcomer) &+ number), after: context.ourselves)
+        .flatMap(context.record)
+    }
+  }
+
   /// Whether a stranger is verifying us, and we would not verify it in turn.
   private func mayChallenge(_ stranger: Stranger, _ context: Context) -> Bool {
     let sender = stranger.message.sender
-    return sender.wantsIntroduction && stranger.budget.expectedRecord == nil && !context.isActive(sender.address)
+    return sender.wantsIntroduction && stranger.budget.expectedRecord == nil && Admission.isNew(sender.address, context)
       && context.canVerify(sender.address, seenAt: stranger.source)
+  }
+
+  /// Whether a node at this address has yet to prove it.
+  private static func isNew(_ address: Address, _ context: Context) -> Bool {
+    !context.isActive(address) || context.isPresumed(address)
   }
 
   /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
@@ -221,7 +236,7 @@ struct Admission: Equatable, Sendable {
     answeredBy message: Message, _ context: Context, _ outbox: inout Outbox
   ) -> PendingRequests.Request? {
     let address = message.sender.address
-    guard message.body == .ack, !context.isActive(address),
+    guard message.body == .ack, Admission.isNew(address, context),
       shares.isChallenge(message.nonce, to: address, at: context.time)
     else { return nil }
     guard shares.admitsProven(address, at: context.time) else {
@@ -250,19 +265,22 @@ struct Admission: Equatable, Sendable {
       if isInQuestion { verifications.verify(sender.address, because: .known, context) }
     }
     if let request = incoming.answered { answered(request, by: incoming, context, into: &outbox) }
-    // It may have answered our challenge before we got round to pinging it.
     guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
-    if let teller = verifications.dropHint(of: sender.address) { shares.returnHearsay(to: teller, at: context.time) }
+    for teller in verifications.settleHints(by: sender.address, context, into: &outbox) {
+      shares.returnHearsay(to: teller, at: context.time)
+    }
   }
 
   private mutating func answered(
     _ request: PendingRequests.Request, by incoming: Incoming, _ context: Context, into outbox: inout Outbox
   ) {
+    if let challenge = incoming.message.challenge, incoming.isOwnWord {
+      answer(challenge, of: incoming.sender, context, into: &outbox)
+    }
     switch (incoming.message.body, request.purpose) {
     case (.ack, .verification):
       let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
       if let teller { shares.returnHearsay(to: teller, at: context.time) }
-      if let challenge = incoming.message.challenge { answer(challenge, of: request.target, context, into: &outbox) }
     case (.misdirected, .verification): verifications.misdirected(request.target, into: &outbox)
     // Either we contacted that node under an alias, or we list it as dead and it is about to object.
     case (.ack, .join) where !context.isActive(incoming.sender):
@@ -275,7 +293,7 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// A member that we have verified does not list us. If it cannot challenge us, a long ping pays for it to verify us.
+  /// A member that has answered us has not verified us. If it cannot challenge us, a long ping pays for it to verify us.
   private func answer(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
     guard challenge != 0 else {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
@@ -284,20 +302,51 @@ struct Admission: Equatable, Sendable {
       Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isStranger: true))
   }
 
-  /// Verifies the address in a member's hint. The node there becomes a member only if it answers.
-  /// - Parameter isPulled: whether we asked for the hint. Otherwise all members hear it now, and we wait for our turn.
+  /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
+  /// - Parameter isPulled: whether we asked for the hints. Otherwise all members hear them now, and we wait for our turn.
   mutating func verify(
-    _ hint: Record, toldBy teller: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
+    _ hints: [Record], toldBy teller: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    guard context.canReach(hint.address) else { return outbox.counters.drop(.address) }
-    guard shares.admitsHearsay(from: teller, at: context.time) else { return outbox.counters.drop(.flood) }
-    var record = hint
-    record.accuser = nil
+    let new = hints.filter { hint in
+      let delay = isPulled ? .zero : context.turn(using: &generator)
+      return verify(hint, toldBy: teller, after: delay, context, into: &outbox)
+    }
+    verifications.sample(new, context, using: &generator)
+  }
+
+  /// - Returns: whether this began a verification.
+  private mutating func verify(
+    _ hint: Record, toldBy teller: Address, after delay: Duration, _ context: Context, into outbox: inout Outbox
+  ) -> Bool {
+    let refusal: DropReason? =
+      !context.canReach(hint.address) ? .address : shares.admitsHearsay(from: teller, at: context.time) ? nil : .flood
+    if let refusal {
+      outbox.counters.drop(refusal)
+      return false
+    }
     let isNew = verifications.verify(
-      hint.address, because: .told(by: teller), expecting: Wire.size(of: record) + Wire.challengeSize,
-      after: isPulled ? .zero : context.turn(using: &generator), context)
+      hint.address, because: .told(by: teller), expecting: Admission.room(for: hint), after: delay, context)
     if !isNew { shares.returnHearsay(to: teller, at: context.time) }
+    return isNew
+  }
+
+  /// Whatever a ping to a presumed member is for, it also asks who that is.
+  @inline(__always)
+  static func verifyingInPassing(_ datagram: Outgoing, _ context: Context) -> Outgoing {
+    guard case .ping(let target) = datagram.body, !datagram.isStranger, let index = context.members.index(of: target),
+      context.members[index].isPresumed
+    else { return datagram }
+    var ping = datagram
+    (ping.expectedRecord, ping.isStranger) = (room(for: context.members[index].record), true)
+    return ping
+  }
+
+  /// The bytes that a member needs to answer with this record and a challenge.
+  private static func room(for record: Record) -> Int {
+    var record = record
+    record.accuser = nil
+    return Wire.size(of: record) + Wire.challengeSize
   }
 
   /// Asks a listed member who it is, in our turn. If another member is the reason, that uses up its share.

@@ -2,7 +2,7 @@
 //
 //   known       datagrams from a seed's, an address book entry's or a dead member's address: these heal partitions
 //   unknown     datagrams from anywhere else: newcomers, and senders that pretend to be one
-//   pings       the same for pings: everybody who hears of us asks us, and an answer costs little
+//   pings       pings from anywhere: everybody who hears of us asks us, and an answer costs little
 //   hearsay     addresses that we verify because a member mentions them; an answer gives the share back
 //   challenges  newcomers that find no room in the share for unknown senders
 //   proven      addresses that answered a challenge
@@ -52,9 +52,9 @@ struct StrangerShares: Equatable, Sendable {
   ///
   /// Each known address has its share, and so has each unknown machine: a forged known address crowds out no other one.
   mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
-    if isKnown { return known.take(for: FairShare.Source(exactly: source), at: now) }
+    if isKnown, known.take(for: FairShare.Source(exactly: source), at: now) { return true }
     let machine = FairShare.Source(machineAt: source)
-    return isPing ? pings.take(for: machine, at: now) : unknown.take(for: machine, at: now)
+    return isPing ? pings.take(for: machine, at: now) : !isKnown && unknown.take(for: machine, at: now)
   }
 
   /// Whether to verify an address because this member mentions it.

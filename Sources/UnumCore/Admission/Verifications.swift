@@ -1,8 +1,8 @@
-// Reached before used: an address becomes a member's only when it has answered our own nonce.
+// Reached before used: an address gets nothing but pings until it has answered our own nonce.
 //
 // Anybody who sends datagrams may claim any address, and a member may mention anybody. If we believed either, one liar
 // could fill every list with ghosts and have the whole cluster send to a third party. So we ping the address first, and
-// only the answer, which carries the member's own record, makes it a member here.
+// the answer, which carries the member's own record, makes it a member here.
 //
 // Addresses that have never answered get as little as possible: a ping that is just as long as the answer that we want.
 // We ping an address that a stranger claims only as far as the claim's own bytes pay for it, so nobody can use us to
@@ -10,10 +10,12 @@
 // its own room, so that no kind crowds out another.
 //
 // Two nodes verify each other in three datagrams: the answer to a ping carries a challenge, which the asker answers in
-// turn. So a newcomer introduces itself to the members, a page of them at a time, and they need not ask it anything.
+// turn. In a large cluster even that is too much for all pairs. There we ping one *sample*, at random, of the new members
+// that a datagram mentions. If it answers, we *presume* the others: we list them, and the first ping that we send to each
+// anyway verifies it. If it does not, we ping them all. So ghosts are listed only in the company of real newcomers, which
+// a liar would have to run, and they do not spread: a page with nothing new but ghosts has no sample that answers.
 //
-// Rejected: listing a member on hearsay until it is needed. That would spare most of these datagrams, but a liar's ghosts
-// would get into every list, and each would make the whole cluster ping a third party. Also rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
+// Rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
 // address), and believing what a member says, just because it is a member (joining is open to everybody).
 
 /// The addresses that we are verifying.
@@ -48,6 +50,11 @@ struct Verifications: Equatable, Sendable {
     }
   }
 
+  private struct Waiting: Equatable, Sendable {
+    let hint: Record
+    let sample: Address
+  }
+
   private struct Entry: Equatable, Sendable {
     let address: Address
     var reason: Reason
@@ -58,6 +65,8 @@ struct Verifications: Equatable, Sendable {
     var next: Instant
     /// Whether all members verify this address now. Then each ping waits for a turn.
     var takesTurns = false
+    /// The hint, while it waits for its sample to answer.
+    var waiting: Waiting?
 
     /// The length of a ping that asks for the record.
     var pingSize: Int { Wire.answerSize(from: address) + recordSize }
@@ -113,6 +122,25 @@ struct Verifications: Equatable, Sendable {
     return true
   }
 
+  /// Lets one of these hints, whose verifications have just begun, stand for the others, if they make the cluster large.
+  /// That must be half true already, or a liar could bring ghosts into any cluster.
+  mutating func sample(_ hints: [Record], _ context: Context, using generator: inout Generator) {
+    let (listed, small) = (context.members.activeCount, context.settings.smallCluster)
+    let hints = hints.filter {
+      $0.state == .alive && $0.incarnation <= context.ceiling.forHearsay && context.members.index(of: $0.address) == nil
+    }
+    guard hints.count > 1, listed > small / 2, listed + hints.count > small else { return }
+    let sample = hints[generator.below(hints.count)].address
+    guard let asked = list.last(where: { $0.address == sample })?.next else { return }
+    for hint in hints where hint.address != sample {
+      guard let index = list.lastIndex(where: { $0.address == hint.address }) else { continue }
+      list[index].waiting = Waiting(hint: hint, sample: sample)
+      // The sample has time for both of its pings.
+      list[index].next = max(list[index].next, asked) + Verifications.interval(context) * 2
+    }
+    schedule()
+  }
+
   /// The same address comes up again. Only the first node that claimed it learns the result, and a better reason
   /// replaces a worse one.
   private mutating func renew(
@@ -138,7 +166,7 @@ struct Verifications: Equatable, Sendable {
     let mayPingNow = !list[index].mayPing || list[index].tries == 0
     list[index].reason = reason
     list[index].recordSize = recordSize
-    list[index].tries = 0
+    (list[index].tries, list[index].waiting) = (0, nil)
     if mayPingNow { list[index].next = now }
     deadline = min(deadline, list[index].next)
   }
@@ -178,6 +206,7 @@ struct Verifications: Equatable, Sendable {
   private mutating func ping(_ index: Int, into outbox: inout Outbox) {
     let entry = list[index]
     list[index].tries += 1
+    list[index].waiting = nil
     list[index].claim?.credit -= entry.pingSize
     var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
     request.isStranger = true
@@ -213,14 +242,22 @@ struct Verifications: Equatable, Sendable {
     return nil
   }
 
-  /// Ends the verification of a hint, because the address has proved itself in another way.
-  /// - Returns: the member that told us of the address; nil if none did.
-  mutating func dropHint(of address: Address) -> Address? {
-    guard let index = list.firstIndex(where: { $0.address == address }), case .told(let teller) = list[index].reason
-    else { return nil }
-    list.remove(at: index)
-    schedule()
-    return teller
+  /// This address has proved itself, perhaps by a challenge before we pinged it. That ends the verification of a hint
+  /// about it, and of those that it is the sample of.
+  /// - Returns: for each of these, the member that told us of it.
+  mutating func settleHints(by address: Address, _ context: Context, into outbox: inout Outbox) -> [Address] {
+    var tellers: [Address] = []
+    list.removeAll { entry in
+      guard case .told(let teller) = entry.reason, entry.address == address || entry.waiting?.sample == address
+      else { return false }
+      tellers.append(teller)
+      if let hint = entry.waiting?.hint, context.members.index(of: hint.address) == nil {
+        outbox.tell(.presumed(hint, by: teller))
+      }
+      return true
+    }
+    if !tellers.isEmpty { schedule() }
+    return tellers
   }
 
   /// Another process answered at that address.

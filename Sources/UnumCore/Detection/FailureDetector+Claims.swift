@@ -10,18 +10,17 @@ extension FailureDetector {
     noteArrival(of: incoming, &context, into: &outbox)
     let (sender, records) = (incoming.message.sender, incoming.message.rumours)
     let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
+    var (owed, hints): ([Record], [Record]) = ([], [])
     // The sender's own record comes first, because the others may name it as their accuser.
     for record in records where record.address == sender.address {
       guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
-      _ = merge(record, from: sender.address, &context, using: &generator, into: &outbox)
+      _ = merge(record, from: sender.address, hints: &hints, &context, using: &generator, into: &outbox)
     }
-    var owed: [Record] = []
     for record in records where record.address != sender.address {
-      if let held = merge(record, from: sender.address, isPulled: isPulled, &context, using: &generator, into: &outbox)
-      {
-        owed.append(held)
-      }
+      let held = merge(record, from: sender.address, hints: &hints, &context, using: &generator, into: &outbox)
+      if let held { owed.append(held) }
     }
+    if !hints.isEmpty { outbox.tell(.hints(hints, by: sender.address, isPulled: isPulled)) }
     if !records.isEmpty { incoming.locate(in: context) }
     // The sender may not know what we hold about it.
     if let index = incoming.member {
@@ -48,9 +47,10 @@ extension FailureDetector {
   }
 
   /// Merges a record. One about its own sender must be that member's own word.
+  /// - Parameter hints: gets the record, if its address has to be verified.
   /// - Returns: the record to send back: ours, if the sender's claim is older.
   private mutating func merge(
-    _ claim: Record, from sender: Address, isPulled: Bool = false, _ context: inout Context,
+    _ claim: Record, from sender: Address, hints: inout [Record], _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
     if claim.address == context.ourselves { return mergeOfOurselves(claim, &context, into: &outbox) }
@@ -60,11 +60,11 @@ extension FailureDetector {
       claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
     switch merge {
     case .known, .outdatedButAlive: suspicions.heardOfEvidence(in: claim, context)
-    case .hint: outbox.tell(.hint(claim, by: sender, isPulled: isPulled))
+    case .hint: hints.append(claim)
     case .outdated: return held.map(suspicions.withAccuser)
     case .implausible:
       outbox.counters.drop(.incarnation)
-      if held == nil { outbox.tell(.hint(claim, by: sender, isPulled: isPulled)) }
+      if held == nil { hints.append(claim) }
       if held != nil, isReachable { outbox.tell(.doubt(claim.address, by: sender)) }
     case .unreachable: outbox.counters.drop(.address)
     case .newcomer: admit(claim, because: .joined, &context, using: &generator, into: &outbox)
@@ -146,18 +146,20 @@ extension FailureDetector {
 
   // MARK: Changes of the list
 
-  /// Adds a member that was not in the list and has just answered.
-  private mutating func admit(
-    _ claim: Record, because reason: Reason, _ context: inout Context, using generator: inout Generator,
-    into outbox: inout Outbox
+  /// Adds a member that is not in the list.
+  mutating func admit(
+    _ claim: Record, because reason: Reason, _ context: inout Context,
+    using generator: inout Generator, into outbox: inout Outbox
   ) {
+    assert(context.members.index(of: claim.address) == nil)
     guard context.retention.makePlace(in: &context.members) else { return outbox.counters.drop(.full) }
+    let isPresumed = if case .presumed = reason { true } else { false }
     var record = claim
     record.state = .alive
-    _ = context.members.insert(MemberEntry(record: record, since: context.time))
+    _ = context.members.insert(MemberEntry(record: record, since: context.time, isPresumed: isPresumed))
     becameActive(record.address, context, using: &generator, into: &outbox)
     outbox.report(.memberChanged(name: record.name, record.address, from: nil, to: .alive, because: reason))
-    outbox.tell(.newcomer(Rumour(record, accuser: nil)))
+    if !isPresumed { outbox.tell(.newcomer(Rumour(record, accuser: nil))) }
   }
 
   /// Replaces the record of a member.

@@ -13,6 +13,8 @@ struct Probe: Equatable, Sendable {
     let started: Instant
     /// The factor that stretches the times of this probe.
     let stretch: Double
+    /// The part of it that is the whole cluster's (see `Context.slowdown`).
+    let slowdown: Double
     /// The most pings that we send to the target ourselves.
     let mostPings: Int
     fileprivate(set) var pingsSent = 0
@@ -128,8 +130,8 @@ struct Probe: Equatable, Sendable {
     let isFirst = asked.map { attempt.mostPings < 2 || $0 < attempt.time(of: settings.directPings[1]) } ?? false
     loss += ((isFirst ? 0 : 1) - loss) / Double(answered + 1)
     // A slow target delays the next probe only if it does not answer.
-    let health = Int64(1 + localHealth)
-    next = min(next, attempt.started + .microseconds(settings.period.microseconds * health))
+    let period = Double(settings.period.microseconds * Int64(1 + localHealth)) * attempt.slowdown
+    next = min(next, attempt.started + .microseconds(Int64(period)))
     self.attempt = nil
     localHealth = max(localHealth - 1, 0)
   }
@@ -197,7 +199,8 @@ struct Probe: Equatable, Sendable {
     let stretch = health * context.timeoutMultiplier(for: context.members[index])
     // An address that has never answered may belong to an uninvolved third party.
     let pings = context.isUnreached(target) ? 1 : context.settings.directPings.count
-    let attempt = Attempt(target: target, started: context.time, stretch: stretch, mostPings: pings)
+    let attempt = Attempt(
+      target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, mostPings: pings)
     self.attempt = attempt
     next = attempt.time(of: context.settings.period)
   }

@@ -119,7 +119,7 @@ struct Sentinels: Equatable, Sendable {
     var decisions = Decisions()
     if choiceAt <= context.time {
       choiceAt = .distantFuture
-      let chosen = Sentinels.choose(context)
+      let chosen = verified(Sentinels.choose(context), context, into: &outbox)
       // A member that ended and started again is monitored anew.
       decisions.added = chosen.filter { !monitored.contains($0) || lost.contains($0) }
       for address in decisions.added { lost.reconnect(to: address, at: context.time) }
@@ -165,13 +165,26 @@ struct Sentinels: Equatable, Sendable {
 
   // MARK: The choice
 
+  /// Those of the chosen members that we may connect to. We ping the presumed ones, and our neighbours for pushes with
+  /// them, because we need these before their probes come round. Then we choose again.
+  private mutating func verified(_ chosen: [Address], _ context: Context, into outbox: inout Outbox) -> [Address] {
+    let neighbours = (0..<context.settings.ringNeighbours).compactMap(context.ringNeighbour)
+    let presumed = (chosen + neighbours).filter(context.isPresumed)
+    for address in presumed { outbox.ask(.ping(target: address), address, for: .suspicion) }
+    if !presumed.isEmpty {
+      latestChoice = context.time + Sentinels.longestChoiceDelay
+      choiceAt = latestChoice
+    }
+    return chosen.filter { !presumed.contains($0) }
+  }
+
   /// The next members after us in the ring.
   static func choose(_ context: Context) -> [Address] {
     let ourPlace = place(of: context.ourselves)
     /// The nearest first.
     var chosen: [(distance: UInt64, address: Address)] = []
     for index in 0..<context.members.count
-    where context.members[index].isActive && context.members[index].mayBeDialled {
+    where context.members[index].isActive && context.members[index].maySoonBeDialled {
       let address = context.members[index].address
       let distance = place(of: address) &- ourPlace
       let isFull = chosen.count == context.settings.sentinels

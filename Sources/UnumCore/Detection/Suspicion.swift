@@ -13,7 +13,7 @@
 //
 // In a large cluster only a few *witnesses* press the suspect like this. If all did, a member that is merely slow would be
 // buried, and never answer in time again. The others are *bystanders*. They wait until the suspicion looks grave, and
-// then check once, each in its own turn. If that goes unanswered and a member has declared the death, they declare it too.
+// then ping once, each in its own turn, without trying the port. If that goes unanswered and a member has declared the death, they declare it too.
 // Without such a verdict, or after an answer, they check once in each window, and need as many misses as a witness.
 
 /// One member that is suspect here.
@@ -112,9 +112,8 @@ struct Suspicion: Equatable, Sendable {
   mutating func checked(window: Duration, _ context: Context) {
     isAwaiting = true
     turn = Turn(delay: nil, next: context.time + window)
-    let (settings, isSeeking) = (context.settings, evidence == .sought || evidence == .seen)
     nextPing =
-      context.time + (isSeeking ? max(evidenceTimeout, settings.suspectPingInterval) : stretched(settings.probeTimeout))
+      context.time + stretched(hasEvidence ? context.settings.suspectPingInterval : context.settings.probeTimeout)
   }
 
   // MARK: Evidence
@@ -147,9 +146,8 @@ struct Suspicion: Equatable, Sendable {
   mutating func portAnswered(isOpen: Bool, at now: Instant) {
     guard hasEvidence else { return }
     evidence = isOpen ? .withdrawn : .seen
-    guard !isOpen else { return }
     // A late refusal is judged soon, and not only when the next ping is due.
-    if isBystander { looksGrave(at: now) } else { nextPing = min(nextPing, now + evidenceTimeout) }
+    if !isOpen { nextPing = min(nextPing, now + evidenceTimeout) }
   }
 
   /// Adds an accuser. True when it is news: a new accuser, and one of the first few, which count.

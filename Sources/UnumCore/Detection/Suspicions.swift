@@ -30,7 +30,7 @@ struct Suspicions: Equatable, Sendable {
     /// us, which may belong to an uninvolved third party.
     fileprivate func evidence(against member: MemberEntry) -> Suspicion.Evidence {
       if isOurs { return hasEvidence ? .seen : .none }
-      return hasEvidence && member.mayBeDialled ? .told : .none
+      return hasEvidence && member.maySoonBeDialled ? .told : .none
     }
   }
 
@@ -127,7 +127,7 @@ struct Suspicions: Equatable, Sendable {
   /// There is evidence against a suspect.
   mutating func heardOfEvidence(against address: Address, _ context: Context) {
     guard let index = list.firstIndex(where: { $0.address == address }),
-      let member = context.members.index(of: address), context.members[member].mayBeDialled
+      let member = context.members.index(of: address), context.members[member].maySoonBeDialled
     else { return }
     list[index].heardOfEvidence(at: context.time)
   }
@@ -144,7 +144,7 @@ struct Suspicions: Equatable, Sendable {
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Verdicts {
     let (wanted, settings) = (Suspicions.wanted(context), context.settings)
     // After a verdict, a bystander needs one ping, and more only if its own pings often get lost or are answered late.
-    let checksNeeded = min(pingsNeeded - settings.pingsBeforeDeath, settings.pingsBeforeDeath - 1) + 1
+    let checksNeeded = (min(pingsNeeded, Settings.mostPingsNeeded) - 1) / settings.pingsBeforeDeath + 1
     var verdicts = Verdicts()
     for index in list.indices where list[index].nextPing <= context.time {
       list[index].pingWentUnanswered()
@@ -152,7 +152,7 @@ struct Suspicions: Equatable, Sendable {
       if unanswered == settings.pingsBeforeDeath { verdicts.unresponsive.append(list[index].address) }
       let follows = list[index].isBystander && list[index].isConfirmed && !list[index].hasAnswered
       let hasChecked = unanswered >= (follows ? checksNeeded : settings.pingsBeforeDeath)
-      if hasChecked && expiry <= context.time || list[index].isProven(by: follows ? checksNeeded : pingsNeeded) {
+      if hasChecked && expiry <= context.time || list[index].isProven(by: pingsNeeded) {
         verdicts.expired.append(list[index].address)
       } else if !list[index].waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
         ping(index, needed: pingsNeeded, context, into: &outbox)
@@ -161,10 +161,12 @@ struct Suspicions: Equatable, Sendable {
     return verdicts
   }
 
-  /// Pings a suspect, and tries its port if somebody has evidence.
+  /// Pings a suspect, and as a witness tries its port if somebody has evidence.
   private mutating func ping(_ index: Int, needed: Int, _ context: Context, into outbox: inout Outbox) {
     let address = list[index].address
-    if list[index].evidence == .told, let member = context.members.index(of: address), dials.take(at: context.time) {
+    if list[index].evidence == .told, !list[index].isBystander, let member = context.members.index(of: address),
+      context.members[member].mayBeDialled, dials.take(at: context.time)
+    {
       list[index].seek()
       outbox.emit(.dial(address, http: context.members[member].http))
     }

@@ -43,7 +43,7 @@ struct AntiEntropy: Equatable, Sendable {
   private(set) var pathSize: PathSize
   /// Until this time we count as a new node.
   private var joinsUntil: Instant
-  /// `Context.window`, when the list last changed.
+  /// `Context.window` with its slowdown, when the list last changed.
   private var window = Duration.zero
 
   init(at now: Instant, _ settings: Settings) {

@@ -35,12 +35,12 @@ struct Gossip: Equatable, Sendable {
     return !context.members[index].isFlapping
   }
 
-  /// Tells others of a newcomer. It introduces itself to all of them, so this only makes up for loss sooner than a pull
-  /// would. If many start together, or all of a large cluster did it, they would do little else.
+  /// Tells others of a newcomer. Those that come in a crowd get no push, and in a large cluster no rumour either: pulls
+  /// bring them by the page, and they would hold up more urgent news.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
-    guard !context.isLarge else { return }
-    rumours.add(newcomer, limit: 2 * context.settings.maximumMembers)
-    newsRounds.addedNewcomer(context)
+    let isAlone = newsRounds.noteNewcomer(at: context.time)
+    if isAlone || !context.isLarge { rumours.add(newcomer, limit: 2 * context.settings.maximumMembers) }
+    if isAlone { newsRounds.added(context) }
   }
 
   /// Pushes our stamp. A lone node has nobody to push to; a newcomer will cause a push anyway.
@@ -52,7 +52,8 @@ struct Gossip: Equatable, Sendable {
 
   /// A member became active, or is gone.
   mutating func membersChanged(byArrival: Bool, _ context: Context) {
-    antiEntropy.listChanged(window: context.window, at: context.time, context.settings)
+    let window = Duration.microseconds(Int64(Double(context.window.microseconds) * context.slowdown))
+    antiEntropy.listChanged(window: window, at: context.time, context.settings)
     guard byArrival else { return }
     antiEntropy.memberArrived(at: context.time)
     ticker.memberReturned()

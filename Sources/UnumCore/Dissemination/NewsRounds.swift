@@ -31,10 +31,11 @@ struct NewsRounds: Equatable, Sendable {
     schedule(context)
   }
 
-  /// The same for a newcomer. One that follows another gets no round, and rides on other datagrams.
-  mutating func addedNewcomer(_ context: Context) {
-    if context.time - lastNewcomer >= NewsRounds.crowdGap { added(context) }
-    lastNewcomer = context.time
+  /// A newcomer is listed.
+  /// - Returns: whether it came alone, and not soon after another.
+  mutating func noteNewcomer(at now: Instant) -> Bool {
+    defer { lastNewcomer = now }
+    return now - lastNewcomer >= NewsRounds.crowdGap
   }
 
   /// The receivers of the round that is due, if one is.
@@ -50,14 +51,15 @@ struct NewsRounds: Equatable, Sendable {
     return peers
   }
 
-  /// Repeats leave half of the budget to first rounds.
+  /// Repeats leave half of the budget to first rounds. A large cluster has none: there the same news comes to a member
+  /// again and again, with each confirmation and each verdict.
   private mutating func schedule(_ context: Context) {
     let (now, settings) = (context.time, context.settings)
     if waiting > 0 {
       deadline = max(
         began + (context.isLarge ? NewsRounds.largeSpacing : settings.pushSpacing),
         tokens.ready(settings.fanout, at: now))
-    } else if rounds < settings.pushes.count {
+    } else if rounds < settings.pushes.count, !context.isLarge {
       let ready = tokens.ready(settings.fanout + settings.newsBurst / 2, at: now)
       deadline = max(began + settings.pushes[rounds], ready)
     } else {

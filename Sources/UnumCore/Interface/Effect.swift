@@ -160,6 +160,8 @@ package enum Reason: Equatable, Sendable {
   case joined
   /// A member told us about it.
   case told(by: Address)
+  /// This member told us about it, and about another that has answered.
+  case presumed(toldBy: Address)
   /// It answered again, or refuted an accusation.
   case refuted
   /// It did not answer our probe, direct or indirect.

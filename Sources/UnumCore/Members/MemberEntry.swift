@@ -27,7 +27,8 @@ struct MemberEntry: Equatable, Sendable {
   /// The cookie that marks its datagrams to us (see `Cookies`); 0 until it has answered us at its address.
   private(set) var cookie: UInt64 = 0
 
-  init(record: Record, since: Instant) {
+  init(record: Record, since: Instant, isPresumed: Bool = false) {
+    if isPresumed { traits = .presumed }
     address = record.address
     httpPort = record.httpPort
     state = record.state
@@ -53,12 +54,21 @@ struct MemberEntry: Equatable, Sendable {
   /// Alive or suspect: it is probed, pushed to and part of the digest.
   var isActive: Bool { state < .dead }
 
-  /// Whether it has answered us at its address. Otherwise others reach it and we do not: we list and probe it, and send
-  /// it nothing else.
+  /// Whether it has answered us at its address. Until then we list and ping it, and send it nothing else.
   var isReached: Bool { cookie != 0 }
+
+  /// Whether we list it because a sample answered for it, and our first ping to it is still to be answered (see
+  /// `Verifications`).
+  var isPresumed: Bool { traits.contains(.presumed) }
+
+  /// Whether others reach it, and we have tried in vain.
+  var isUnreached: Bool { isActive && !isReached && !isPresumed }
 
   /// Whether we may connect to its HTTP port.
   var mayBeDialled: Bool { isReached && httpPort != 0 }
+
+  /// The same, or we may as soon as it answers the first ping.
+  var maySoonBeDialled: Bool { (isReached || isPresumed) && httpPort != 0 }
 
   /// Where it serves HTTP.
   var http: Address { address.with(port: httpPort) }
@@ -88,7 +98,10 @@ struct MemberEntry: Equatable, Sendable {
   mutating func spokeFromElsewhere() { traits.insert(.elsewhere) }
 
   /// It answered our nonce at its address, and marks its datagrams to us with this cookie from now on.
-  mutating func learn(cookie: UInt64) { self.cookie = cookie }
+  mutating func learn(cookie: UInt64) {
+    self.cookie = cookie
+    traits.remove(.presumed)
+  }
 
   /// Whether it has ever answered a request of ours.
   var hasAnswered: Bool { answers > 0 }
@@ -135,6 +148,7 @@ struct MemberEntry: Equatable, Sendable {
     static let lossy = Traits(rawValue: 2)
     static let shaky = Traits(rawValue: 4)
     static let flapping = Traits(rawValue: 8)
+    static let presumed = Traits(rawValue: 16)
   }
 
   /// A member that returns after more than this time was really gone. A distant member that we declared dead before we
@@ -174,8 +188,8 @@ struct RoundTrip: Equatable, Sendable {
   var estimate: Duration? { smoothed == 0 ? nil : .microseconds(smoothed) }
 
   /// The time within which all but a few answers come, in microseconds: the estimate plus four deviations; 0 when
-  /// nothing is known.
-  var bound: Int64 { Int64(smoothed) + 4 * Int64(deviation) }
+  /// nothing is known. On a steady link we add an eighth, or each answer would race with the next ping.
+  var bound: Int64 { Int64(smoothed) + max(4 * Int64(deviation), Int64(smoothed) / 8) }
 
   /// Applies one measurement. A slower one moves the estimate by an eighth, and its lateness moves the deviation by a
   /// quarter; a faster one moves the estimate by half.

@@ -182,7 +182,7 @@ extension Membership {
   /// in a small cluster. So a liar cannot fill the list with ghosts.
   var mayListUnreached: Bool {
     // This count includes ourselves.
-    let unreached = list.indices.count { list[$0].isActive && !list[$0].isReached }
+    let unreached = list.indices.count { list[$0].isUnreached }
     return unreached <= max(1, (activeCount - 1) / 4)
   }
 

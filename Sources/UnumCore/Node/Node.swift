@@ -17,7 +17,7 @@ package struct Node: Equatable, Sendable {
   /// The value. The simulation reads it after each step, and a call would copy the whole node.
   package private(set) var replica: Replica
   /// Joining, readiness and leaving.
-  private(set) var presence: Presence
+  var presence: Presence
   /// Telling others.
   var gossip: Gossip
   private var summaries: Summaries
@@ -213,8 +213,10 @@ package struct Node: Equatable, Sendable {
     case .changed(let member): summaries.changed(member)
     case .rumour(let rumour): gossip.spread(rumour, context)
     case .newcomer(let rumour): gossip.announce(rumour, context)
-    case .hint(let record, let teller, let isPulled):
-      admission.verify(record, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
+    case .hints(let records, let teller, let isPulled):
+      admission.verify(records, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
+    case .presumed(let record, let teller):
+      detector.admit(record, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
     case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
       detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
@@ -280,6 +282,7 @@ package struct Node: Equatable, Sendable {
 
   /// Adds what every datagram carries, and as many rumours as fit (see `Draft`).
   private mutating func send(_ datagram: Outgoing) {
+    let datagram = Admission.verifyingInPassing(datagram, context)
     let nonce = admission.nonce(for: datagram, at: context.time)
     let envelope = envelope(for: datagram, nonce: nonce)
     guard var draft = Draft(datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))

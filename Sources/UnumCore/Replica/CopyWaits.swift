@@ -138,7 +138,7 @@ struct CopyWaits: Equatable, Sendable {
     let ourselves = context.ourselves
     let targets = context.members.random(CopyWaits.perRound, using: &generator) {
       // Suspects are pinged anyway, and must not use up the pings that others need.
-      $0.state == .alive && $0.isReached && $0.address != ourselves && !copies.hasCopy($0, wanted)
+      $0.state == .alive && !$0.isUnreached && $0.address != ourselves && !copies.hasCopy($0, wanted)
     }
     for target in targets where budget.take(at: context.time) { outbox.ask(.ping(target: target), target, for: .copy) }
     // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).

@@ -32,6 +32,10 @@ struct Context: Equatable, Sendable {
   /// The time over which members spread what all of them have to ask of one.
   var window: Duration { settings.turnSpacing * members.activeCount }
 
+  /// By how much a large cluster slows down its probes and pulls: by as much as the answers of all members are late. If
+  /// that is for lack of processors, the usual pace would keep them late for good.
+  var slowdown: Double { isLarge ? multiplier(for: members.roundTrip.bound) : 1 }
+
   /// How long we wait for our turn to ask what all members have to ask; not at all in a small cluster.
   func turn(using generator: inout Generator) -> Duration {
     isLarge ? .microseconds(generator.below(Int(window.microseconds))) : .zero
@@ -67,20 +71,24 @@ struct Context: Equatable, Sendable {
     }
   }
 
-  /// The receivers of a push: the next active members after and before us in address order, alternately, and others at
-  /// random (see `Push`).
+  /// The active members next to us in address order, counted from zero: after and before us, alternately.
+  func ringNeighbour(_ number: Int) -> Address? {
+    // A node that leaves does not count itself as active, and so has one neighbour fewer.
+    guard number < others else { return nil }
+    return members.active(UInt64(number % 2 == 0 ? number / 2 : others - 1 - number / 2), after: ourselves)
+  }
+
+  /// The receivers of a push: our neighbours in the ring, and others at random (see `Push`).
   /// - Parameter fewer: how many of the random ones to leave out.
   func pushTargets(_ fanout: Int, fewer: Int = 0, using generator: inout Generator, where wants: (MemberEntry) -> Bool)
     -> [Address]
   {
     var peers: [Address] = []
     peers.reserveCapacity(fanout)
-    // A node that leaves does not count itself as active, and so takes one neighbour fewer.
-    let (ourselves, others) = (ourselves, others)
-    for number in 0..<max(0, min(settings.ringNeighbours, fanout, others)) {
-      let places = number % 2 == 0 ? number / 2 : others - 1 - number / 2
-      guard let peer = members.active(UInt64(places), after: ourselves), let index = members.index(of: peer),
-        members[index].isReached, wants(members[index])
+    let ourselves = ourselves
+    for number in 0..<min(settings.ringNeighbours, fanout) {
+      guard let peer = ringNeighbour(number), let index = members.index(of: peer), members[index].isReached,
+        wants(members[index])
       else { continue }
       peers.append(peer)
     }
@@ -91,8 +99,11 @@ struct Context: Equatable, Sendable {
   }
 
   /// Whether this is the address of an active member that others can reach and we cannot.
-  func isUnreached(_ address: Address) -> Bool {
-    members.index(of: address).map { members[$0].isActive && !members[$0].isReached } ?? false
+  func isUnreached(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isUnreached } ?? false }
+
+  /// Whether this is the address of an active member that we presume.
+  func isPresumed(_ address: Address) -> Bool {
+    members.index(of: address).map { members[$0].isActive && members[$0].isPresumed } ?? false
   }
 
   /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
@@ -123,7 +134,11 @@ struct Context: Equatable, Sendable {
     let own = member.roundTrip.bound
     let all = members.roundTrip.bound
     let known = member.answers >= Context.answersNeeded ? own : member.hasAnswered ? min(own, all) : all
-    let bound = isLarge ? max(known, all) : known
+    return max(multiplier(for: known), slowdown)
+  }
+
+  /// - Parameter bound: of round trips, in microseconds.
+  private func multiplier(for bound: Int64) -> Double {
     let spacing = settings.directPings.count > 1 ? settings.directPings[1] : settings.probeTimeout
     return min(max(1, Double(bound) / Double(spacing.microseconds)), Context.largestMultiplier)
   }

@@ -13,11 +13,13 @@ enum News: Equatable, Sendable {
   case changed(Address)
   /// The other members should hear this claim.
   case rumour(Rumour)
-  /// We have listed a member for the first time.
+  /// We have listed a member for the first time, and do not merely presume it.
   case newcomer(Rumour)
-  /// A member says that a node runs at an address that we do not list as active. Unless we pulled that, all members
-  /// hear it now.
-  case hint(Record, by: Address, isPulled: Bool)
+  /// A member's datagram says that nodes run at addresses that we do not list as active. Unless we pulled that, all
+  /// members hear it now.
+  case hints([Record], by: Address, isPulled: Bool)
+  /// The sample of a member's hints has answered, so we may list this one too.
+  case presumed(Record, by: Address)
   /// Something about a listed member is in question, because of what another member says or by our own choice (nil).
   case doubt(Address, by: Address?)
   /// A helper reaches a node that does not answer us.

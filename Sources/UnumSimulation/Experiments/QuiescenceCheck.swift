@@ -42,8 +42,8 @@ package enum QuiescenceCheck {
   package static func checkTraffic(_ cluster: inout Cluster) {
     let end = cluster.time + calmingTime
     let period = cluster.hosts.map(\.settings.period).min() ?? .seconds(1)
-    // A ping and an ack in each period, and room for an answer to a contact.
-    let idle = cluster.running.count * (Int(2 / period.inSeconds) + 2)
+    // A ping and an ack in each period, a third datagram if the two have not met, and room for an answer to a contact.
+    let idle = cluster.running.count * (Int(3 / period.inSeconds) + 1)
     while cluster.violation == nil {
       let before = sentWithoutContacts(cluster)
       cluster.run(for: .seconds(1))

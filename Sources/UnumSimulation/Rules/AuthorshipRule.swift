@@ -30,7 +30,7 @@ struct AuthorshipRule {
       switch reason {
       case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:
         if let held = node.claim(about: address) { accusations.note(ourselves, of: address, at: held.incarnation) }
-      case .ourselves, .joined, .told, .refuted, .announced: break
+      case .ourselves, .joined, .told, .presumed, .refuted, .announced: break
       }
     }
     guard suspectsSomebody else { return }

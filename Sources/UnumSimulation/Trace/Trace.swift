@@ -132,7 +132,8 @@ package struct Trace: Sendable {
     switch reason {
     case .ourselves: 0
     case .joined: 1
-    case .told(let address): 2 ^ Hash.mix(address.high ^ address.low ^ UInt64(address.port)) << 3
+    case .told(let address), .presumed(let address):
+      2 ^ Hash.mix(address.high ^ address.low ^ UInt64(address.port)) << 3
     case .refuted: 3
     case .probeFailed: 4
     case .suspicionExpired(let pings): 5 ^ UInt64(pings) << 3

@@ -29,6 +29,16 @@ import Testing
     #expect(stage.status.counters.dropped(.unsolicited) == 1)
   }
 
+  @Test func `a stranger that asks nothing, and a member that we have reached, get no challenge`() {
+    var stage = Stage.settled(2)
+    var restarted = Peer(1)
+    restarted.cookie += 1
+    let sent =
+      stage.receive(Self.ping, from: Self.newcomer, nonce: 5, padded: 200)
+      + stage.receive(Self.ping, from: restarted, nonce: 5, wantsIntroduction: true, padded: 200)
+    #expect(sent.sent(.ack).map(\.message.challenge) == [nil, nil])
+  }
+
   @Test func `a challenge goes only to the address that it proves, and only if the ping pays for it`() throws {
     var stage = Stage.settled(2)
     #expect(try Self.answer(&stage, source: Peer(901).address).message.challenge == 0)
@@ -63,6 +73,14 @@ import Testing
     #expect(
       pages.count == 20 && pages.allSatisfy { $0.message.body == .page(more: false) && $0.message.rumours.count > 30 })
     #expect(Set(pages.flatMap(\.message.rumours).map(\.address)).count > 170)
+  }
+
+  @Test(arguments: [(60, 1), (200, 3)])
+  func `the seed of a large cluster names two more members to each newcomer`(members: Int, records: Int) {
+    var stage = Stage.crowded(members)
+    let acks = stage.join((900..<904).map { Peer($0) }).sent(.ack).map(\.message.rumours)
+    #expect(acks.map(\.count) == Array(repeating: records, count: 4))
+    #expect(Set(acks.joined().map(\.address)).count == 4 * records - 3)
   }
 
   @Test func `a page that we did not ask for cannot make us skip our turn`() {

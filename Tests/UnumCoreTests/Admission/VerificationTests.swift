@@ -49,6 +49,27 @@ import Testing
     #expect(notices.first?.body == .notice(.unreachable) && notices.first?.nonce == 5)
   }
 
+  @Test(arguments: [(10, 190), (450, 0)])
+  func `a better reason to verify an address waits for a ping that is under way, but ends a rest`(after: Int, wait: Int)
+  {
+    var (verifications, outbox) = (Verifications(), Outbox())
+    verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), Context.withPeers(2))
+    for time in 0...after { _ = verifications.advance(Context.withPeers(2, at: .milliseconds(time)), into: &outbox) }
+    verifications.verify(Peer(9).address, because: .known, Context.withPeers(2, at: .milliseconds(after)))
+    #expect(verifications.deadline == start + .milliseconds(after + wait))
+  }
+
+  @Test func `a question about a member ends with the answer to our ping, and not with an earlier one`() {
+    var (verifications, outbox) = (Verifications(), Outbox())
+    let context = Context.withPeers(2)
+    verifications.verify(Peer(1).address, because: .known, context)
+    _ = verifications.answered(by: Peer(1).message(.ack).sender, context, into: &outbox)
+    _ = verifications.advance(context, into: &outbox)
+    #expect(outbox.sent.count == 1)
+    _ = verifications.answered(by: Peer(1).message(.ack).sender, context, into: &outbox)
+    #expect(verifications.count == 0)
+  }
+
   @Test func `a newcomer that advertises a member's address does not replace it, and gets a notice`() throws {
     var stage = Stage()
     stage.join([Peer(1)])

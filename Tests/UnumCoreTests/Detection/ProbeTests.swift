@@ -168,7 +168,7 @@ import Testing
     let index = stage.node.context.members.index(of: Peer(1).address)!
     stage.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(210)) } }
     let stretch = stage.node.context.timeoutMultiplier(for: stage.node.context.members[index])
-    #expect((2.9...3.3).contains(stretch), "\(stretch)")
+    #expect((3.3...3.4).contains(stretch), "\(stretch)")
     // Its first answers alone say little if all others are quick.
     for number in 1...4 {
       var newcomer = MemberEntry(record: Peer(2).record(), since: stage.node.context.time)

@@ -36,6 +36,19 @@ import Testing
     }
   }
 
+  @Test func `the last ping to a far member has time for its round trip, and the others do not wait`() throws {
+    var (sentinels, context, outbox) = (Sentinels.monitoring(), Context.withPeers(5, at: .seconds(1)), Outbox())
+    let member = try #require(sentinels.monitored.first)
+    let index = try #require(context.members.index(of: member))
+    context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }
+    sentinels.lostConnection(to: member, context)
+    sentinels.portAnswered(member, isOpen: false)
+    while sentinels.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
+      context.now.monotonic = sentinels.deadline
+    }
+    #expect(outbox.sent.count == 3 && context.time == start + .milliseconds(1120))
+  }
+
   @Test func `a member that answers is not asked again`() throws {
     var sentinels = Sentinels.monitoring()
     let context = Context.withPeers(5, at: .seconds(1))

@@ -212,7 +212,10 @@ import Testing
     for _ in 0..<40 {
       context.members.answered(at: index + 1, after: .milliseconds(1), at: context.time + .seconds(5))
     }
-    #expect(context.evidenceTimeout(for: context.members[index]) >= .milliseconds(75))
+    #expect(context.evidenceTimeout(for: context.members[index]) == .milliseconds(100))
+    // One slow answer may have come in a busy moment.
+    context.members.observe(at: index + 2) { $0.answered(after: .milliseconds(80)) }
+    #expect(context.evidenceTimeout(for: context.members[index + 2]) == .milliseconds(10))
     #expect(context.evidenceTimeout(for: context.members[index + 1]) == .milliseconds(10))
   }
 

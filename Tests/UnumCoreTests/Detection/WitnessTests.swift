@@ -91,19 +91,28 @@ import Testing
     #expect(effects.changes(of: Self.suspect) == [.dead] && effects.sent(.ping, to: Self.suspect.address).isEmpty)
   }
 
-  @Test(arguments: [(false, 100), (true, 500)])
-  func `with evidence a bystander waits for less, if the port refuses it too`(isOpen: Bool, wait: Int) throws {
-    var stage = Self.bystander()
-    let start = stage.time
-    stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
-    #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.evidence == .sought })
-    let turn = Int(stage.time - start) / 1000
-    _ = stage.handle(.portAnswered(Self.suspect.address, isOpen: isOpen))
-    let death = try #require(Self.watch(&stage, for: .seconds(1)).death)
-    #expect(death == (isOpen ? max(wait - turn, 100) : wait))
+  @Test func `with evidence a bystander waits for less, and leaves the port to the witnesses`() throws {
+    for seed in 1...10 as ClosedRange<UInt64> {
+      var stage = Self.bystander(seed: seed)
+      stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
+      var copy = stage
+      let (pings, death) = Self.watch(&stage, for: .seconds(1))
+      #expect(pings.count == 1 && death == max(pings[0] + 100, 500))
+      #expect(!copy.pass(.seconds(1)).contains { if case .dial = $0 { true } else { false } })
+    }
   }
 
-  @Test func `a bystander whose pings often get lost checks four times`() {
+  @Test(arguments: [(60, 400), (200, 800)])
+  func `if all answers are slow, a large cluster probes less often`(members: Int, period: Int) {
+    var stage = Stage.crowded(members)
+    for second in 1...200 {
+      stage.node.context.members.answered(at: 1, after: .microseconds(124_445), at: start + .seconds(second))
+    }
+    let pings = stage.timeline(.milliseconds(1300)).filter { ![$0.effect].sent(.ping).isEmpty }.map(\.at)
+    #expect(pings.count > 1 && abs(pings[1] - pings[0] - period) <= 1, "\(pings)")
+  }
+
+  @Test func `a bystander whose pings often get lost checks three times`() {
     var stage = Stage.crowded(200) { $0.witnesses = 0 }
     // Each probe is answered at its second ping.
     let peers = stage.answering
@@ -117,6 +126,6 @@ import Testing
     stage.answering.removeAll { $0 == Self.suspect }
     stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
     let (pings, death) = Self.watch(&stage, for: .seconds(4))
-    #expect(pings.count == 4 && death != nil, "\(pings)")
+    #expect(pings.count == 3 && death != nil, "\(pings)")
   }
 }

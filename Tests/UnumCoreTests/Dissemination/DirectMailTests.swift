@@ -129,6 +129,23 @@ import Testing
     }
   }
 
+  @Test func `when the limit leaves no room for more copies, all get one`() {
+    var stage = Self.stage { $0.pushBurst = $0.pushReserve + 17 }
+    #expect(Self.write(6, to: &stage).count == 8)
+    stage.pass(.milliseconds(1))
+    var peer = Self.others[2]
+    (peer.isLossy, peer.stamp) = (true, stage.status.stamp)
+    stage.receive(from: peer)
+    #expect(Self.write(7, to: &stage).map(\.message.body) == Array(repeating: .directMail, count: 8))
+  }
+
+  @Test func `a write that began by fan-out is not sent to all later`() {
+    var stage = Self.stage { $0.pushBurst = $0.pushReserve + 12 }
+    #expect(Self.write(7, to: &stage).count == 8)
+    stage.pass(.milliseconds(1))
+    #expect(Self.write(8, to: &stage).count == 4 && stage.pass(.milliseconds(300)).sent(.directMail).isEmpty)
+  }
+
   @Test func `members that already hold the write get no mail`() {
     var stage = Self.stage()
     _ = Self.write(7, to: &stage)

@@ -39,8 +39,8 @@ import Testing
     }
     for index in 1..<241 { stage.answering[index].incarnation += 1 }
     let pushes = (effects + stage.pass(.seconds(3))).sent(.gossip)
-    // One round for the first datagram, nine for the others, and two repeats.
-    #expect(pushes.count == 4 * 12)
+    // One round for the first datagram, and nine for the others. A large cluster has no repeats.
+    #expect(pushes.count == 4 * 10)
     #expect(Set(pushes.flatMap(\.message.rumours).map(\.address)).count == 240)
   }
 
@@ -90,11 +90,10 @@ import Testing
     #expect(effects.sent(.gossip).count == 12 && !effects.told(of: Peer(29).address).isEmpty)
   }
 
-  @Test(arguments: [(10, true), (70, false)])
-  func `a newcomer is announced only in a small cluster`(members: Int, isAnnounced: Bool) {
-    var stage = Self.stage(members)
-    let effects = stage.join([Peer(200)]) + stage.pass(.seconds(1))
-    #expect(effects.changes(of: Peer(200)) == [.alive])
-    #expect(effects.told(of: Peer(200).address).isEmpty != isAnnounced)
+  @Test func `in a large cluster a newcomer is announced only if it comes alone`() {
+    var stage = Self.stage(70)
+    let effects = stage.join([Peer(200), Peer(201)]) + stage.pass(.seconds(1))
+    #expect(effects.changes(of: Peer(201)) == [.alive] && effects.told(of: Peer(201).address).isEmpty)
+    #expect(effects.sent(.gossip).count == 4 && !effects.told(of: Peer(200).address).isEmpty)
   }
 }

@@ -153,7 +153,7 @@ import Testing
   }
 
   @Test func `a write does not end the rounds of member news, even to those who hold the stamp`() {
-    var stage = Self.stage()
+    var stage = Self.stage { $0.smallCluster = 64 }
     #expect(stage.receive(from: Self.others[1], rumours: [Self.others[2].record(.left)]).sent(.gossip).count == 4)
     for var peer in Self.others where peer != Self.others[2] {
       peer.stamp = Stamp(generation: 1, value: 7)
@@ -252,7 +252,7 @@ import Testing
   }
 
   @Test func `a change of members is pushed like a stamp, even to members that hold the stamp`() {
-    var stage = Self.stage()
+    var stage = Self.stage { $0.smallCluster = 64 }
     let effects = stage.accuse(Peer(1), by: Peer(2))
     #expect(effects.sent(.gossip).count == 4)
     #expect(effects.sent(.gossip).allSatisfy { $0.message.rumours.contains { $0.state == .suspect } })

@@ -53,11 +53,11 @@ import Testing
     #expect(counts)
   }
 
-  @Test func `steady round trips end with a bound that is the estimate`() {
+  @Test func `steady round trips end with a bound that is an eighth above the estimate`() {
     var trip = RoundTrip()
     for _ in 0..<200 { trip.measured(.microseconds(500)) }
     #expect(trip.estimate == .microseconds(500))
-    #expect(trip.bound < 520)
+    #expect(trip.bound == 562)
   }
 
   @Test func `a round trip of zero or less still counts as measured`() {

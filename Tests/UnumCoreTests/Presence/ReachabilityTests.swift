@@ -171,6 +171,19 @@ import Testing
     }
   }
 
+  @Test func `a further notice makes the count of answers start over`() {
+    var reachability = Reachability(at: start)
+    for member in [1, 2, 1] {
+      _ = reachability.noticed(.unreachable, by: Peer(member).address, among: 2, at: start)
+      for _ in 1...2 where member == 2 {
+        reachability.answered(by: Peer(1).address)
+        #expect(reachability.listing() == nil)
+      }
+    }
+    reachability.answered(by: Peer(1).address)
+    #expect(reachability.listing() == nil)
+  }
+
   @Test func `reports of an address problem back off to one every ten minutes`() {
     var reachability = Reachability(at: Instant(microseconds: 0))
     let told = (1...40_000).filter { second in

@@ -1,5 +1,6 @@
 // Clients that wait until other members hold their write: when they are answered, and what that costs.
 
+import Foundation
 import Testing
 
 @testable import UnumCore
@@ -212,6 +213,28 @@ import Testing
     }
     // And the usual probes.
     #expect((100...160).contains(pings))
+  }
+
+  @Test func `members that are storing are asked again after a usual sync, as soon as the rate of pings allows`() {
+    for (members, wait) in [(1, 2), (20, 5)] {
+      var stage = Stage.settled(members)
+      stage.node.detector.probe.stop()
+      stage.answering = []
+      var effects = stage.handle(.setRequested(5, RequestID(1)))
+      effects += stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
+      while effects.sent(.ping).isEmpty { effects = stage.pass(.milliseconds(1)) }
+      var message = Peer(1).message(.gossip)
+      (message.stamp, message.sender.durability) = (stamp(1, 5), .storing)
+      _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
+      #expect(stage.timeline(.milliseconds(9)).first { ![$0.effect].sent(.ping).isEmpty }?.at == wait)
+    }
+  }
+
+  @Test(arguments: [true, false, nil]) func `a receipt is read as it was written`(isSuperseded: Bool?) throws {
+    let receipt = Receipt(
+      stamp: stamp(3, -5), copies: 2, onDisk: 1, needed: 4, members: 5, behind: ["b"], waited: .microseconds(1500),
+      isSuperseded: isSuperseded)
+    #expect(try JSONDecoder().decode(Receipt.self, from: JSONEncoder().encode(receipt)) == receipt)
   }
 
   @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() throws {

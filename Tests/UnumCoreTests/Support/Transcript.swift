@@ -150,7 +150,7 @@ struct Transcript {
     switch reason {
     case .ourselves: "itself"
     case .joined: "joined"
-    case .told(let by): "told by \(name(by))"
+    case .told(let by), .presumed(let by): "told by \(name(by))"
     case .refuted: "refuted"
     case .probeFailed: "probe failed"
     case .suspicionExpired(let pings): "suspicion expired, \(pings) pings unanswered"

@@ -1,0 +1,192 @@
+// In a large cluster one sample answers for the members that a datagram mentions, and each is verified at first use.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct SampleTests {
+  private static let crowd = (1000..<1030).map { Peer($0) }
+
+  /// A node that probes nobody, and is told of the crowd, of which so many run.
+  private static func told(
+    members: Int = 70, running: Int = 30, seed: UInt64 = 1, _ records: [Record] = crowd.map { $0.record() },
+    _ change: (inout Settings) -> Void = { _ in }
+  ) -> (stage: Stage, effects: [Effect]) {
+    var stage = Stage.crowded(members, seed: seed, change)
+    stage.node.detector.probe.stop()
+    stage.answering += crowd.prefix(running)
+    let effects = stage.receive(from: Peer(1), rumours: records) + stage.pass(.milliseconds(800))
+    return (stage, effects)
+  }
+
+  private static func toCrowd(_ effects: [Effect]) -> [Sent] {
+    effects.sent.filter { sent in crowd.contains { $0.address == sent.to } }
+  }
+
+  private static func presumed(_ stage: Stage) -> [Peer] { crowd.filter { stage.node.context.isPresumed($0.address) } }
+
+  @Test func `one ping, at random, lists all that a datagram mentions`() {
+    let samples = (1...10).flatMap { seed in
+      let (stage, effects) = Self.told(seed: UInt64(seed))
+      #expect(Self.crowd.allSatisfy { stage.member($0)?.status == .alive } && Self.presumed(stage).count == 29)
+      return Self.toCrowd(effects).filter(\.message.sender.wantsIntroduction).map(\.to)
+    }
+    #expect(samples.count == 10 && Set(samples).count > 5, "\(samples)")
+  }
+
+  @Test(arguments: [(33, 30, false), (34, 30, true), (31, 40, false), (32, 40, true)])
+  func `nobody is presumed in a cluster that stays small, or was far from large`(listed: Int, new: Int, isSo: Bool) {
+    var stage = Stage.crowded(listed)
+    let peers = (1000..<1000 + new).map { Peer($0) }
+    stage.answering += peers
+    stage.receive(from: Peer(1), rumours: peers.map { $0.record() })
+    stage.pass(.milliseconds(10))
+    #expect(stage.status.members.count == 1 + listed + new)
+    #expect(peers.contains { stage.node.context.isPresumed($0.address) } == isSo)
+  }
+
+  @Test func `if the sample is silent, each address must answer for itself`() {
+    var withGhosts = 0
+    for seed in 1...20 as ClosedRange<UInt64> {
+      let stage = Self.told(running: 3, seed: seed).stage
+      #expect(Self.crowd.prefix(3).allSatisfy { stage.member($0) != nil })
+      if Self.crowd.dropFirst(3).contains(where: { stage.member($0) != nil }) { withGhosts += 1 }
+    }
+    #expect(withGhosts <= 5)
+    #expect(Self.told(running: 0).stage.status.members.count == 71)
+  }
+
+  @Test func `a suspect, an absurd incarnation and a member that was gone are never presumed`() {
+    var stage = Stage.crowded(70)
+    stage.node.detector.probe.stop()
+    stage.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
+    stage.answering = stage.answering.filter { $0 != Peer(5) } + Self.crowd
+    let doubtful = [
+      Peer(2000).record(.suspect), Peer(2001).record(incarnation: Wire.maximumIncarnation),
+      Peer(5).record(incarnation: Peer(5).incarnation + 1),
+    ]
+    stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() } + doubtful)
+    let pinged = stage.pass(.milliseconds(200)).sent(.ping).map(\.to)
+    #expect(Self.presumed(stage).count == 29 && doubtful.allSatisfy { pinged.contains($0.address) })
+    #expect(
+      stage.member(Peer(2000)) == nil && stage.member(Peer(2001)) == nil && stage.member(Peer(5))?.status == .left)
+  }
+
+  @Test func `an honest member can introduce a thousand others with a few dozen pings`() {
+    var stage = Stage.crowded(70) { $0.turnSpacing = .microseconds(1) }
+    var pings = 0
+    for batch in 0..<25 {
+      let peers = (0..<40).map { Peer(1000 + 40 * batch + $0) }
+      stage.answering += peers
+      let effects = stage.receive(from: Peer(1), rumours: peers.map { $0.record() }) + stage.pass(.milliseconds(5))
+      pings += effects.sent(.ping).count(where: \.message.sender.wantsIntroduction)
+    }
+    #expect(stage.status.members.count == 1071 && pings <= 26, "\(pings)")
+  }
+
+  @Test func `presumed members get no pushes and no notifies, and nobody is told of them`() {
+    var (stage, effects) = Self.told()
+    let presumed = Set(Self.presumed(stage).map(\.address))
+    for value in 1...50 as ClosedRange<Int64> {
+      effects += stage.handle(.setRequested(value, RequestID(1))) + stage.pass(.milliseconds(500))
+    }
+    #expect(!effects.sent.contains { presumed.contains($0.to) })
+    #expect(
+      !effects.contains { if case .notify(.member(let to, _), _, _) = $0 { presumed.contains(to) } else { false } })
+    #expect(presumed.allSatisfy { effects.told(of: $0).isEmpty })
+  }
+
+  @Test func `the first probe verifies a member, and its own word replaces what we were told`() throws {
+    var stage = Stage.crowded(70)
+    stage.answering += Self.crowd
+    var lies = Self.crowd.map { $0.record() }
+    for index in lies.indices { lies[index].httpPort = 6379 }
+    stage.receive(from: Peer(1), rumours: lies)
+    let pings = stage.pass(.seconds(100)).sent(.ping)
+    #expect(Self.presumed(stage).isEmpty && Self.crowd.allSatisfy { stage.member($0)?.httpPort == 8080 })
+    // One for each probe, and the sample.
+    #expect(pings.count <= 252 && pings.count { $0.message.sender.wantsIntroduction } == 30)
+  }
+
+  @Test func `a presumed member that verifies us is verified by our challenge`() throws {
+    var stage = Self.told().stage
+    let peer = try #require(Self.presumed(stage).first)
+    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: stage.own) + Wire.challengeSize
+    let sent = stage.receive(
+      .ping(target: Peer(0).address), from: peer, nonce: 5, wantsIntroduction: true, padded: size)
+    stage.receive(.ack, from: peer, nonce: try #require(sent.sent.first?.message.challenge), rumours: [peer.record()])
+    #expect(sent.sent.count == 1 && stage.node.recognizes(peer.cookie, of: peer.address))
+  }
+
+  @Test func `we answer the challenge in the ack of a probe`() throws {
+    var stage = Self.told().stage
+    let peer = try #require(Self.presumed(stage).first)
+    stage.answering.removeAll { $0 == peer }
+    let relayed = stage.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
+    var ack = peer.message(.ack, nonce: try #require(relayed.sent(.ping).first).message.nonce, rumours: [peer.record()])
+    ack.challenge = 77
+    let effects = stage.handle(.received(Wire.encode(ack, cluster: Stage.cluster), from: peer.address))
+    #expect(effects.sent(.ack, to: peer.address).map(\.message.nonce) == [77] && effects.sent(.indirectAck).count == 1)
+  }
+
+  @Test func `a presumed member whose answer has no room for its record is asked again, with a long ping`() throws {
+    var stage = Self.told().stage
+    let peer = try #require(Self.presumed(stage).first)
+    stage.answering.removeAll { $0 == peer }
+    let relayed = stage.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
+    let effects = stage.receive(.ack, from: peer, nonce: try #require(relayed.sent(.ping).first).message.nonce)
+    #expect(effects.sent(.ping, to: peer.address).map(\.size) == [Wire.introductionSize])
+  }
+
+  /// All bystanders check a suspect, and it may presume most of them.
+  @Test func `five hundred pings a second from presumed members are answered`() {
+    var stage = Self.told().stage
+    let peers = Self.presumed(stage)
+    let acks = (0..<500).flatMap { number in
+      let ping = Message.Body.ping(target: Peer(0).address)
+      return stage.receive(ping, from: peers[number % peers.count], nonce: 5, wantsIntroduction: true, padded: 130)
+        .sent(.ack) + stage.pass(.milliseconds(2)).sent(.ack)
+    }
+    #expect(acks.count == 500)
+  }
+
+  @Test func `we verify the members that we monitor, and our neighbours, without waiting for their probes`() {
+    let others = (1000..<1400).map { Peer($0) }
+    var stage = Stage.crowded(70) { $0.sentinels = 3 }
+    stage.node.detector.probe.stop()
+    stage.answering += others
+    var effects: [Effect] = []
+    for first in stride(from: 0, to: 400, by: 40) {
+      effects += stage.receive(from: Peer(1), rumours: others[first..<first + 40].map { $0.record() })
+      effects += stage.pass(.seconds(3))
+    }
+    let context = stage.node.context
+    #expect(stage.node.detector.sentinels.monitored == Sentinels.choose(context))
+    #expect(context.ringNeighbour(1) == others.last?.address && !context.isPresumed(others[399].address))
+    #expect(others.count { context.isPresumed($0.address) } > 360)
+    // Nothing was posted to a member before its answer.
+    for case .notify(.member(let member, _), _, _) in effects { #expect(!context.isPresumed(member)) }
+  }
+
+  @Test func `a client that waits for all copies has presumed members asked too`() {
+    var stage = Self.told().stage
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    var effects = stage.handle(.copiesWanted(Stamp(generation: 1, value: 5), .all, within: .seconds(1), RequestID(2)))
+    effects += stage.pass(.milliseconds(200))
+    #expect(effects.answers.contains { if case .copied(let receipt) = $0 { receipt.copies == 101 } else { false } })
+  }
+
+  @Test func `a ghost that is presumed gets a few short pings, and is declared dead`() throws {
+    var stage = Stage.crowded(70) { $0.sentinels = 3 }
+    stage.answering += Self.crowd
+    stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
+    #expect(stage.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
+    let ghost = try #require(Self.presumed(stage).first { !Sentinels.choose(stage.node.context).contains($0.address) })
+    stage.answering.removeAll { $0 == ghost }
+    var effects: [Effect] = []
+    while stage.member(ghost)?.status != .dead, stage.time < 100_000_000 { effects += stage.pass(.milliseconds(100)) }
+    let sent = effects.sent.filter { $0.to == ghost.address && $0.message.body != .join }
+    #expect(stage.member(ghost)?.status == .dead && (8...20).contains(sent.count), "\(sent.count)")
+    #expect(sent.allSatisfy { $0.message.body.kind == .ping && $0.size < 140 })
+  }
+}
