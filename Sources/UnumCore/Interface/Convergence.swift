@@ -8,7 +8,8 @@ public enum Convergence: String, Equatable, Sendable, CaseIterable {
   /// It held our stamp or a greater one when we last heard from it. Stamps only grow, so it keeps at least that for as
   /// long as its process lives.
   case current = "current"
-  /// We heard from it after we got our stamp, and it held an older one: it may have ours by now.
+  /// We heard from it after we got our stamp, and it held an older one: it may have ours by now. Or nobody has written
+  /// yet, and it has another initial value.
   case behind = "behind"
   /// We have not heard from it since we got our stamp, so we do not know what it holds.
   case unheard = "unheard"
@@ -20,7 +21,8 @@ public enum Convergence: String, Equatable, Sendable, CaseIterable {
       self = .unheard
       return
     }
-    self = held >= stamp ? .current : heard > changed ? .behind : .unheard
+    // We never adopt an initial value, so a greater one is not ahead of ours.
+    self = held == stamp || (held > stamp && held.generation > 0) ? .current : heard > changed ? .behind : .unheard
   }
 }
 

@@ -12,7 +12,7 @@ enum MembersText {
       let keys = status.members.map { $0.sealKey.map { $0.description } ?? "-" }
       rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
     }
-    return Table.aligned(rows) + "\n" + convergence(status) + collisions(status)
+    return Table.aligned(rows) + "\n" + convergence(status) + initialValues(status) + collisions(status)
   }
 
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
@@ -39,10 +39,17 @@ enum MembersText {
     return "\(head): \(current)\(behind)\(unheard).\n"
   }
 
+  private static func initialValues(_ status: StatusSnapshot) -> String {
+    let differ = status.members.contains { $0.convergence == .behind && $0.stamp?.generation == 0 }
+    guard differ, status.stamp.generation == 0 else { return "" }
+    return "Initial values differ until somebody writes; give all nodes the same --initial (INITIAL_VALUE).\n"
+  }
+
   private static func collisions(_ status: StatusSnapshot) -> String {
     let (overwritten, unknown) = (status.overwrittenWrites, status.unknownWrites)
     guard overwritten > 0 || unknown > 0 else { return "" }
-    return "Of \(status.sets) writes to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
+    let writes = "\(status.sets) write\(status.sets == 1 ? "" : "s")"
+    return "Of \(writes) to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
       + (unknown > 0 ? ", and \(unknown) more may have been.\n" : ".\n")
   }
 }
