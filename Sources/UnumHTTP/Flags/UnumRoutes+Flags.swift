@@ -15,6 +15,9 @@ extension UnumRoutes {
     var context: Context?
   }
 
+  /// Any JSON at all.
+  private struct Anything: Decodable { init(from decoder: any Decoder) {} }
+
   /// The answer about all flags.
   private struct Evaluations: Encodable {
     struct Stream: Encodable {
@@ -33,10 +36,13 @@ extension UnumRoutes {
       let shown = key.map { $0.utf8.count < AccessToken.shortest ? $0 : "…" }
       return reply(Evaluation(shown, error: code, details), status)
     }
-    guard let question = await question(of: call) else {
-      return failure(
-        .badRequest, "INVALID_CONTEXT",
-        #"The body is JSON, as in {"context":{"targetingKey":"alice"}}, and this is not."#)
+    let body = await body(of: call)
+    guard let question = JSON.value(Question.self, from: body, keepsNames: true) else {
+      let example = #"as in {"context":{"targetingKey":"1234"}}"#
+      return JSON.value(Anything.self, from: body) == nil
+        ? failure(.badRequest, "PARSE_ERROR", "The body must be JSON of at most \(HTTPLimits.body) bytes, \(example).")
+        : failure(
+          .badRequest, "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
     }
     let flag = key.flatMap(Flag.named)
     guard key == nil || flag != nil else {
@@ -50,11 +56,10 @@ extension UnumRoutes {
     return reply(evaluation, evaluation.value == nil ? .badRequest : .ok)
   }
 
-  /// Nil if the body is something else. People who try a flag with curl send none.
-  private func question(of call: Call) async -> Question? {
-    guard let body = try? await call.request.body.collect(upTo: HTTPLimits.body) else { return nil }
-    return body.readableBytes == 0
-      ? Question() : JSON.value(Question.self, from: String(buffer: body), keepsNames: true)
+  /// Empty if it cannot be read. People who try a flag with curl send none, which counts as no context.
+  private func body(of call: Call) async -> String {
+    guard let body = try? await call.request.body.collect(upTo: HTTPLimits.body) else { return "" }
+    return body.readableBytes == 0 ? "{}" : String(buffer: body)
   }
 
   private func allFlags(_ call: Call, for target: String?) -> Reply {
