@@ -90,9 +90,12 @@ extension UnumNode {
   /// write comes after it.
   /// - Throws: ``WriteError/aboveCeiling(_:)`` for a generation that no node can have made, or
   ///   ``WriteError/notReady(reason:)``.
-  public func merge(_ stamp: Stamp) async throws(WriteError) {
+  public func merge(_ stamp: Stamp) async throws(WriteError) { try await merge(stamp, via: nil) }
+
+  /// The same for a client that the history names.
+  package func merge(_ stamp: Stamp, via client: History.Client?) async throws(WriteError) {
     // The stamp's lineage is unknown until a datagram from its writer arrives.
-    if stamp > current { try await merge(stamp, .unknown, from: "client") }
+    if stamp > current { try await merge(stamp, .unknown, from: "client", via: client) }
   }
 
   /// A write that the history puts down to this writer.
@@ -133,17 +136,19 @@ extension UnumNode {
   }
 
   /// Merges a stamp from a notify.
-  package func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String) async throws(WriteError) {
+  package func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client? = nil)
+    async throws(WriteError)
+  {
     await waitBrieflyForStart()
     guard let agent else { throw .notReady(reason: readiness.inWords) }
     _ = try await withCheckedContinuation { answer in
-      agent.notify(stamp, lineage, by: notifier) { answer.resume(returning: $0.stamp) }
+      agent.notify(stamp, lineage, by: notifier, via: client) { answer.resume(returning: $0.stamp) }
     }.get()
   }
 
   /// The same without a task, for a stamp that this node holds already.
   package func mergeLineage(_ lineage: Lineage, of stamp: Stamp, from notifier: String) {
-    agent?.notify(stamp, lineage, by: notifier) { _ in }
+    agent?.notify(stamp, lineage, by: notifier, via: nil) { _ in }
   }
 
   /// An application's services start together, so its first write may come a moment before `run`.

@@ -65,7 +65,7 @@ extension UnumRoutes {
         "behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
     }
     do {
-      try await node.merge(seen)
+      try await node.merge(seen, via: writer(of: call))
     } catch .aboveCeiling(let ceiling) {
       // If members hold it, this node will have it in a moment.
       throw .notNow(
@@ -133,8 +133,9 @@ extension UnumRoutes {
     }
     if call["flags"] != nil { topics.insert(.readiness) }
     let after = try call.stamp("after")
-    // A browser that reconnects says in this field how far it got, and repeats the target unchanged.
-    let last = call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
+    // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
+    // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
+    let last = call["flags"] != nil ? nil : call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
     try await mergeSeen(call)
     let stream = EventStream(
       node: node, members: members, topics: topics, isForFlags: call["flags"] != nil, seen: last ?? after)
@@ -190,7 +191,7 @@ extension UnumRoutes {
     guard copies?.goal != .majority || node.configuration.size != nil else { throw Refusal(.noSize) }
     let seat = copies == nil ? nil : try seat(for: call)
     try await mergeSeen(call)
-    let writer = writer(call.client, call.request.headers[values: .authorization])
+    let writer = History.Source.client(writer(of: call))
     guard let copies, let seat else {
       do { return written(.success(try await node.set(value, by: writer)), call.format) } catch { throw Refusal(error) }
     }
@@ -218,7 +219,7 @@ extension UnumRoutes {
   private func notify(_ call: Call) async throws(Refusal) -> Reply {
     let (stamp, lineage, notifier) = try call.notify()
     do {
-      try await node.merge(stamp, lineage, from: notifier)
+      try await node.merge(stamp, lineage, from: notifier, via: writer(of: call))
       return Reply()
     } catch .aboveCeiling(let ceiling) {
       throw Refusal(

@@ -165,10 +165,12 @@ extension UnumRoutes {
   }
 
   /// Who writes, for the history.
-  func writer(_ client: Client, _ authorization: [String]) -> History.Source {
+  func writer(_ client: Client, _ authorization: [String]) -> History.Client {
     let name = authorization.isEmpty ? nil : access.withLockedValue { $0 }.nameOfToken(in: authorization)
-    return .client(client.address, token: name)
+    return (client.address, name)
   }
+
+  func writer(of call: Call) -> History.Client { writer(call.client, call.request.headers[values: .authorization]) }
 
   /// Whether a client may post this notify. One that a member has signed needs no token.
   func mayNotify(_ notify: Call.Notify, authorization: [String], signature: String?) -> Bool {

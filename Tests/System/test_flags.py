@@ -87,9 +87,11 @@ def test_the_sdk_gets_its_default_and_the_reason_for_it(node, sdk):
             (key, "FLAG_NOT_FOUND") for key in ("nothing", "bit-64", "bit-01", "bit--1", "on/off")):
         details = client.get_boolean_details(key, True)
         assert (details.value, details.error_code) == (True, ErrorCode(code)), key
-    for body in "on", "[]", '{"context":5}', '{"context":{"targetingKey":5}}':
+    for body, code, words in ("on", "PARSE_ERROR", "must be JSON"), *(
+            (body, "INVALID_CONTEXT", "targetingKey a string") for body in ("[]", '{"context":5}', context(5))):
         answer = node.ask(f"POST {FLAGS}/on", body=body)
-        assert (answer.status, answer.json["key"], answer.json["errorCode"]) == (400, "on", "INVALID_CONTEXT"), body
+        assert (answer.status, answer.json["key"], answer.json["errorCode"]) == (400, "on", code), body
+        assert words in answer.json["errorDetails"]
 
 
 def test_a_node_that_is_not_ready_gives_no_flags_and_one_that_drains_still_does(start, sdk):
@@ -125,13 +127,15 @@ def test_all_flags_at_once_are_the_single_ones_and_their_tag_covers_the_user(nod
     assert node.ask(f"POST {FLAGS}", known, body=context(early)).status == 200
 
 
-def test_the_stream_that_the_flags_name_asks_for_a_refetch_after_each_write(node):
+@pytest.mark.parametrize("field", [None, "Last-Event-ID: 999999.5"], ids=["new", "from a cluster that has started over"])
+def test_the_stream_that_the_flags_name_asks_for_a_refetch_after_each_write(node, field):
     [stream] = node.ask(f"POST {FLAGS}").json["eventStreams"]
     assert stream["type"] == "sse"
-    events = (event for event in node.watch(stream["endpoint"]["requestUri"].removeprefix("/watch")) if "event" not in event)
-    for _ in range(2):
-        assert next(events)["data"] == {"type": "refetchEvaluation"}
-        node.ask("POST /set/5")
+    events = node.watch(stream["endpoint"]["requestUri"].removeprefix("/watch"), field)
+    refetch = {"data": {"type": "refetchEvaluation"}}
+    assert [next(events).get("event"), next(events).get("event")] == ["state", "value"] and next(events) == refetch
+    node.ask("POST /set/5")
+    assert next(events)["data"]["value"] == 5 and next(events) == refetch
 
 
 def test_only_a_named_site_may_see_answers_and_only_those_of_reads(start):

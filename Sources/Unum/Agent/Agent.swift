@@ -64,9 +64,11 @@ final class Agent: Sendable {
     request(completion, writer: writer) { .setRequested(value, $0) }
   }
 
-  func notify(_ stamp: Stamp, _ lineage: Lineage, by notifier: String, completion: @escaping @Sendable (Answer) -> Void)
-  {
-    request(completion) { .notified(stamp, lineage, by: notifier, $0) }
+  func notify(
+    _ stamp: Stamp, _ lineage: Lineage, by notifier: String, via client: History.Client?,
+    completion: @escaping @Sendable (Answer) -> Void
+  ) {
+    request(completion, via: client) { .notified(stamp, lineage, by: notifier, $0) }
   }
 
   /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is withdrawn.
@@ -115,7 +117,8 @@ extension Agent {
   /// once.
   @discardableResult
   private func request(
-    _ completion: @escaping @Sendable (Answer) -> Void, writer: History.Source? = nil, _ event: (RequestID) -> Event
+    _ completion: @escaping @Sendable (Answer) -> Void, writer: History.Source? = nil,
+    via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
     let client = AgentCore.Client(answer: completion, writer: writer)
     let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.Outcome, Answer?) in
@@ -128,7 +131,7 @@ extension Agent {
       core.waiting[identity] = client
       return (identity, outcome, nil)
     }
-    perform(outcome)
+    perform(outcome, via: sender)
     if let answer { give(answer, to: client) }
     return identity
   }
@@ -146,7 +149,8 @@ extension Agent {
 
 extension Agent {
   /// Carries out the effects in order. Datagrams are collected and go to the loop in one hop.
-  func perform(_ outcome: AgentCore.Outcome) {
+  /// - Parameter sender: whose notify this is the outcome of.
+  func perform(_ outcome: AgentCore.Outcome, via sender: History.Client? = nil) {
     for bell in outcome.bells { bell.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
     for effect in outcome.effects {
@@ -166,7 +170,7 @@ extension Agent {
         disk?.store(stamp, lineage) { [weak self] failure in self?.handle(failure.map { .storeFailed($0) } ?? .stored) }
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .report(let report):
-        history.withLockedValue { $0.add(report, at: Now.timeOfDay) }
+        history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
         log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
       case .left: left.open()
       }

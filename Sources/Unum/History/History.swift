@@ -9,14 +9,17 @@ package import UnumCore
 
 /// What a node remembers of its values.
 package struct History: Sendable {
+  /// Who sent a request over HTTP: the address and the name of the token, as far as they are known.
+  package typealias Client = (address: Address?, token: String?)
+
   /// Where a value came from.
   package enum Source: Sendable {
-    /// A write over HTTP, with the client's address and the name of its token, as far as they are known.
-    case client(Address?, token: String?)
+    /// A write over HTTP.
+    case client(Client)
     /// A write inside the process.
     case application
-    /// A member, or whoever sent a notify under this name.
-    case notifier(String)
+    /// A member's datagram, or a client's notify under this name.
+    case notifier(String, via: Client?)
     /// What the node started with.
     case disk, initial
     /// It replaced a stamp that no clock allows.
@@ -28,7 +31,7 @@ package struct History: Sendable {
     case unknown(count: UInt64, before: Stamp)
   }
 
-  /// Months of what people write by hand, in 40 kB. More would make each answer longer, and a program that writes in a
+  /// Months of what people write by hand, in 50 kB. More would make each answer longer, and a program that writes in a
   /// loop fills any ring.
   private static let limit = 500
 
@@ -43,9 +46,10 @@ package struct History: Sendable {
   }
 
   /// Takes what a report says about values, if anything.
-  mutating func add(_ report: Report, at time: @autoclosure () -> UInt64) {
+  /// - Parameter client: whose request led to the report.
+  mutating func add(_ report: Report, via client: Client?, at time: @autoclosure () -> UInt64) {
     switch report {
-    case .valueChanged(_, let stamp, let notifier): add(stamp, from: .notifier(notifier), at: time())
+    case .valueChanged(_, let stamp, let notifier): add(stamp, from: .notifier(notifier, via: client), at: time())
     case .stampGivenUp(_, let stamp): add(stamp, from: .clock, at: time())
     case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
     case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))

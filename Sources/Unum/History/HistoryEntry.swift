@@ -17,6 +17,8 @@ package struct HistoryEntry: Codable, Sendable {
   package let origin: Origin
   /// The client's IP address, or the notifier's name.
   private(set) var from: String?
+  /// The IP address of the client that brought a notify, or a stamp that it had seen.
+  private(set) var via: String?
   /// The name of the client's token.
   private(set) var token: String?
   var fate: Fate?
@@ -25,9 +27,10 @@ package struct HistoryEntry: Codable, Sendable {
   init(_ stamp: Stamp, from source: History.Source, at time: UInt64, on node: String) {
     (self.stamp, self.time, self.node) = (stamp, Timestamp.text(microseconds: time), node)
     switch source {
-    case .client(let address, let name): (origin, from, token) = (.client, address?.host, name)
+    case .client(let client): (origin, from, token) = (.client, client.address?.host, client.token)
     case .application: origin = .application
-    case .notifier(let name): (origin, from) = (.notifier, name)
+    case .notifier(let name, let client):
+      (origin, from, via, token) = (.notifier, name, client?.address?.host, client?.token)
     case .disk: origin = .disk
     case .initial: origin = .initial
     case .clock: origin = .clock
@@ -42,7 +45,7 @@ package struct HistoryEntry: Codable, Sendable {
     let rows = entries.map { entry in
       [
         ForeignText.visible(entry.time), String(entry.stamp.generation), String(entry.stamp.value),
-        ForeignText.name(entry.node), entry.originInWords,
+        ForeignText.name(entry.node), entry.originInWords + (entry.token.map { " as \(ForeignText.name($0))" } ?? ""),
         entry.overwrittenBy.map { "overwritten by \($0.text)" } ?? entry.fate?.rawValue ?? "-",
       ]
     }
@@ -52,9 +55,9 @@ package struct HistoryEntry: Codable, Sendable {
   private var originInWords: String {
     let from = from.map(ForeignText.name)
     return switch origin {
-    case .client: "written by \(from ?? "a client")" + (token.map { " as \(ForeignText.name($0))" } ?? "")
+    case .client: "written by \(from ?? "a client")"
     case .application: "written by the application"
-    case .notifier: "brought by \(from ?? "somebody")"
+    case .notifier: "brought by \(from ?? "somebody")" + (via.map { " via \(ForeignText.name($0))" } ?? "")
     case .disk: "read from the disk"
     case .initial: "the initial value"
     case .clock: "taken when the clock was set back"

@@ -71,9 +71,8 @@ struct AccessRules: Equatable, Sendable {
   /// - Parameter fields: the values of its Authorization fields.
   func refusal(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> Refusal {
     let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
-    var refusal = Refusal(
-      .unauthorized, "token_needed",
-      "This needs a token with the scope \(scope), as in curl -H 'Authorization: Bearer <token>'.")
+    let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
+    var refusal = Refusal(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
       refusal.sentence =
         "No member signed this with a key of this node; write with /set, or see --open-notify. " + refusal.sentence

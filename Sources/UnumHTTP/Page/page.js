@@ -13,10 +13,11 @@ let view = null, shown = "", changed = 0;
 /** Asks the node. If it wants a token, the reader gives one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
-  const answer = await fetch(base + path, { ...options, headers: token ? { Authorization: `Bearer ${token}` } : {} });
+  const headers = { Accept: "application/json", ...token && { Authorization: `Bearer ${token}` } };
+  const answer = await fetch(base + path, { ...options, headers });
   if (answer.status === 401 || answer.status === 403 && token) the("access").hidden = false;
   // A token that needs TLS must not cross the network again with each retry.
-  if (answer.status === 403 && token && (await answer.clone().text()).includes("only over https://")) {
+  if (answer.status === 403 && token && (await answer.clone().json().catch(() => ({}))).reason === "tls_needed") {
     sessionStorage.removeItem("token");
     the("token").placeholder = "Only over https://";
   }
@@ -74,7 +75,7 @@ async function write(event) {
   receipt.textContent = "Writing …";
   try {
     const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
-    const path = `/set/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s&format=json${known}`;
+    const path = `/set/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
     const answer = await ask(path, { method: "POST" });
     const result = await answer.json();
     receipt.className = answer.ok ? "" : "bad";
@@ -196,7 +197,7 @@ function show(answer) {
 async function look() {
   clearTimeout(timer);
   try {
-    const answer = await ask("/members?format=json");
+    const answer = await ask("/members");
     if (answer.ok) show(await answer.json());
   } catch { /* The stream of events says so. */ }
   clearTimeout(timer);
@@ -234,8 +235,8 @@ function showLine(line) {
 // Who wrote
 
 const origins = {
-  client: entry => `written by ${entry.from ?? "a client"}${entry.token ? ` as ${entry.token}` : ""}`,
-  application: () => "written by the application", notifier: entry => `brought by ${entry.from}`,
+  client: entry => `written by ${entry.from ?? "a client"}`, application: () => "written by the application",
+  notifier: entry => `brought by ${entry.from}${entry.via ? ` via ${entry.via}` : ""}`,
   disk: () => "read from the disk", initial: () => "the initial value", clock: () => "taken when the clock was set back",
 };
 let shownHistory = "", historyTimer = 0;
@@ -244,7 +245,7 @@ function historyRow(entry) {
   const element = document.createElement("tr");
   element.append(
     cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(entry.stamp.text),
-    cell(origins[entry.origin](entry)),
+    cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
     cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.fate, entry.fate));
   return element;
 }
@@ -254,7 +255,7 @@ async function lookBack() {
   clearTimeout(historyTimer);
   if (!the("history").open) return;
   try {
-    const answer = await ask("/history?format=json"), text = await answer.text();
+    const answer = await ask("/history"), text = await answer.text();
     const needsToken = answer.status === 401 || answer.status === 403;
     the("history-note").textContent = answer.ok ? "This node knows only its own clients; unum history asks all members."
       : needsToken ? "This needs a token with the scope admin." : `/history answers ${answer.status} here.`;

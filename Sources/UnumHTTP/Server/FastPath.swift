@@ -104,10 +104,10 @@ final class FastPath {
 
   /// Writes, and calls back on the loop with the answer: at once, unless the node has a disk.
   func set(
-    _ value: Int64, by writer: History.Source, on loop: any EventLoop, _ completion: @escaping (ByteBuffer) -> Void
+    _ value: Int64, by writer: History.Client, on loop: any EventLoop, _ completion: @escaping (ByteBuffer) -> Void
   ) {
     let (began, completion) = (Instant.sinceBoot, NIOLoopBound(completion, eventLoop: loop))
-    routes.node.set(value, by: writer) { [routes] result in
+    routes.node.set(value, by: .client(writer)) { [routes] result in
       let answer: @Sendable () -> Void = {
         var reply = routes.written(result, .text)
         routes.finish(&reply, of: .set, after: .sinceBoot - began)
