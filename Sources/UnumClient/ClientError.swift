@@ -110,6 +110,10 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   public let cause: Cause
   /// False only if the request certainly never left.
   var wasSent = true
+  /// What may be wrong with the address.
+  private var hint: String?
+
+  private static let cut = Cause.broken("the connection ended before the answer was complete")
 
   init(_ node: Endpoint, _ cause: Cause) { (address, self.cause) = (node.name, cause) }
 
@@ -122,9 +126,18 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
       let code = Errno(rawValue: error.errnoCode)
       self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
     case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
-      self.init(node, .broken("the connection ended before the answer was complete"))
+      self.init(node, Self.cut)
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
     default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
+    }
+  }
+
+  /// For a failure without any answer. A port that speaks TLS just hangs up on plain HTTP.
+  mutating func addHint(about node: Endpoint) {
+    switch cause {
+    case .nobodyListens, .silence: hint = node.portHint
+    case .broken: if cause == Self.cut, !node.isSecure { hint = "if that port speaks TLS, use https://" }
+    case .notANode, .unready, .refused: break
     }
   }
 
@@ -132,7 +145,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   private static let tlsFaults: KeyValuePairs = [
     "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
     "failedToValidateHostname": "its certificate is for another name",
-    "WRONG_VERSION_NUMBER": "it does not speak TLS, so try http://",
+    "WRONG_VERSION_NUMBER": "it does not speak TLS, so use the port of --https, or http://",
   ]
 
   /// The node's own error, if that is the cause.
@@ -141,7 +154,9 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   public var isFromNode: Bool { refusal != nil || cause == .unready }
 
   /// The address and the cause, for people.
-  public var description: String {
+  public var description: String { words + (hint.map { "; \($0)" } ?? "") }
+
+  private var words: String {
     switch cause {
     case .nobodyListens: "nobody listens at \(address)"
     case .silence(let time): "no answer from \(address) within \(time)"

@@ -7,7 +7,7 @@
 
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
-import NIOCore
+package import NIOCore
 import NIOSSL
 @_exported public import UnumCore
 
@@ -47,7 +47,7 @@ public final class ClusterClient: Sendable {
   let nodes: [Endpoint]
   let timeout: Duration
   /// Where the connections and their timers run.
-  let loop: any EventLoop
+  package let loop: any EventLoop
   private let httpClient: HTTPClient
   private let token: String?
   private let tls: TLSConfiguration?
@@ -86,6 +86,14 @@ public final class ClusterClient: Sendable {
     (self.token, statedCluster, self.timeout, self.httpClient) = (token, cluster, timeout, httpClient)
     loop = httpClient.eventLoopGroup.any()
     seen = NIOLockedValueBox(session)
+  }
+
+  /// A client of one address, with another's token, authorities and connections, and without its session.
+  package init(of address: String, like other: ClusterClient) throws(ClientError) {
+    nodes = [try Endpoint(address)]
+    (token, tls, statedCluster) = (other.token, other.tls, other.statedCluster)
+    (timeout, httpClient, loop) = (other.timeout, other.httpClient, other.loop)
+    seen = NIOLockedValueBox(nil)
   }
 
   /// Whether a text can be given as `authorities`.

@@ -39,6 +39,14 @@ struct Endpoint: Sendable {
     name = isURL ? text : String((base.string ?? url).dropFirst("http://".count))
   }
 
+  var isSecure: Bool { base.scheme == "https" }
+
+  /// For whoever left the port out of a URL, and finds nobody there; nil if it has one.
+  var portHint: String? {
+    let (meant, usual) = isSecure ? (443, 8443) : (80, Endpoint.port)
+    return base.port == nil ? "without a port that means \(meant), and nodes usually have \(usual)" : nil
+  }
+
   func url(of call: Call) -> String {
     var url = base
     url.path += "/" + call.path
@@ -94,6 +102,7 @@ final class Exchange: HTTPClientResponseDelegate {
 
   private struct State {
     var isSent = false
+    var isAnswered = false
     var isOver = false
     /// When the time began to run.
     var since = NIODeadline.now()
@@ -160,13 +169,14 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   private func finish(_ error: (any Error)?) {
-    let (wasOver, isSent) = state.withLockedValue { state in
+    let (wasOver, isSent, isAnswered) = state.withLockedValue { state in
       defer { state.isOver = true }
-      return (state.isOver, state.isSent)
+      return (state.isOver, state.isSent, state.isAnswered)
     }
     guard !wasOver else { return }
     var failure = error.map { NodeFailure(node, $0) }
     failure?.wasSent = isSent
+    if !isAnswered { failure?.addHint(about: node) }
     end(failure)
   }
 
@@ -176,7 +186,7 @@ final class Exchange: HTTPClientResponseDelegate {
 
   /// Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
   func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ answer: HTTPResponseHead) {
-    state.withLockedValue { $0.isSent = true }
+    state.withLockedValue { ($0.isSent, $0.isAnswered) = (true, true) }
     let status = Int(answer.status.code)
     guard let head = Head(answer.headers), status == 200 || status >= 400 else {
       return abort(task, NodeFailure(node, .notANode(status: status)))

@@ -5,7 +5,7 @@ import json
 import re
 import subprocess
 
-from loopback import ENVIRONMENT, JSON, PROGRAM, ROUTED, until, write_secret
+from loopback import ENVIRONMENT, JSON, PROGRAM, ROUTED, run, tool, until, write_secret
 
 ALICE, NAMELESS, ADMIN = (f"Authorization: Bearer {letter * 24}" for letter in "lnx")
 TOKENS = f"write {'l' * 24} alice@ops\nwrite {'n' * 24}\nadmin {'x' * 24} root\n"
@@ -28,11 +28,14 @@ def test_a_forgotten_option_does_not_turn_0_into_42_and_both_nodes_say_so(start)
     forgetful = start("--join", zero.address)
     until(lambda: re.search("Initial values differ: member n2 .* started with 42, and this node with 0", zero.log()))
     until(lambda: re.search("Initial values differ: member n1 .* started with 0, and this node with 42", forgetful.log()))
+    for node in zero, forgetful:
+        until(lambda: "0 of 1 other is current, 1 is behind.\nInitial values differ" in node.ask("GET /members").text)
     assert zero.ask("POST /notify/43/0", ALICE).status == 200
     # A reader's session from the other node must not lock it out either.
     assert [zero.ask("GET /get?seen=0.42", token).text for token in (ALICE, None)] == ["0", "0"]
     assert (zero.stamp(), forgetful.stamp()) == ("0.0", "0.42")
     assert zero.ask("POST /set/-7?wait=2&timeout=15s", ALICE).status == 200 and forgetful.stamp() == "1.-7"
+    assert zero.ask("GET /members").text.endswith("1 of 1 other is current.\n")
 
 
 def test_a_disk_keeps_a_write_and_not_an_initial_value(start, tmp_path):
@@ -54,14 +57,18 @@ def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(
     node.ask("POST /set/3", ALICE, ROUTED, machine=3)
     node.ask("POST /set/4?wait=1", ADMIN, machine=4)
     assert node.ask("POST /set/666").status == 401
-    node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE)
+    node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, machine=5)
+    node.ask("GET /get?seen=6.6", ADMIN, machine=6)
     assert history(node, "origin", "from", "token") == [
         ("0.42", "initial", None, None), ("1.42", "client", "127.0.0.1", None), ("2.2", "client", "127.0.0.2", "alice@ops"),
-        ("3.3", "client", "127.0.0.3", "alice@ops"), ("4.4", "client", "127.0.0.4", "root"), ("5.5", "notifier", "x\ny\x1b", None)]
+        ("3.3", "client", "127.0.0.3", "alice@ops"), ("4.4", "client", "127.0.0.4", "root"), ("5.5", "notifier", "x\ny\x1b", "alice@ops"),
+        ("6.6", "notifier", "client", "root")]
+    assert history(node, "via")[-2:] == [("5.5", "127.0.0.5"), ("6.6", "127.0.0.6")]
     times = [datetime.datetime.fromisoformat(time) for _, time in history(node, "time")]
     assert times == sorted(times) and began <= times[0] < times[-1] <= datetime.datetime.now(datetime.UTC)
     text = node.ask("GET /history", ADMIN).text
-    assert re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text) and text.count("\n") == 7 and "\x1b" not in text
+    assert re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text) and text.count("\n") == 8 and "\x1b" not in text
+    assert " brought by client via 127.0.0.6 as root " in text
     assert [node.ask("GET /history", token).status for token in (None, ALICE)] == [401, 403]
 
 
@@ -95,6 +102,9 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
         "0 42 n1 the initial value -", "1 3 n2 written by 127.0.0.2 as root -",
         "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4", "2 4 n2 written by 127.0.0.3 -"]
     assert unum("history", three.url).returncode == 1
+    assert "Of 1 write to this node, 1 was overwritten." in one.ask("GET /members").text
+    opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
+    assert opened.count(variables["UNUM_TOKEN_FILE"]) == 1
 
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)
@@ -105,3 +115,12 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     # Whoever names an https address does not want the token to go anywhere else in clear.
     done = unum("history", three.url, "https://127.0.0.1:9", **variables)
     assert "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
+
+
+def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
+    node = start(tokens=f"read {'r' * 24}\n{TOKENS}")
+    for command in "members", "top", "trace", "history":
+        done = unum(command, node.url)
+        assert done.returncode == 1 and "UNUM_TOKEN_FILE" in done.stderr and "curl" not in done.stderr, command
+    done = unum("history", node.url, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
+    assert (done.returncode, done.stderr) == (1, "unum: This needs a token with the scope admin.\n")

@@ -229,6 +229,17 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
         assert status == 64 and complaint in text
 
 
+def test_a_wrong_scheme_or_a_missing_port_gets_a_hint(secure, network):
+    node = secure()
+    for command in ["get"], ["set", "5"], ["watch"]:
+        assert "if that port speaks TLS, use https://" in unum(*command, f"localhost:{node.secure_port}")[1]
+    assert "does not speak TLS, so use the port of --https, or http://" in unum("get", f"https://localhost:{node.port}")[1]
+    host = network.host("10.0.0.1/24")
+    for scheme, meant, usual in ("https", 443, 8443), ("http", 80, 8080):
+        assert f"means {meant}, and nodes usually have {usual}" in host.run(f"! {PROGRAM} get {scheme}://10.0.0.1 2>&1")
+    assert "without a port" not in host.run(f"! {PROGRAM} get 10.0.0.1 https://10.0.0.1:443 2>&1")
+
+
 def test_the_history_asks_other_members_over_tls_even_if_the_first_is_asked_in_clear(network, tmp_path):
     tokens = write_secret(tmp_path / "tokens", f"admin {TOKEN} alice")
     options = ["--https", "0.0.0.0", *files(tmp_path), "--token-file", tokens]

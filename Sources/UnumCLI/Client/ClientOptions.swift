@@ -63,7 +63,10 @@ extension ClusterClient {
     let addresses = listed.isEmpty ? ["127.0.0.1"] : listed
     do {
       try trust.checkIsUsed(for: addresses)
-      try await command(try configured(addresses, trust: trust, session: session))
+      let client = try ClusterClient(
+        addresses: addresses, token: token(), authorities: trust.authorities(), session: session,
+        httpClient: HTTPClient.ofProcess.get())
+      try await command(client)
     } catch ClientError.invalid(let problem) {
       throw ConfigurationError(
         given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: problem,
@@ -81,15 +84,6 @@ extension ClusterClient {
       Terminal.complain(error.description)
       throw ExitCode(1)
     }
-  }
-
-  /// A client with the token that the environment names.
-  static func configured(_ addresses: [String], trust: TrustOptions, session: ClusterSession? = nil) throws
-    -> ClusterClient
-  {
-    try ClusterClient(
-      addresses: addresses, token: token(), authorities: trust.authorities(), session: session,
-      httpClient: HTTPClient.ofProcess.get())
   }
 
   /// The token with the widest scope, from a file in the same format as a node's; nil if no file is named.
@@ -121,7 +115,7 @@ extension ClientError {
   }
 
   fileprivate var advice: String {
-    if refusal?.reason == "token_needed" {
+    if refusal?.status == 401 {
       return "the node wants a valid token; name a file with one in UNUM_TOKEN_FILE"
     }
     guard status == 2 else { return description }

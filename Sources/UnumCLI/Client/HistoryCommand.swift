@@ -28,7 +28,7 @@ struct HistoryCommand: AsyncParsableCommand {
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
       let members = try await client.members().members.filter(\.isActive)
-      var answers = await ask(client.addresses)
+      var answers = await ask(client.addresses, like: client)
       // If all that the user named refuse, so would the others.
       if answers.histories.isEmpty, let error = client.addresses.compactMap({ answers.errors[$0] }).first {
         throw error
@@ -37,7 +37,9 @@ struct HistoryCommand: AsyncParsableCommand {
       let securePort = answers.histories.values.compactMap(\.httpsPort).min()
       // Behind a proxy that speaks TLS, we know no way to the others that keeps the token secret.
       let isProxied = securePort == nil && client.addresses.contains { $0.hasPrefix("https://") }
-      if !isProxied { answers = await ask(others.compactMap { $0.url(securePort: securePort) }, adding: answers) }
+      if !isProxied {
+        answers = await ask(others.compactMap { $0.url(securePort: securePort) }, like: client, adding: answers)
+      }
       for member in others where answers.histories[member.address] == nil {
         let error = member.url(securePort: securePort).flatMap { answers.errors[$0] }
         let why = error.map { "\($0)" } ?? "add its address to the command"
@@ -54,12 +56,14 @@ struct HistoryCommand: AsyncParsableCommand {
     var errors: [String: any Error] = [:]
   }
 
-  private func ask(_ addresses: [String], adding earlier: Answers = Answers()) async -> Answers {
+  private func ask(_ addresses: [String], like client: ClusterClient, adding earlier: Answers = Answers()) async
+    -> Answers
+  {
     var answers = earlier
     for start in stride(from: 0, to: addresses.count, by: Self.group) {
       await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
         for address in addresses[start...].prefix(Self.group) {
-          tasks.addTask { (address, await history(at: address)) }
+          tasks.addTask { (address, await history(at: address, like: client)) }
         }
         for await (address, result) in tasks {
           switch result {
@@ -76,9 +80,9 @@ struct HistoryCommand: AsyncParsableCommand {
     let description: String
   }
 
-  private func history(at address: String) async -> Result<NodeHistory, any Error> {
+  private func history(at address: String, like client: ClusterClient) async -> Result<NodeHistory, any Error> {
     do {
-      let text = try await ClusterClient.configured([address], trust: trust).history(as: .json)
+      let text = try await ClusterClient(of: address, like: client).history(as: .json)
       return JSON.value(NodeHistory.self, from: text).map { .success($0) }
         ?? .failure(Unreadable(description: "the answer of \(address) is not a history"))
     } catch {

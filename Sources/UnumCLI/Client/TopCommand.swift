@@ -24,7 +24,7 @@ struct TopCommand: AsyncParsableCommand {
     try await ClusterClient.run(addresses, trust: trust) { client in
       // If nobody answers, exit before we take over the terminal.
       let text = try await client.members(as: .text)
-      let nodes = try client.addresses.map { Node(name: $0, client: try .configured([$0], trust: trust)) }
+      let nodes = try client.addresses.map { Node(name: $0, client: try ClusterClient(of: $0, like: client)) }
       guard let screen = Screen() else {
         try Terminal.answer(text)
         return
