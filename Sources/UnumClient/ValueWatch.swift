@@ -141,8 +141,10 @@ private final class Streams: Sendable {
   private func follow(_ place: Int) {
     guard isOpen else { return }
     let cancel = client.start(client.nodes[place], .events(["state"]), within: Call.longestSilence) { part in
-      defer { self.wake.yield() }
       try self.state.withLockedValue { try $0.view.take(part, from: place) }
+      // Only an empty line completes an event, and to wake the reader for each of the others costs more than the rest.
+      if case .line(let line) = part, !line.isEmpty { return }
+      self.wake.yield()
     } end: { failure in
       let isDue = self.state.withLockedValue { $0.view.end(place, with: failure) }
       self.wake.yield()

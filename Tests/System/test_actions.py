@@ -186,3 +186,14 @@ def test_a_file_that_cannot_be_replaced_ends_the_watch_and_its_command(node, wat
 def test_a_mistake_is_one_line(watch, options, complaint):
     one = watch(*options)
     assert complaint in one.line() and one.process.wait(PATIENCE) == 64 and one.lines.empty()
+
+
+@pytest.mark.parametrize("name, text, mode, complaint", [
+    ("./job", "#!/bin/sh", 0o644, "(it is not executable); allow that with chmod +x ./job"),
+    ("./job", "true", 0o755, "nor a script); begin it with a line such as #!/bin/sh"),
+    ("./job", "#!/bin/sh\r\n", 0o755, "(the interpreter that it names is missing)"),
+    ("job", "#!/bin/sh", 0o755, "(it is not in PATH); write ./job"), ("./other", "", 0o755, "(there is no such program)")])
+def test_a_script_that_cannot_start_is_told_why(watch, tmp_path, name, text, mode, complaint):
+    (tmp_path / "job").touch(mode)
+    (tmp_path / "job").write_text(text)
+    assert complaint in watch("--exec", name).line()

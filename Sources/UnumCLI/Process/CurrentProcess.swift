@@ -14,6 +14,9 @@ enum CurrentProcess {
     unsafe getenv(name).map { unsafe String(cString: $0) }
   }
 
+  /// Whether the process has the right to run this file.
+  static func mayExecute(_ path: String) -> Bool { unsafe access(path, X_OK) == 0 }
+
   /// The process ID.
   static var identifier: Int { Int(getpid()) }
 

@@ -25,14 +25,15 @@ final class ChangeCommand: Sendable {
   private let program: String
   private let arguments: [String]
   private let timeout: Duration
+  private let executor: LoopExecutor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// What a run gets when it has to end.
   private let signal = NIOLockedValueBox(Signal.terminate)
   /// Has an element whenever a run may be due.
   private let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-  init(_ program: String, arguments: [String], timeout: Duration) {
-    (self.program, self.arguments, self.timeout) = (program, arguments, timeout)
+  init(_ program: String, arguments: [String], timeout: Duration, on executor: LoopExecutor) {
+    (self.program, self.arguments, self.timeout, self.executor) = (program, arguments, timeout, executor)
   }
 
   func take(_ stamp: Stamp) {
@@ -83,13 +84,28 @@ final class ChangeCommand: Sendable {
       case nil: "took longer than \(timeout.inWords) (--timeout)"
       }
     } catch let error as SubprocessError {
-      let problem = "cannot be started (\(error.underlyingError?.description ?? "there is no such program"))"
-      guard isFirst else { return problem }
-      throw ConfigurationError(
-        given: "--exec \(program)", problem: problem,
-        remedy: "name a program and its arguments, or give a shell's line to sh -c")
+      let (cause, remedy) = explanation(of: error.underlyingError)
+      guard isFirst else { return "cannot be started (\(cause))" }
+      throw ConfigurationError(given: "--exec \(program)", problem: "cannot be started (\(cause))", remedy: remedy)
     }
   }
+
+  /// Why the program did not start. The library says "no such file" also of files that are there, so we look.
+  private func explanation(of error: Errno?) -> (cause: String, remedy: String) {
+    let usual = "name a program and its arguments, or give a shell's line to sh -c"
+    let firstLine = "begin it with a line such as #!/bin/sh"
+    if error == .execFormatError { return ("it is neither a program for this machine nor a script", firstLine) }
+    if let error, error != .noSuchFileOrDirectory { return (error.description, usual) }
+    let folders = program.contains("/") ? [""] : (CurrentProcess.variable("PATH") ?? "").split(separator: ":")
+    guard let path = folders.map({ $0.isEmpty ? program : "\($0)/\(program)" }).first(where: Self.isFile) else {
+      return Self.isFile(program) ? ("it is not in PATH", "write ./\(program)") : ("there is no such program", usual)
+    }
+    return CurrentProcess.mayExecute(path)
+      ? ("the interpreter that it names is missing", firstLine)
+      : ("it is not executable", "allow that with chmod +x \(path)")
+  }
+
+  private static func isFile(_ path: String) -> Bool { (try? FilePath(path).stat())?.type == .regular }
 
   /// How a run ended; nil if it was stopped.
   private func status(in environment: Environment) async throws -> TerminationStatus? {
@@ -97,8 +113,8 @@ final class ChangeCommand: Sendable {
       tasks.addTask { [self] in
         try await ProcessGroup().run(program, arguments, in: environment) { signal.withLockedValue { $0 } }
       }
-      tasks.addTask { [timeout] in
-        try? await Task.sleep(for: timeout)
+      tasks.addTask { [executor, timeout] in
+        await executor.sleep(for: timeout)
         return nil
       }
       defer { tasks.cancelAll() }

@@ -39,18 +39,21 @@ struct WatchCommand: AsyncParsableCommand {
   static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
 
   func run() async throws {
-    let (command, file) = (try command(), try file.map(ValueFile.init))
-    guard command != nil || file != nil else {
-      // A reader that went away, as `head` does, has seen enough.
-      return try await follow { try Terminal.answer(options.line($0, $0)) }
+    try await options.withClient(addresses) { client in
+      let executor = LoopExecutor(client.loop)
+      let (command, file) = (try command(on: executor), try file.map(ValueFile.init))
+      guard command != nil || file != nil else {
+        // A reader that went away, as `head` does, has seen enough.
+        return try await follow(client) { try Terminal.answer(options.line($0, $0)) }
+      }
+      guard !options.json else {
+        throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
+      }
+      try await withTaskExecutorPreference(executor) { try await act(on: client, keeping: file, running: command) }
     }
-    guard !options.json else {
-      throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
-    }
-    try await act(keeping: file, running: command)
   }
 
-  private func command() throws(ConfigurationError) -> ChangeCommand? {
+  private func command(on executor: LoopExecutor) throws(ConfigurationError) -> ChangeCommand? {
     guard let program = exec.first, !program.isEmpty else {
       if CommandLine.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
@@ -63,11 +66,11 @@ struct WatchCommand: AsyncParsableCommand {
     guard limit > .zero else {
       throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
     }
-    return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit)
+    return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit, on: executor)
   }
 
   /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all others.
-  private func act(keeping file: ValueFile?, running command: ChangeCommand?) async throws {
+  private func act(on client: ClusterClient, keeping file: ValueFile?, running command: ChangeCommand?) async throws {
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -76,7 +79,7 @@ struct WatchCommand: AsyncParsableCommand {
       }
       tasks.addTask {
         var written: Int64?
-        try await follow { stamp in
+        try await follow(client) { stamp in
           // The file comes first, so that the command may read it.
           if stamp.value != written { try file?.write(stamp.value) }
           written = stamp.value
@@ -91,17 +94,15 @@ struct WatchCommand: AsyncParsableCommand {
   }
 
   /// Passes on each stamp, until `take` returns false.
-  private func follow(_ take: (Stamp) throws -> Bool) async throws {
-    try await options.withClient(addresses) { client in
-      for try await event in client.watch(followsReset: followReset) {
-        switch event {
-        case .value(let stamp), .reset(let stamp):
-          try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
-          guard try take(stamp) else { return }
-        case .warning(.behind(let stamp)) where !followReset:
-          Terminal.complain("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
-        case .warning(let warning): Terminal.complain(warning.description)
-        }
+  private func follow(_ client: ClusterClient, _ take: (Stamp) throws -> Bool) async throws {
+    for try await event in client.watch(followsReset: followReset) {
+      switch event {
+      case .value(let stamp), .reset(let stamp):
+        try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
+        guard try take(stamp) else { return }
+      case .warning(.behind(let stamp)) where !followReset:
+        Terminal.complain("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
+      case .warning(let warning): Terminal.complain(warning.description)
       }
     }
   }
