@@ -61,7 +61,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
     let (seconds, datagrams) = try Self.recover(&cluster, from: "a tenth is killed") { cluster in
       for host in stride(from: 1, to: size, by: 10) { cluster.perform(.crash(host)) }
     }
-    #expect(seconds < 0.005 * Double(size) && datagrams < 7 * size / 10)
+    #expect(seconds < 0.6 + 0.003 * Double(size) && datagrams < 7 * size / 10)
     let alarms = cluster.membershipLog.falseAlarms
     #expect(alarms.deaths == 0)
   }
@@ -102,9 +102,9 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
 
   /// The check of the rule: this is how nodes behaved before there were witnesses.
   @Test func `if all press a suspect, they break the rule about load`() {
-    var settings = Experiment(hosts: 300).settings
-    settings.smallCluster = 300
-    var cluster = acquainted(300, settings, quiet: .seconds(6))
+    var settings = Experiment(hosts: 500).settings
+    settings.smallCluster = 500
+    var cluster = acquainted(500, settings, quiet: .seconds(6))
     cluster.perform(.pause(4))
     cluster.run(for: .seconds(3))
     let broken = cluster.violation?.rule

@@ -258,9 +258,13 @@ struct Admission: Equatable, Sendable {
       var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
       if incoming.request?.target == sender.address {
         // A member that we listed on others' word has not told us its name and its port.
-        let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address }
+        let port = context.members[index].httpPort
+        let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
         if !context.members[index].isReached, !isIntroduced { isInQuestion = true }
-        context.members.observe(at: index) { $0.learn(cookie: sender.cookie) }
+        context.members.observe(at: index) { member in
+          member.learn(cookie: sender.cookie)
+          member.stopPresuming(hasOwnPort: isIntroduced)
+        }
       }
       if isInQuestion { verifications.verify(sender.address, because: .known, context) }
     }

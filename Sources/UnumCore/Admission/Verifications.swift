@@ -13,7 +13,7 @@
 // turn. In a large cluster even that is too much for all pairs. There we ping one *sample*, at random, of the new members
 // that a datagram mentions. If it answers, we *presume* the others: we list them, and the first ping that we send to each
 // anyway verifies it. If it does not, we ping them all. So ghosts are listed only in the company of real newcomers, which
-// a liar would have to run, and they do not spread: a page with nothing new but ghosts has no sample that answers.
+// a liar would have to run, and they end at their first probe. Until then, newcomers may pull them too.
 //
 // Rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
 // address), and believing what a member says, just because it is a member (joining is open to everybody).
@@ -65,7 +65,7 @@ struct Verifications: Equatable, Sendable {
     var next: Instant
     /// Whether all members verify this address now. Then each ping waits for a turn.
     var takesTurns = false
-    /// The hint, while it waits for its sample to answer.
+    /// The hint, if a sample may answer for it.
     var waiting: Waiting?
 
     /// The length of a ping that asks for the record.
@@ -135,7 +135,7 @@ struct Verifications: Equatable, Sendable {
     for hint in hints where hint.address != sample {
       guard let index = list.lastIndex(where: { $0.address == hint.address }) else { continue }
       list[index].waiting = Waiting(hint: hint, sample: sample)
-      // The sample has time for both of its pings.
+      // A sample that we have pulled has time for both of its pings.
       list[index].next = max(list[index].next, asked) + Verifications.interval(context) * 2
     }
     schedule()
@@ -166,7 +166,7 @@ struct Verifications: Equatable, Sendable {
     let mayPingNow = !list[index].mayPing || list[index].tries == 0
     list[index].reason = reason
     list[index].recordSize = recordSize
-    (list[index].tries, list[index].waiting) = (0, nil)
+    list[index].tries = 0
     if mayPingNow { list[index].next = now }
     deadline = min(deadline, list[index].next)
   }
@@ -206,7 +206,6 @@ struct Verifications: Equatable, Sendable {
   private mutating func ping(_ index: Int, into outbox: inout Outbox) {
     let entry = list[index]
     list[index].tries += 1
-    list[index].waiting = nil
     list[index].claim?.credit -= entry.pingSize
     var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
     request.isStranger = true
@@ -251,7 +250,7 @@ struct Verifications: Equatable, Sendable {
       guard case .told(let teller) = entry.reason, entry.address == address || entry.waiting?.sample == address
       else { return false }
       tellers.append(teller)
-      if let hint = entry.waiting?.hint, context.members.index(of: hint.address) == nil {
+      if let hint = entry.waiting?.hint, entry.tries == 0, context.members.index(of: hint.address) == nil {
         outbox.tell(.presumed(hint, by: teller))
       }
       return true

@@ -140,7 +140,10 @@ extension FailureDetector {
       return admit(record, because: .told(by: helper), &context, using: &generator, into: &outbox)
     }
     guard record.outranks(context.members[index].record) else { return }
-    context.members.observe(at: index) { $0.learn(cookie: 0) }
+    context.members.observe(at: index) { member in
+      member.learn(cookie: 0)
+      member.stopPresuming(hasOwnPort: false)
+    }
     change(to: record, because: .told(by: helper), &context, using: &generator, into: &outbox)
   }
 

@@ -128,6 +128,10 @@ struct FailureDetector: Equatable, Sendable {
       probe.answered(by: sender, asked: request.asked, context.settings)
       if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
     case .indirectAck(let target, _):
+      // Our own pings had their time, so others reach it and we do not.
+      if let index = context.members.index(of: target), context.members[index].isPresumed {
+        context.members.observe(at: index) { $0.stopPresuming(hasOwnPort: false) }
+      }
       probe.helperAnswered(sender)
       suspicions.answered(target)
       probe.answered(by: target, asked: nil, context.settings)

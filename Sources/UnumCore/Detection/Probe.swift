@@ -197,7 +197,7 @@ struct Probe: Equatable, Sendable {
       let index = context.members.index(of: target)
     else { return }
     let stretch = health * context.timeoutMultiplier(for: context.members[index])
-    // An address that has never answered may belong to an uninvolved third party.
+    // An address that we have tried in vain may belong to an uninvolved third party.
     let pings = context.isUnreached(target) ? 1 : context.settings.directPings.count
     let attempt = Attempt(
       target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, mostPings: pings)

@@ -29,7 +29,7 @@ struct Relays: Equatable, Sendable {
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
-    // Pings are not relayed to members that we consider dead, nor to those that never answered us: the address may be
+    // Pings are not relayed to members that we consider dead, nor to those that we have tried in vain: the address may be
     // that of an uninvolved third party. Staying silent would look like our own failure.
     guard context.isActive(target), !context.isUnreached(target) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))

@@ -8,7 +8,7 @@
 //
 // The end of a connection is only a hint, because servers, proxies and firewalls end connections too. We ping the
 // member and try its port. If it answers, nothing happened. If it does not, and its port refuses connections, we accuse
-// it with evidence: then all members check for themselves (see `Suspicions`), and it still takes their own pings to
+// it with evidence: then others check for themselves (see `Suspicions`), and it still takes their own pings to
 // declare a death.
 
 /// The members that this node monitors, and those whose connection ended.

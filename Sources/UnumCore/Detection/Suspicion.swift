@@ -112,8 +112,7 @@ struct Suspicion: Equatable, Sendable {
   mutating func checked(window: Duration, _ context: Context) {
     isAwaiting = true
     turn = Turn(delay: nil, next: context.time + window)
-    nextPing =
-      context.time + stretched(hasEvidence ? context.settings.suspectPingInterval : context.settings.probeTimeout)
+    nextPing = context.time + stretched(context.settings.probeTimeout)
   }
 
   // MARK: Evidence

@@ -189,7 +189,7 @@ struct Suspicions: Equatable, Sendable {
     if let index = list.firstIndex(where: { $0.address == address }) { list[index].answeredNotify() }
   }
 
-  /// The time between two pings to a member that has never answered us. A liar may have said that it reaches this
+  /// The time between two pings to a member that only others reach. A liar may have said that it reaches this
   /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
   private static let unreachedInterval: Duration = .seconds(1)
 

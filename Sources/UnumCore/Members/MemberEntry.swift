@@ -98,8 +98,11 @@ struct MemberEntry: Equatable, Sendable {
   mutating func spokeFromElsewhere() { traits.insert(.elsewhere) }
 
   /// It answered our nonce at its address, and marks its datagrams to us with this cookie from now on.
-  mutating func learn(cookie: UInt64) {
-    self.cookie = cookie
+  mutating func learn(cookie: UInt64) { self.cookie = cookie }
+
+  /// We have tried it now. Nobody may make us post to a port of their choice, so the port stays only on its own word.
+  mutating func stopPresuming(hasOwnPort: Bool) {
+    if isPresumed, !hasOwnPort { httpPort = 0 }
     traits.remove(.presumed)
   }
 

@@ -138,6 +138,45 @@ import Testing
     #expect(effects.sent(.ping, to: peer.address).map(\.size) == [Wire.introductionSize])
   }
 
+  @Test func `a port that the member's answer does not confirm is dropped`() throws {
+    var lies = Self.crowd.map { $0.record(incarnation: $0.incarnation + 1000) }
+    for index in lies.indices { lies[index].httpPort = 6379 }
+    var stage = Self.told(lies).stage
+    let peer = try #require(Self.presumed(stage).first)
+    stage.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
+    stage.pass(.milliseconds(10))
+    #expect(!Self.presumed(stage).contains(peer) && stage.member(peer)?.httpPort == 0)
+  }
+
+  @Test func `a presumed member that only helpers reach is presumed no longer`() throws {
+    var stage = Stage.crowded(70)
+    stage.answering += Self.crowd
+    stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
+    #expect(stage.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
+    let peer = try #require(Self.presumed(stage).first)
+    (stage.answering, stage.elsewhere) = (stage.answering.filter { $0 != peer }, [peer])
+    stage.pass(.seconds(100))
+    #expect(stage.node.context.isUnreached(peer.address))
+  }
+
+  @Test func `a witness does not try the port of a member that it only presumes`() throws {
+    var stage = Self.told { $0.witnesses = 200 }.stage
+    var record = try #require(Self.presumed(stage).first).record(.suspect, accuser: Peer(1).address)
+    record.hasEvidence = true
+    let effects = stage.receive(from: Peer(1), rumours: [record])
+    #expect(effects.sent(.ping, to: record.address).count == 1)
+    #expect(!effects.contains { if case .dial = $0 { true } else { false } })
+  }
+
+  @Test func `the others wait for a sample whose first ping gets lost`() {
+    var stage = Stage.crowded(70) { $0.turnSpacing = .microseconds(1) }
+    var effects = stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + stage.pass(.milliseconds(100))
+    stage.answering += Self.crowd
+    effects += stage.pass(.milliseconds(150))
+    #expect(
+      Self.toCrowd(effects).count(where: \.message.sender.wantsIntroduction) <= 3 && Self.presumed(stage).count >= 28)
+  }
+
   /// All bystanders check a suspect, and it may presume most of them.
   @Test func `five hundred pings a second from presumed members are answered`() {
     var stage = Self.told().stage
@@ -176,7 +215,7 @@ import Testing
     #expect(effects.answers.contains { if case .copied(let receipt) = $0 { receipt.copies == 101 } else { false } })
   }
 
-  @Test func `a ghost that is presumed gets a few short pings, and is declared dead`() throws {
+  @Test func `a ghost that is presumed gets a few short pings until it is declared dead`() throws {
     var stage = Stage.crowded(70) { $0.sentinels = 3 }
     stage.answering += Self.crowd
     stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })

@@ -91,13 +91,13 @@ import Testing
     #expect(effects.changes(of: Self.suspect) == [.dead] && effects.sent(.ping, to: Self.suspect.address).isEmpty)
   }
 
-  @Test func `with evidence a bystander waits for less, and leaves the port to the witnesses`() throws {
+  @Test func `a bystander leaves the port to the witnesses`() throws {
     for seed in 1...10 as ClosedRange<UInt64> {
       var stage = Self.bystander(seed: seed)
       stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
       var copy = stage
       let (pings, death) = Self.watch(&stage, for: .seconds(1))
-      #expect(pings.count == 1 && death == max(pings[0] + 100, 500))
+      #expect(pings.count == 1 && death == max(pings[0] + 350, 500))
       #expect(!copy.pass(.seconds(1)).contains { if case .dial = $0 { true } else { false } })
     }
   }
@@ -110,6 +110,18 @@ import Testing
     }
     let pings = stage.timeline(.milliseconds(1300)).filter { ![$0.effect].sent(.ping).isEmpty }.map(\.at)
     #expect(pings.count > 1 && abs(pings[1] - pings[0] - period) <= 1, "\(pings)")
+  }
+
+  @Test(arguments: [(1000, 402), (124_445, 804)])
+  func `if all answers are slow, a large cluster waits longer between pulls`(roundTrip: Int, wait: Int) {
+    var stage = Self.bystander()
+    for second in 1...200 {
+      stage.node.context.members.answered(at: 1, after: .microseconds(roundTrip), at: start + .seconds(second))
+    }
+    stage.node.gossip.membersChanged(byArrival: false, stage.node.context)
+    stage.receive(from: Peer(1), digest: 1)
+    let due = stage.node.gossip.antiEntropy.deadline(stage.node.settings) - stage.node.context.time
+    #expect(abs(Int(due.microseconds / 1000) - wait) <= 1, "\(due)")
   }
 
   @Test func `a bystander whose pings often get lost checks three times`() {
