@@ -79,14 +79,12 @@ def kills():
     with open(os.path.join(HERE, "figures.json")) as file:
         figures = json.load(file)
     figure, axes = pyplot.subplots(figsize=(8, 4))
-    for title, marker, colour, label in [
-        ("of Serf", "s-", ORANGE, "Serf"), ("before", "^-", GREY, "Unum, by pings alone"),
-        ("nodes", "o-", BLUE, "Unum, by evidence")]:
+    for title, marker, colour, label in [("of Serf", "s-", ORANGE, "Serf"), ("nodes", "o-", BLUE, "Unum")]:
         times = by_size(figures, title, "kill -9 to dead on all")
         middles = [statistics.median(values) for values in times.values()]
         reach = [[0] * len(middles), [max(values) - middle for values, middle in zip(times.values(), middles)]]
         axes.errorbar(list(times), middles, yerr=reach, fmt=marker, capsize=4, color=colour, label=label)
-    sizes = [5, 20, 50, 100]
+    sizes = [5, 20, 50]
     axes.set(xscale="log", yscale="log", xlabel="nodes, real processes on two cores", ylabel="seconds",
              title="From a kill to its death on all lists: median and worst")
     axes.set_xticks(sizes, [str(size) for size in sizes])
