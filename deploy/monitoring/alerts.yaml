@@ -45,7 +45,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $value }} members have held an older value than {{ $labels.instance }} for a minute"
-          description: "Writes usually arrive within milliseconds. Look for lost datagrams between them, or for another --initial."
+          description: "Writes usually arrive within milliseconds. Look for lost datagrams, or another --initial."
       - alert: UnumWritesOverwritten
         expr: increase(unum_overwritten_writes_total[10m]) > 0
         annotations:

@@ -80,7 +80,7 @@ tests:
           - exp_labels: {instance: a, copy: behind}
             exp_annotations:
               summary: "1 members have held an older value than a for a minute"
-              description: "Writes usually arrive within milliseconds. Look for lost datagrams between them, or for another --initial."
+              description: "Writes usually arrive within milliseconds. Look for lost datagrams, or another --initial."
       - {eval_time: 8m, alertname: UnumCopiesBehind, exp_alerts: []}
   - interval: 1m
     input_series:

@@ -13,8 +13,9 @@
 //
 // In a large cluster only a few *witnesses* press the suspect like this. If all did, a member that is merely slow would be
 // buried, and never answer in time again. The others are *bystanders*. They wait until the suspicion looks grave, and
-// then ping once, each in its own turn, without trying the port. If that goes unanswered and a member has declared the death, they declare it too.
-// Without such a verdict, or after an answer, they check once in each window, and need as many misses as a witness.
+// then ping once, each in its own turn, without trying the port. If that goes unanswered and a member has declared the
+// death, they declare it too. Without such a verdict, or after an answer, they check once in each window, and need as many
+// misses as a witness.
 
 /// One member that is suspect here.
 struct Suspicion: Equatable, Sendable {
