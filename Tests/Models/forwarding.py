@@ -1,0 +1,117 @@
+"""How a node that does not vote passes operations to a voter, so that they take effect at most once.
+
+A datagram may come twice, or much later. So the voter remembers what it has taken. It cannot remember for ever, or across a
+restart, so each batch carries a ticket: it names one process of one voter, and a time on that voter's own clock.
+"""
+
+from collections import namedtuple
+
+from voter import Request, Voter
+
+Ticket = namedtuple("Ticket", "process expires")
+Forward = namedtuple("Forward", "process number ticket ops")  # the follower's process, which numbers its batches upwards
+Memory = namedtuple("Memory", "number verdict until")  # a follower's last batch; the verdict is None while it is open
+
+
+class Host(Voter):
+    """A voter that also takes the batches of followers."""
+
+    def __init__(self, world, name, disk):
+        super().__init__(world, name, disk)
+        self.process, self.memories = world.unique(), {}
+
+    def ticket(self):
+        return Ticket(self.process, self.world.now + self.world.ticket_life)
+
+    def on_ticket_wanted(self, sender):
+        self.send(sender, "ticket", self.ticket())
+
+    def on_forward(self, sender, forward):
+        last = self.memories.get(forward.process, Memory(0, None, 0))
+        is_ours = forward.ticket.process == self.process or self.bug == "any_process"
+        is_valid = self.world.now < forward.ticket.expires or self.bug == "expired_ticket"
+        if forward.number == last.number and last.verdict:
+            self.tell(sender, forward, last.verdict)
+        elif forward.number <= last.number:
+            pass  # It is still open, or nobody waits for it any more.
+        elif is_ours and is_valid:
+            self.take(sender, forward, last)
+        else:  # Another copy of it may have been taken, and forgotten since.
+            self.tell(sender, forward, 503 if self.bug == "refused_means_not_applied" else 504)
+
+    def take(self, sender, forward, last):
+        def reply(verdict):
+            memory = self.memories.get(forward.process)
+            if memory and memory.number == forward.number:
+                self.memories[forward.process] = memory._replace(verdict=verdict)
+            self.tell(sender, forward, verdict)
+
+        # Tickets overtake each other too, so an earlier batch may have had a ticket that lasts longer.
+        until = max(forward.ticket.expires, 0 if self.bug == "last_ticket_only" else last.until)
+        if self.bug == "forget_early":
+            until -= self.world.ticket_life / 2
+        self.memories[forward.process] = Memory(forward.number, None, until)
+        self.enqueue(Request(forward.ops, self.world.now + self.world.timeout, reply))
+
+    def tell(self, follower, forward, verdict):
+        self.send(follower, "verdict", forward.process, forward.number, verdict, self.ticket())
+
+    def tick(self):
+        self.memories = {process: memory for process, memory in self.memories.items() if self.world.now < memory.until}
+        super().tick()
+
+
+class Follower:
+    """A node that does not vote. It has no disk, and keeps one batch in flight."""
+
+    def __init__(self, world, name):
+        self.world, self.bug, self.name, self.address = world, world.bug, name, name
+        self.process, self.number = 1 if self.bug == "follower_without_random" else world.unique(), 0
+        self.waiting, self.forward, self.forwarded_to = [], None, None
+        self.voter, self.ticket, self.fresh_until = world.random.choice(world.names), None, 0
+
+    def request(self, op):
+        self.waiting.append(op)
+        self.next_batch()
+
+    def next_batch(self):
+        if self.forward or not self.waiting:
+            return
+        if self.world.now >= self.fresh_until:
+            self.voter = (self.voter + 1) % len(self.world.names)
+            self.world.send(self, self.voter, ("ticket_wanted",))
+            return
+        ops, self.waiting = self.waiting[: self.world.batch_limit], self.waiting[self.world.batch_limit :]
+        self.number += 1
+        self.forward, self.forwarded_to = Forward(self.process, self.number, self.ticket, ops), self.voter
+        self.send_batch()
+
+    def send_batch(self):
+        self.world.send(self, self.forwarded_to, ("forward", self.forward))
+
+    def on_ticket(self, sender, ticket):
+        # Our clock says nothing about the voter's. A wrong guess here costs a 504, and no more.
+        self.voter, self.ticket, self.fresh_until = sender, ticket, self.world.now + self.world.ticket_life / 2
+        if self.forward and self.bug == ("newer_ticket" if sender == self.forwarded_to else "second_voter"):
+            self.forward, self.forwarded_to = self.forward._replace(ticket=ticket), sender
+        self.next_batch()
+
+    def on_verdict(self, sender, process, number, verdict, ticket):
+        if self.forward and (process, number) == (self.process, self.number):
+            self.finish(verdict)
+        self.on_ticket(sender, ticket)
+
+    def finish(self, verdict):
+        self.world.decide(self.forward.ops, verdict)
+        self.forward = None
+
+    def tick(self):
+        """Deadlines, and sending again."""
+        if self.forward and self.world.now > self.forward.ops[0].deadline:
+            self.finish(503 if self.bug == "503_after_forwarding" else 504)
+            self.fresh_until = 0
+        while self.waiting and self.world.now > self.waiting[0].deadline:
+            self.world.decide([self.waiting.pop(0)], 503)
+        if self.forward:
+            self.send_batch()
+        self.next_batch()

@@ -1,0 +1,174 @@
+"""Networks, disks and clients in virtual time, which is in milliseconds. The same seed is the same run."""
+
+import heapq
+import itertools
+import random
+
+from check import Op
+from forwarding import Follower, Host
+from voter import INITIAL, blank, run
+
+
+class World:
+    """A quiet network, and disks. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
+
+    patience, most_patience, batch_limit, period, timeout, ticket_life = 20, 1000, 100, 5, 2000, 4000
+
+    def __init__(self, seed, bug=None, size=3, followers=0):
+        self.random, self.bug, self.names, self.majority = random.Random(seed), bug, range(size), size // 2 + 1
+        self.now, self.queue, self.order, self.history, self.shown = 0, [], itertools.count(), [], INITIAL
+        self.voters, self.followers = [], []
+        for name in self.names:
+            self.start(name, blank(self.unique()))
+        for name in range(-followers, 0):
+            self.follow(name)
+
+    def unique(self):
+        return self.random.getrandbits(63) + 1
+
+    def sync_time(self):
+        return 0.1
+
+    def delays(self, sender, receiver):
+        """When the copies of one datagram arrive."""
+        return [0 if sender is receiver else self.random.uniform(0.1, 0.2)]
+
+    def later(self, delay, process, action, *arguments):
+        heapq.heappush(self.queue, (self.now + delay + 1e-9, next(self.order), process, action, arguments))
+
+    def run(self, until):
+        while self.queue and self.queue[0][0] < until:
+            time, _, process, action, arguments = heapq.heappop(self.queue)
+            self.now = max(time, self.now + 1e-9)
+            if process is None or process in self.voters or process in self.followers:
+                action(*arguments)
+
+    def start(self, name, disk):
+        voter = Host(self, name, disk)
+        self.voters.append(voter)
+        self.later(self.random.random() * self.period, voter, self.tick, voter)
+        self.ask(voter, "read")  # Every voter starts with a read: that founds the cluster, or claims its seat.
+
+    def follow(self, name):
+        self.followers.append(Follower(self, name))
+        self.later(self.random.random() * self.period, self.followers[-1], self.tick, self.followers[-1])
+
+    def tick(self, process):
+        process.tick()
+        self.later(self.period, process, self.tick, process)
+
+    def send(self, sender, name, message):
+        for receiver in self.voters + self.followers:
+            if receiver.name == name:
+                for delay in self.delays(sender, receiver):
+                    self.later(delay, None, self.deliver, receiver.address, sender.name, message)
+
+    def deliver(self, address, sender, message):
+        for receiver in self.voters + self.followers:  # perhaps a later process
+            if receiver.address == address:
+                getattr(receiver, "on_" + message[0])(sender, *message[1:])
+
+    def ask(self, process, kind, condition=None):
+        op = Op(kind, 1, condition, self.now, self.now + self.timeout)
+        self.history.append(op)
+        process.request(op)
+        return op
+
+    def decide(self, ops, verdict):
+        """Answers clients. The verdict is the stamp before their operations, 503 or 504."""
+        for op in ops:
+            status, stamp = (verdict, None) if verdict in (503, 504) else run(op, verdict)
+            verdict = stamp or verdict
+            if op.status is None:
+                op.end, op.status, op.stamp = self.now, status, stamp
+
+    def show(self, stamp):
+        """Gossip, and a local read of it."""
+        if stamp > self.shown:
+            self.shown = stamp
+            self.history.append(Op("read", 0, None, -1))
+            self.decide(self.history[-1:], stamp)
+
+
+class Storm(World):
+    """Loss, duplicates, long delays, one-way partitions, power cuts, wiped disks, and two disks with one name."""
+
+    def __init__(self, seed, bug=None):
+        pick = random.Random(-seed).choice
+        self.loss, self.tail, self.slow_disk = pick([0, 0.05, 0.3]), pick([0, 0.05, 0.3]), pick([0.2, 5])
+        self.patience, self.batch_limit, self.timeout = pick([1, 4, 15]), pick([1, 3]), pick([15, 100])
+        self.faults = pick([["cut"], ["cut", "crash"], ["cut", "cut", "wipe"], ["cut", "cut", "crash", "crash", "wipe"]])
+        self.calm, self.cut, self.wiped, self.backups = pick([4, 15]), set(), set(), {}
+        self.most_patience = self.patience * pick([1, 8])
+        self.echoes, self.ticket_life = pick([0.1, 0.5]), pick([8, 30, 150])
+        super().__init__(seed, bug, size=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
+        self.later(0, None, self.client)
+        self.later(pick([0, 60]), None, self.fault)
+        self.run(250)
+
+    def sync_time(self):
+        return self.random.random() * self.slow_disk
+
+    def delays(self, sender, receiver):
+        if sender is receiver:
+            return [0]
+        if (sender.name, receiver.name) in self.cut or self.random.random() < self.loss:
+            return []
+        copies = 1 + (self.random.random() < 0.1)
+        delays = [self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)]
+        if min(sender.name, receiver.name) < 0 and self.random.random() < self.echoes:
+            delays.append(self.random.random() * 2 * self.ticket_life)  # Half of these come after their ticket has expired.
+        return delays
+
+    def client(self):
+        kind = self.random.choice(["read", "add", "add"])
+        condition = self.shown if kind == "add" and self.random.random() < 0.4 else None
+        self.ask(self.random.choice(self.voters + 2 * self.followers), kind, condition)
+        self.later(self.random.expovariate(1 / 2), None, self.client)
+
+    def fault(self):
+        fault, process = self.random.choice(self.faults), self.random.choice(self.voters + self.followers)
+        if fault == "cut":
+            pairs = list(itertools.permutations(range(-len(self.followers), len(self.names)), 2))
+            alone = {pair for pair in pairs if process.name in pair}
+            self.cut = self.random.choice([set(), alone, {pair for pair in pairs if self.random.random() < 0.3}])
+        elif process in self.followers:
+            self.followers.remove(process)
+            self.follow(process.name)
+        elif fault == "crash":
+            self.voters.remove(process)
+            backup = self.backups.setdefault(process.disk.identity, process.disk)
+            self.start(process.name, backup if self.bug == "restored_backup" else process.disk)
+        elif self.may_wipe(process.name) and len(self.voters) < len(self.names) + 2:
+            self.wiped.add(process.name)
+            if self.random.random() < 0.7:
+                self.voters.remove(process)
+            self.start(process.name, blank(self.unique()))
+        self.later(self.random.expovariate(1 / self.calm), None, self.fault)
+
+    def may_wipe(self, name):
+        """Any disk may go, as long as some name remembers the cluster: blank disks of all names found a new one."""
+        others = set(self.names) - {name} - {voter.name for voter in self.voters if voter.disk.state.round < 2}
+        return others or len(self.wiped | {name}) < len(self.names)
+
+    def recovers(self):
+        """The faults end. Does every node serve again, and if not, why not?"""
+        self.queue = [event for event in self.queue if event[3] not in (self.client, self.fault)]
+        heapq.heapify(self.queue)
+        self.voters = list({voter.name: voter for voter in self.voters}.values())
+        self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
+        self.patience, self.most_patience, self.timeout = World.patience, World.most_patience, World.timeout
+        self.run(self.now + 300)  # The last echo has come by then.
+        for _ in range(2):  # The first may get a 504, from a voter that lost its seat without hearing of it.
+            ops = [self.ask(process, "add") for process in self.voters + self.followers]
+            until = self.now + 1500
+            while self.now < until and not all(op.status for op in ops):
+                self.run(self.now + 50)
+        if all(op.status == 200 for op in ops):
+            return "recovered"
+        disks = {voter.disk.identity: voter.disk for voter in self.voters}
+        newest = max(disks.values(), key=lambda disk: (disk.accepted, disk.state.round)).state
+        present = sum(seat.holder in disks for seat in newest.seats)
+        if newest.round == 1 and present < len(self.names):
+            return "lost a disk while founding"
+        return "lost a majority of disks" if newest.round > 1 and present < self.majority else "stuck"
