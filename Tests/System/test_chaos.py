@@ -27,10 +27,17 @@ def test_processes_without_disks_and_keys_hold(chaos):
     assert chaos("--engine", "netns", "--binary", PROGRAM).startswith("OK ")
 
 
+@pytest.mark.alone
+def test_containers_with_voters_hold(image, chaos):
+    # The shortest run has each of the main faults once.
+    verdict = chaos("--voters", "--seconds", "1")
+    assert verdict.startswith("OK ") and all(fault in verdict for fault in ("kill", "pause", "split", "wipe", "blackout"))
+
+
 @pytest.mark.parametrize("bug", sorted(CHANGES.glob("*.swift")), ids=lambda path: path.stem)
 def test_a_planted_bug_is_found(chaos, patched, bug):
     # Any other violation, such as a program that ends at once, would not show that the check for this bug works.
     kind = re.search(r"// Violation: (\w+)", bug.read_text())[1]
     # This seed has every kind of fault that the bugs need early, so half the time is enough.
-    options = "--engine", "netns", "--seconds", "30", "--seed", "1"
+    options = "--engine", "netns", "--seconds", "30", "--seed", "1", *" ".join(re.findall(r"// Options: (.*)", bug.read_text())).split()
     assert chaos(*options, "--expect", kind, "--binary", patched(bug)).startswith("FOUND ")

@@ -154,6 +154,16 @@ def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_
     await_value(PORTS, 17)
 
 
+def test_compose_with_voters_counts_on_after_all_containers_are_killed(compose):
+    files = "--file deploy/compose.yaml --file deploy/compose.voters.yaml"
+    for first in 42, 42 + len(PORTS):
+        compose("up --detach --no-build --wait --wait-timeout 120", files)
+        until(lambda: all(ask(port, "/get?linearizable") == str(first) for port in PORTS))
+        sums = [httpx.post(f"http://localhost:{port}/add/1", trust_env=False, verify=False).text for port in PORTS]
+        assert list(map(int, sums)) == [first + 1 + index for index in range(len(PORTS))]
+        compose("kill")
+
+
 def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
     if compose("--profile monitoring pull --quiet prometheus > /dev/null 2>&1 || echo failed"):
         pytest.skip("no registry has the image of Prometheus for us; test_monitoring.py runs its files all the same")

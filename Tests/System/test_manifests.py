@@ -14,6 +14,7 @@ from loopback import PROGRAM, ROOT, run, tool, until
 
 DEPLOY = ROOT / "deploy"
 SEALED = (DEPLOY / "kubernetes-sealed/kustomization.yaml").read_text()
+VOTERS = (DEPLOY / "kubernetes-voters/kustomization.yaml").read_text()
 # How long a node takes to leave once it has drained.
 LEAVING_SECONDS = 5
 
@@ -52,7 +53,7 @@ def base(build):
 
 @pytest.mark.parametrize("version", ["1.27", "1.32"])
 def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(build, tmp_path, version):
-    (tmp_path / "all.yaml").write_text(f"{build().text}\n---\n{build(SEALED).text}")
+    (tmp_path / "all.yaml").write_text("\n---\n".join([build().text, build(SEALED).text, build(VOTERS).text]))
     # Strict, because otherwise a misspelt field passes.
     run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
 
@@ -131,7 +132,7 @@ def test_the_overlay_of_the_document_works(build, base):
     assert built.variables == base.variables | {"LOG_FORMAT": "json", "CLUSTER_SIZE": str(built.set["replicas"])}
 
 
-def start_pod(host, address, objects):
+def start_pod(host, address, objects, name=None, size="2"):
     """Does what the kubelet does: mounts the disk and the secrets, fills in the variables, and starts the program."""
     root = host.network.directory / host.name
     for volume in objects.pod.get("volumes", []):
@@ -141,12 +142,12 @@ def start_pod(host, address, objects):
             (place / name).chmod(volume["secret"]["defaultMode"])
             (place.parent / name).symlink_to(f"..data/{name}")
     (root / objects.mounts["data"]["mountPath"][1:]).mkdir(parents=True)
-    fields = {"metadata.name": host.name, "metadata.namespace": "a-namespace", "status.podIP": address}
+    fields = {"metadata.name": name or host.name, "metadata.namespace": "a-namespace", "status.podIP": address}
     own = {name: f"{root}{value}" if value[0] == "/" else fields.get(value, value) for name, value in objects.variables.items()}
     # A value may name the variables before it.
     own = {name: re.sub(r"\$\((\w+)\)", lambda match: own[match[1]], value) for name, value in own.items()}
-    # As in an overlay with two replicas: two of five would never be ready.
-    return host.start(**own | {"CLUSTER_SIZE": "2"})
+    # By default as in an overlay with two replicas: two of five would never be ready.
+    return host.start(**own | {"CLUSTER_SIZE": size})
 
 
 @pytest.mark.parametrize("prefix, sealed", [("10.0.0.{}/24", False), ("fd77::{}/64", True)], ids=["IPv4", "IPv6 and sealed"])
@@ -177,6 +178,25 @@ def test_two_pods_meet_keep_their_value_and_drain(network, build, prefix, sealed
     assert other.process.wait(LEAVING_SECONDS + 1) == 0
 
 
+def test_the_pods_of_the_overlay_with_voters_agree_and_one_alone_is_ready_again_after_a_restart(network, build, base):
+    objects = build(VOTERS)
+    names = [f"unum-{number}" for number in range(objects.set["replicas"])]
+    assert objects.variables == base.variables | {"VOTERS": ",".join(names), "CLUSTER_SIZE": str(len(names))}
+    hosts = {f"10.0.0.{number}": network.host(f"10.0.0.{number}/24") for number in range(1, len(names) + 1)}
+    for host in hosts.values():
+        host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
+    pods = [start_pod(hosts[address], address, objects, name, str(len(names))) for address, name in zip(hosts, names)]
+    until(lambda: all(pod.ask("/get?linearizable").status == 200 for pod in pods))
+    assert pods[1].write(5) == (1, 5) and pods[0].stamp("/add/2", "POST") == (2, 7)
+    # The disk gets a stamp with the round after the one that decided it.
+    assert pods[0].stamp("/add/0", "POST") == pods[0].stamp("/get?linearizable") == (3, 7)
+    for pod in pods:
+        pod.kill()
+    alone = pods[0].start()
+    until(lambda: alone.ask(objects.container["readinessProbe"]["httpGet"]["path"]).status == 200)
+    assert (alone.value(), alone.ask("/add/1", "POST").status) == ("7", 503)
+
+
 @pytest.fixture
 def services():
     return yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"]
@@ -194,6 +214,13 @@ def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_i
     volumes = [volume for node in nodes.values() for volume in node.get("volumes", [])]
     assert len(set(volumes)) == len(volumes)
     assert yaml.safe_load((DEPLOY / "compose.sealed.yaml").read_text())["services"].keys() == nodes.keys()
+
+
+def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services):
+    variant = yaml.safe_load((DEPLOY / "compose.voters.yaml").read_text())["services"]
+    assert variant.keys() == {name for name, service in services.items() if service["image"] == "unum"}
+    (voters,) = {service["environment"]["VOTERS"] for service in variant.values()}
+    assert set(voters.split(",")) <= {service.get("hostname") for service in services.values() if service.get("volumes")}
 
 
 def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_limits(services):

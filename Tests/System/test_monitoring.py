@@ -5,6 +5,7 @@ import itertools
 import json
 import re
 import resource
+import shutil
 import socket
 
 import httpx
@@ -16,6 +17,7 @@ from loopback import ROOT, meanwhile, run, tool, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
+VOTERS_ALERTS = {"UnumMajorityLost", "UnumAgreementFailing"}
 GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
 
 
@@ -167,4 +169,21 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     nodes[3].start()
     until(lambda: not prometheus.firing(), within=90)
     # Only a bug in the program can raise this one.
-    assert ALERTS - prometheus.expected == {"UnumReplayDiffers"}
+    assert ALERTS - VOTERS_ALERTS - prometheus.expected == {"UnumReplayDiffers"}
+
+
+@pytest.mark.slow
+def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_return_without_their_disks(network, tmp_path):
+    nodes = network.cluster(3, "--voters", "h1,h2,h3", disks=True)
+    network.join("10.0.0.100/24")
+    prometheus = Prometheus(network, len(nodes))
+    until(lambda: all(node.write(1) for node in nodes))
+    prometheus.expected.add("UnumMembersDiffer")
+    for node in nodes[1:]:
+        node.kill()
+        shutil.rmtree(tmp_path / node.host.name)
+    prometheus.expect("UnumDown", "UnumMajorityLost")
+    for node in nodes[1:]:
+        node.start()
+    prometheus.expect("UnumAgreementFailing")
+    until(lambda: "UnumMajorityLost" not in prometheus.firing())

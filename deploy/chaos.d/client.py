@@ -28,11 +28,11 @@ class Contradiction(Unanswered):
     """The answer says two things at once, so one of them is invented."""
 
 
-def ask(address, path, method="GET", timeout=TIMEOUT, most=1 << 20):
+def ask(address, path, method="GET", timeout=TIMEOUT, most=1 << 20, fields=None):
     """The status, headers and text of an answer, which is cut off after `most` bytes."""
     connection = http.client.HTTPConnection(*address, timeout=timeout)
     try:
-        connection.request(method, path, headers={"Connection": "close"})
+        connection.request(method, path, headers={"Connection": "close", **(fields or {})})
         answer = connection.getresponse()
         return answer.status, answer.headers, answer.read(most).decode("utf-8", "replace")
     except (OSError, http.client.HTTPException) as error:

@@ -120,6 +120,12 @@ class DockerEngine(Engine):
         command("docker", "stop", "-t", str(STOP_SECONDS), self.name(node))
         self.end_delay(node)
 
+    def wipe(self, node):
+        # The image has no program that could do it from inside.
+        mounts = json.loads(command("docker", "inspect", "--format", "{{json .Mounts}}", self.name(node)))
+        (volume,) = (mount["Source"] for mount in mounts if mount["Destination"] == self.data(node))
+        command("find", volume, "-mindepth", "1", "-delete")
+
     def pause(self, node):
         # On a busy machine, the kernel may not stop all threads in the time that the engine gives it.
         for tries_left in reversed(range(5)):

@@ -54,6 +54,7 @@ class Engine:
         start(node)             starts a node whose process has ended
         kill(*nodes)            ends the processes, all at the same moment
         stop(node)              asks the process to end, and waits for it
+        wipe(node)              empties the disk of a node whose process has ended
         pause, resume           freezes the process, and lets it run again
         hang_up(node)           sends SIGHUP, so that it reloads its keys; it may have ended meanwhile
         disconnect, connect     takes the gossip network away, and gives it back
@@ -66,6 +67,8 @@ class Engine:
 
     # The user who must be able to read a node's keys, if it is not ours.
     user = None
+    # How many nodes vote: the first ones.
+    voters = 0
 
     def __init__(self, count, directory, keeps=False, seals=False):
         self.count, self.directory = count, directory
@@ -92,6 +95,7 @@ class Engine:
         return {
             **({"DATA_DIR": str(self.data(node))} if self.keeps else {}),
             **({"KEY_FILE": f"{self.key_directory(node)}/{KEYS}"} if self.seals else {}),
+            **({"VOTERS": ",".join(f"n{voter + 1}" for voter in range(self.voters))} if self.voters else {}),
             "NODE_NAME": f"n{node + 1}",
             "ADVERTISE_ADDR": self.gossip_address(node),
             "CLUSTER_ADDR": ",".join(self.gossip_address(seed) for seed in seeds),

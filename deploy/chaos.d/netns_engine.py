@@ -96,6 +96,9 @@ class NetnsEngine(Engine):
                 process.kill()
                 process.wait()
 
+    def wipe(self, node):
+        command("find", str(self.data(node)), "-mindepth", "1", "-delete")
+
     def pause(self, node):
         self.processes[node].send_signal(signal.SIGSTOP)
 

@@ -67,7 +67,7 @@ def make(rng, nodes, seconds, bounds=Bounds()):
         # long.
         hit, spared = rng.sample(range(nodes), 2)
         end = now + alone + rng.uniform(*BEYOND)
-        steps += _steps(rng, rng.choice(CUTS), (hit,), now, end)
+        steps += steps_of(rng, rng.choice(CUTS), (hit,), now, end)
         busy_until[hit] = busy_until[spared] = end
     # About half of the nodes are in trouble at any time.
     gap = (sum(LONG) + sum(SHORT)) / 4 / nodes * 2
@@ -81,7 +81,7 @@ def make(rng, nodes, seconds, bounds=Bounds()):
             # A group needs two. Where only one is left, it is cut off alone.
             size = rng.randint(2, most) if kind == "split" and most > 1 else 1
             hit = tuple(sorted(rng.sample(idle, size)))
-            steps += _steps(rng, kind, hit, now, end)
+            steps += steps_of(rng, kind, hit, now, end)
             for node in hit:
                 busy_until[node] = (now if kind == "restart" else end) + rng.uniform(*REST)
         now += rng.expovariate(1 / gap)
@@ -107,7 +107,7 @@ def with_rotations(rng, steps, seconds):
     return list(heapq.merge(steps, rotations, key=operator.attrgetter("time")))
 
 
-def _steps(rng, kind, hit, now, end):
+def steps_of(rng, kind, hit, now, end):
     """How a fault of these nodes begins and ends."""
     begin = lambda action, *parameters: Step(now, hit, action, parameters)
     over = lambda action: Step(end, hit, action)

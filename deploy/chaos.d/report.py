@@ -16,6 +16,7 @@ import traceback
 KINDS = {
     "invented": "a node holds, lists or confirms a value that nobody wrote",
     "lost": "a node holds less than it must",
+    "repeated": "two clients of the voters got the same number",
     "behind": "a node confirmed a write in a generation that is not above what it held",
     "backwards": "a node sent a watcher an older value than it had",
     "refused": "a node refused a write, or did not answer it",

@@ -3,7 +3,7 @@
 HELD, BROKEN, RUN_FAILED = 0, 1, 2
 
 
-def verdict(run, expected=None):
+def verdict(run, expected=None, figures=None):
     """The exit status and the last line. If a kind of violation is expected, success means finding exactly that kind."""
     violations, failures = run.report.violations, run.report.failures
     faults = ", ".join(f"{number} {action}" for action, number in sorted(run.faults.counts.items()))
@@ -22,7 +22,7 @@ def verdict(run, expected=None):
     if violations:
         kind, text = violations[0]
         return BROKEN, f"FAILED {head}: {len(violations)} violations, the first: {kind}: {text}; {logs}"
-    return HELD, f"OK {head}: {_figures(run)}"
+    return HELD, f"OK {head}: {(figures or _figures)(run)}"
 
 
 def _figures(run):

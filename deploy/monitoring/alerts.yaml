@@ -40,6 +40,19 @@ groups:
         annotations:
           summary: "Some nodes do not see each other"
           description: "Compare their /members: some cannot reach others, or have another CLUSTER_NAME."
+      - alert: UnumMajorityLost
+        # Only nodes of a cluster with voters have these metrics.
+        expr: unum_voters_active < unum_voters / 2
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} reaches no majority of the voters"
+          description: "It refuses writes, but answers /get. Bring back the voters that its /members calls missing."
+      - alert: UnumAgreementFailing
+        expr: unum_agreement_failing == 1 and unum_voters_active > unum_voters / 2
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} reaches a majority of the voters, but cannot write"
+          description: "Its log says why: a voter has never come, disks were lost, or two nodes have one voter's name."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
         for: 1m

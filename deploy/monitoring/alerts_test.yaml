@@ -177,3 +177,29 @@ tests:
               summary: "A replay on a ended in a different state from the node"
               description: "This is a bug in Unum. Please report it, with what /trace says."
       - {eval_time: 80m, alertname: UnumReplayDiffers, exp_alerts: []}
+  # Of three voters one is away, then two, and then all are back, but with empty disks.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_voters{instance="a"}', values: '3x20'}
+      - {series: 'unum_voters_active{instance="a"}', values: '2x4 1x4 3x10'}
+      - {series: 'unum_agreement_failing{instance="a"}', values: '0x4 1x9 0x5'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: UnumMajorityLost, exp_alerts: []}
+      - eval_time: 8m
+        alertname: UnumMajorityLost
+        exp_alerts:
+          - exp_labels: {instance: a}
+            exp_annotations:
+              summary: "a reaches no majority of the voters"
+              description: "It refuses writes, but answers /get. Bring back the voters that its /members calls missing."
+      - {eval_time: 8m, alertname: UnumAgreementFailing, exp_alerts: []}
+      - {eval_time: 13m, alertname: UnumMajorityLost, exp_alerts: []}
+      - eval_time: 13m
+        alertname: UnumAgreementFailing
+        exp_alerts:
+          - exp_labels: {instance: a}
+            exp_annotations:
+              summary: "a reaches a majority of the voters, but cannot write"
+              description: >-
+                Its log says why: a voter has never come, disks were lost, or two nodes have one voter's name.
+      - {eval_time: 18m, alertname: UnumAgreementFailing, exp_alerts: []}

@@ -1,0 +1,22 @@
+// A planted bug: a voter votes at once, and writes its record only now and then. Merely leaving out the sync would not
+// show, because the page cache outlives a killed process.
+//
+// Violation: repeated
+// Options: --voters --seconds 1
+
+extension Node {
+  package mutating func handle(_ event: Event, at now: Now, moreFollow: Bool = false) -> [Effect] {
+    var effects = handleWithoutBug(event, at: now, moreFollow: moreFollow)
+    while let index = effects.firstIndex(where: Self.isPutOff) {
+      effects.remove(at: index)
+      effects += handleWithoutBug(.stored, at: now, moreFollow: moreFollow)
+    }
+    return effects
+  }
+
+  /// The founding is written, or the cluster would not come back at all.
+  private static func isPutOff(_ effect: Effect) -> Bool {
+    guard case .storeVotes(_, let stamp) = effect else { return false }
+    return stamp.generation % 10_000 >= 20
+  }
+}

@@ -1,0 +1,95 @@
+"""The judge of a run with voters: what clients asked of one counter, what they were told, and whether that can be true.
+
+Every write raises the counter by one, so each answer names its place in the order of all writes, and one pass over the
+answers checks that order. Rejected: a general search for a linearization, which takes hours for so many requests.
+"""
+
+import bisect
+import collections
+import operator
+from dataclasses import dataclass
+
+# What a client asks. `SWAP` sets the counter to one more than it expects, if it still has that number. `LOOK` is a plain
+# /get, which may be behind.
+ADD, SWAP, READ, LOOK = "add", "compare-and-set", "linearizable read", "plain read"
+# What comes of it.
+DONE, MISMATCH, NOT_APPLIED, UNKNOWN = "done", "mismatch", "not applied", "unknown"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """One request. `number` is the counter in its answer, if there is one."""
+
+    kind: str
+    outcome: str
+    begun: float
+    ended: float
+    number: int | None = None
+    expected: int | None = None
+    node: int = 0
+
+    @property
+    def is_write(self):
+        return self.kind in (ADD, SWAP)
+
+    @property
+    def has_written(self):
+        return self.is_write and self.outcome == DONE
+
+    def __str__(self):
+        return f"the {self.kind} at n{self.node + 1} from {self.begun:.3f} to {self.ended:.3f} s"
+
+
+def writes(entries, outcome):
+    return [entry for entry in entries if entry.is_write and entry.outcome == outcome]
+
+
+def violations(entries, final):
+    """The kind and the words of each broken promise. `final` is the counter after all requests have ended."""
+    done, unknown = writes(entries, DONE), writes(entries, UNKNOWN)
+    answered = sorted((entry for entry in entries if entry.number is not None), key=operator.attrgetter("ended"))
+    if final < len(done):
+        yield "lost", f"the counter is {final}, but {len(done)} writes were acknowledged"
+    if final > len(done) + len(unknown):
+        yield "invented", f"the counter is {final}, but only {len(done)} writes were acknowledged, and {len(unknown)} are unknown"
+    yield from _repeated(done)
+    yield from _wrong_conditions(answered)
+    yield from _stale(answered)
+    yield from _unexplained(answered, done, unknown)
+
+
+def _repeated(done):
+    by_number = collections.defaultdict(list)
+    for entry in done:
+        by_number[entry.number].append(entry)
+    for number, (first, *others) in by_number.items():
+        if others:
+            yield "repeated", f"{first} got {number}, and so did {others[0]}"
+
+
+def _wrong_conditions(answered):
+    for entry in (entry for entry in answered if entry.kind == SWAP):
+        found = entry.number - entry.has_written
+        if (found == entry.expected) != entry.has_written:
+            yield "invented", f"{entry} expected {entry.expected}, and was told: {entry.outcome}, {entry.number}"
+
+
+def _stale(answered):
+    """A request finds at least what anybody was shown before it began, even by a plain read."""
+    ends, greatest = [entry.ended for entry in answered], []
+    for entry in answered:
+        greatest.append(max([*greatest[-1:], entry], key=operator.attrgetter("number")))
+    for entry in answered:
+        if entry.kind != LOOK and (before := bisect.bisect_left(ends, entry.begun)):
+            found, earlier = entry.number - entry.has_written, greatest[before - 1]
+            if found < earlier.number:
+                yield "lost", f"{entry} found {found}, but {earlier} had got {earlier.number}"
+
+
+def _unexplained(answered, done, unknown):
+    """Each number up to one that is shown was acknowledged to somebody, or comes from an unknown write that had begun."""
+    numbers, starts = sorted(entry.number for entry in done), sorted(entry.begun for entry in unknown)
+    for entry in answered:
+        most = bisect.bisect_right(numbers, entry.number) + bisect.bisect_right(starts, entry.ended)
+        if entry.number > most:
+            yield "invented", f"{entry} got {entry.number}, but at most {most} writes can have led there"

@@ -1,0 +1,233 @@
+"""A run with voters: clients raise one counter at every node while faults go on, and `ledger.py` judges what they were told.
+
+Who is alive, and how soon all know it, is checked by the other kind of run. Here a node may refuse any request during a
+fault, as long as it tells the truth about it, and every node must take writes again afterwards.
+"""
+
+import collections
+import os
+import random
+import re
+import threading
+import time
+
+import client
+import ledger
+import plan
+from faults import Faults
+from judge import FIRST
+from ledger import ADD, DONE, LOOK, MISMATCH, NOT_APPLIED, READ, SWAP, UNKNOWN, Entry
+from plan import Step
+from run import ENDS, Run
+from truth import DOWN, UP
+
+# The first nodes vote, and the others pass their requests on.
+VOTERS = 3
+# Each round has each of these once. All but the last hit a voter.
+FAULTS = ["kill", "pause", "split", "wipe", "blackout"]
+# Half of the time one of these hits another node meanwhile, which often takes the majority away.
+BESIDE = ["kill", "stop", "pause", "disconnect", "deafen", "mute", "shape"]
+# Some faults end before a request's deadline of 2 s, and some after it, when the others have declared the node dead.
+LENGTH = (0.2, 3.5)
+REST = (0.2, 0.8)
+# Each client stays with its node, or a paused node would soon hold them all. Two make batches of more than one operation.
+CLIENTS_EACH = 2
+# The longest pause between two requests of a client: ten clients leave most of two cores to the nodes.
+THINKING = 0.04
+# A client waits this long after a failure. Each unknown write makes the upper bound of the counter one weaker.
+BACKING_OFF = 0.2
+# One violation causes hundreds more, so only the first few of each kind are reported.
+MOST_REPORTED = 5
+
+
+def make_plan(rng, nodes, seconds):
+    """Whole rounds of faults, for at least this many seconds. Each fault is over before the next one begins."""
+    steps, now = [], 1.0
+    while not steps or now < seconds:
+        for kind in rng.sample(FAULTS, len(FAULTS)):
+            end = now + rng.uniform(*LENGTH)
+            steps += sorted(_fault(rng, kind, nodes, now, end))
+            # A second empty disk before the first has its seat would be a lost majority, which no waiting mends.
+            if kind in ("wipe", "blackout"):
+                steps.append(Step(end, (), "recover"))
+            now = end + rng.uniform(*REST)
+    return steps
+
+
+def _fault(rng, kind, nodes, now, end):
+    if kind == "blackout":
+        return [Step(now, tuple(range(nodes)), "blackout")]
+    voter = rng.randrange(VOTERS)
+    # Those that do not vote may end up on either side of a split.
+    hit = (voter, *(node for node in range(VOTERS, nodes) if kind == "split" and rng.random() < 0.5))
+    steps = plan.steps_of(rng, "kill" if kind == "wipe" else kind, hit, now, end)
+    if kind == "wipe":
+        steps.append(Step((now + end) / 2, hit, "wipe"))
+    if rng.random() < 0.5:
+        other = rng.choice([node for node in range(nodes) if node not in hit])
+        steps += plan.steps_of(rng, rng.choice(BESIDE), (other,), *sorted(rng.uniform(now, end) for _ in range(2)))
+    return steps
+
+
+class VoterFaults(Faults):
+    """The clients never rest here, and nobody else writes."""
+
+    def stop(self, nodes):
+        self._change(nodes, lambda: self.engine.stop(*nodes), DOWN)
+        if (status := self.engine.ended(*nodes)) != 0:
+            self.report.violation("ended", f"n{nodes[0] + 1} was asked to stop and ended with status {status}")
+
+    def blackout(self, nodes):
+        self.kill(nodes)
+        for node in nodes:
+            self.start((node,))
+
+    def wipe(self, nodes):
+        self.engine.wipe(*nodes)
+
+
+class Clients:
+    """They add, compare and set, and read, and enter every request in the ledger."""
+
+    def __init__(self, engine, report, seed):
+        self.engine, self.report, self.entries = engine, report, []
+        # For each node, when its last acknowledged write began.
+        self.written = [0.0] * engine.count
+        self.ends = threading.Event()
+        self.threads = [
+            report.thread(f"of client {number}", self._work, number % engine.count, random.Random(f"{seed} client {number}"))
+            for number in range(CLIENTS_EACH * engine.count)]
+
+    def start(self):
+        for thread in self.threads:
+            thread.start()
+
+    def stop(self):
+        self.ends.set()
+        for thread in filter(threading.Thread.is_alive, self.threads):
+            thread.join()
+
+    def _work(self, node, rng):
+        known, pause = 0, 0
+        while not self.ends.wait(pause):
+            entry = self.ask(node, rng.choice([ADD, ADD, SWAP, READ, LOOK]), known)
+            # The counter moves quickly, so only a client that tries again at once has a chance.
+            if entry.outcome == MISMATCH:
+                entry = self.ask(node, SWAP, entry.number)
+            known, pause = (known, BACKING_OFF) if entry.number is None else (entry.number, rng.uniform(0, THINKING))
+
+    def ask(self, node, kind, expected=None):
+        begun = time.monotonic()
+        outcome, number = self._exchange(node, kind, expected)
+        entry = Entry(kind, outcome, begun - self.report.begun, time.monotonic() - self.report.begun, number, expected, node)
+        self.entries.append(entry)
+        if entry.has_written:
+            self.written[node] = begun
+        return entry
+
+    def _exchange(self, node, kind, expected):
+        """The outcome, and the counter if the answer has it."""
+        if kind == SWAP:
+            request = f"/set/{FIRST[1] + expected + 1}", "POST", {"If-Match": f'"{expected}.{FIRST[1] + expected}"'}
+        else:
+            request = {ADD: ("/add/1", "POST", {}), READ: ("/get?linearizable", "GET", {}), LOOK: ("/get", "GET", {})}[kind]
+        path, method, fields = request
+        try:
+            status, headers, text = client.ask(self.engine.client_address(node), path, method, client.WRITE_TIMEOUT, fields=fields)
+        except client.Unanswered as error:
+            return NOT_APPLIED if isinstance(error.__cause__, ConnectionRefusedError) else UNKNOWN, None
+        if status in (503, 504):
+            return NOT_APPLIED if status == 503 else UNKNOWN, None
+        tag = re.fullmatch(r'"(\d+)\.(-?\d+)"', headers.get("ETag", ""))
+        said = f"n{node + 1} answered {method} {path} with {status}, {headers.get('ETag')}, {text[:80]!r}"
+        if not tag or status not in (200, 412 if kind == SWAP else 200):
+            self.report.violation("refused", said)
+            return UNKNOWN, None
+        # Each write raises both the generation and the value by one.
+        if int(tag[2]) - int(tag[1]) != FIRST[1]:
+            self.report.violation("invented", said)
+        return DONE if status == 200 else MISMATCH, int(tag[1])
+
+
+class VotersRun(Run):
+    def __init__(self, engine, seed, seconds, bounds, directory):
+        steps = make_plan(random.Random(f"{seed} faults"), engine.count, seconds)
+        if engine.seals:
+            steps = plan.with_rotations(random.Random(f"{seed} rotations"), steps, seconds)
+        super().__init__(engine, seed, seconds, bounds, directory, steps)
+        engine.voters = VOTERS
+        self.faults = VoterFaults(engine, self.truth, self.report, None, self.keys, seed)
+        self.clients = Clients(engine, self.report, seed)
+        self.recoveries, self.counter = [], 0
+
+    def go(self):
+        count = self.engine.count
+        self.report.say(f"seed {self.seed}: {count} nodes, {VOTERS} vote, {self.seconds} s of faults, events in {self.directory}")
+        if self.engine.seals:
+            self.keys.hand_out()
+        self.engine.up()
+        for node in range(count):
+            self.truth.change(node, UP, time.monotonic(), new_life=True)
+        self.clients.start()
+        try:
+            self._recover()
+            self._suffer()
+            self._heal()
+            self._recover()
+        finally:
+            self.clients.stop()
+        self._judge()
+        self._look_at_logs()
+        self._look_at_ourselves()
+
+    def _suffer(self):
+        """The plan's clock stands still during a step, so that a slow engine does not shorten the faults."""
+        missing = {action: why for action, why in self.engine.cannot().items() if action != "skew"}
+        if os.geteuid() != 0:
+            missing["wipe"] = "it needs root"
+        for action, why in missing.items():
+            self.report.say(f"no {action}: {why}")
+        left_out, now = set(missing).union(*(ENDS.get(action, ()) for action in missing)), 0.0
+        for step in (step for step in self.steps if step.action not in left_out):
+            time.sleep(step.time - now)
+            now = step.time
+            if step.action != "recover":
+                self.faults.do(step)
+            elif not self._recover():
+                break
+        self.faults.finish_all()
+        self._look_for_ends()
+
+    def _recover(self):
+        """Waits until every node has taken a new write, and says whether that was in time."""
+        since = time.monotonic()
+        self.recoveries.append(self._await("every node takes writes", lambda: min(self.clients.written) > since, self.bounds.start))
+        return self.recoveries[-1] <= self.bounds.start
+
+    def _judge(self):
+        # A write whose client gave up may still take effect, so the counter is read when all nodes agree.
+        self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
+        self._await("a linearizable read is answered", lambda: self.clients.ask(0, READ).outcome == DONE, self.bounds.answer)
+        entries, reported = self.clients.entries, collections.Counter()
+        (self.directory / "ledger.log").write_text("".join(f"{entry!r}\n" for entry in entries))
+        # Without that read the run has failed already, but the ledger may still say why.
+        self.counter = next((it.number for it in reversed(entries) if it.kind != LOOK and it.number is not None), 0)
+        for kind, text in ledger.violations(entries, self.counter):
+            reported[kind] += 1
+            if reported[kind] <= MOST_REPORTED:
+                self.report.violation(kind, text)
+
+    def _look_at_ourselves(self):
+        seen = collections.Counter((entry.kind, entry.outcome) for entry in self.clients.entries)
+        for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (LOOK, DONE):
+            if seen[kind, outcome] < (least := self.bounds.writes * self.seconds):
+                self.report.failure(f"only {seen[kind, outcome]} times {kind}: {outcome}, and fewer than {least:g} prove nothing")
+
+    def figures(self):
+        done, mismatch, not_applied, unknown = (
+            len(ledger.writes(self.clients.entries, outcome)) for outcome in (DONE, MISMATCH, NOT_APPLIED, UNKNOWN))
+        return (
+            f"the counter is {self.counter}, after {done} acknowledged writes and {unknown} unknown ones; {mismatch} failed their "
+            f"condition, and {not_applied} were not applied; no number was given twice, and none of {len(self.clients.entries)} "
+            f"requests was out of order; every node took writes again within {max(self.recoveries[1:]):.1f} s; no process ended "
+            "on its own")

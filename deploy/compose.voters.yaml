@@ -1,0 +1,20 @@
+# Agreed writes for the nodes of compose.yaml: the first three vote, and the others pass their writes on to them.
+#
+#   docker compose -f deploy/compose.yaml -f deploy/compose.voters.yaml up --build --wait
+#
+# Add `-f deploy/compose.sealed.yaml` for a key. Without one, any member can claim the seat of a voter that is away.
+
+# A cluster with voters is another cluster, so it gets volumes of its own.
+name: unum-voters
+
+# Every node needs the same list, also one that does not vote. A node is named after its host.
+x-agreed: &agreed
+  environment: {VOTERS: "node1,node2,node3"}
+
+services:
+  node1: *agreed
+  node2: *agreed
+  node3: *agreed
+  node4: *agreed
+  node5: *agreed
+  more: *agreed

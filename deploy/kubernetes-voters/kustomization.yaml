@@ -1,0 +1,29 @@
+# The cluster of deploy/kubernetes with agreed writes: three pods, which all vote.
+#
+#   kubectl apply -k deploy/kubernetes-voters
+#
+# A StatefulSet gives a voter what it needs: a name and a disk that outlive the pod. The probes stay as they are. A pod
+# is ready without a majority of the voters, so the service still answers plain reads then.
+#
+# For a key, name ../kubernetes-sealed under `resources`. Without one, any member can claim the seat of a voter that is
+# away.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [../kubernetes]
+# Kubernetes spreads all pods alike. With more pods than voters, two voters may share a zone or a machine.
+replicas:
+  - name: unum
+    count: 3
+patches:
+  - patch: |
+      kind: StatefulSet
+      apiVersion: apps/v1
+      metadata: {name: unum}
+      spec:
+        template:
+          spec:
+            containers:
+              - name: unum
+                env:
+                  - {name: VOTERS, value: "unum-0,unum-1,unum-2"}
+                  - {name: CLUSTER_SIZE, value: "3"}
