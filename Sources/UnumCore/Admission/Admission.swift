@@ -47,7 +47,7 @@ struct Admission: Equatable, Sendable {
   private var shares: StrangerShares
 
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
-    cluster = Hash.of(settings.cluster)
+    cluster = Hash.of(settings.clusterIdentity)
     cookies = Cookies(key: key.derived(for: 1))
     requests = PendingRequests(key: key)
     shares = StrangerShares(key: key.derived(for: 0), at: now, settings)

@@ -15,6 +15,10 @@ package enum Answer: Equatable, Sendable {
   case copied(Receipt)
   /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
   case notStored(String)
+  /// What the voters made of an operation.
+  case agreed(AgreedOutcome)
+  /// With voters, a notify is never merged, and this one is ahead of the stamp that we hold.
+  case notAgreed(current: Stamp)
 }
 
 /// The receiver of a `/notify/<value>/<generation>`.
@@ -48,7 +52,9 @@ package enum Effect: Equatable, Sendable {
   /// Keep this stamp on the disk, in place of the last one, and hand in `Event.stored` once it is safe from a power
   /// cut, or `Event.storeFailed`. The node asks for the next one only after that.
   case store(Stamp, Lineage)
-  /// Answer the client. Each `setRequested`, `notified` and `copiesWanted` gets exactly one answer.
+  /// The same from a voter, which never asks for `store`: its record, and the stamp that it shows.
+  case storeVotes(VoterRecord, Stamp)
+  /// Answer the client. Each request gets exactly one answer.
   case answer(RequestID, Answer)
   /// Look up the seed with this index in `Settings.seeds`, and hand in the result as `Event.resolved`.
   case resolve(seed: Int)
@@ -111,6 +117,8 @@ package enum Report: Equatable, Sendable {
   case storeFailed(String)
   /// With this incarnation we refuted a record of us that we did not make; it claimed this status.
   case refuted(MemberStatus, incarnation: UInt64)
+  /// News of the voters.
+  case agreement(AgreementReport)
 }
 
 /// What a ready node's value is worth at present.

@@ -9,6 +9,7 @@ extension Event {
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
     case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
     case .setRequested(let value, let request): "request \(request.number): set \(value)"
+    case .operationRequested(let operation, let request): "request \(request.number): \(operation.inWords)"
     case .notified(let stamp, _, let notifier, let request):
       "request \(request.number): notify of \(stamp.inWords) by \(notifier)"
     case .resolved(let seed, let addresses, let failure):
@@ -49,6 +50,9 @@ extension Effect {
     case .answer(let request, .notStored(let reason)): "refuses request \(request.number): its disk failed (\(reason))"
     case .answer(let request, .copied(let receipt)):
       "answers request \(request.number): \(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
+    case .answer(let request, .agreed(let outcome)): "answers request \(request.number): \(outcome.inWords)"
+    case .answer(let request, .notAgreed): "refuses request \(request.number): the voters have not agreed on that"
+    case .storeVotes(let record, _): "stores \(record.inWords)"
     case .store(let stamp, _): "stores \(stamp.inWords)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .readiness(let state): "is \(state)"

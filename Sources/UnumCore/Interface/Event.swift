@@ -12,6 +12,9 @@ package enum Event: Equatable, Sendable {
   /// A client asks to write this value. One `Effect.answer` with the same identity follows: at once; in a node's
   /// first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
   case setRequested(Int64, RequestID)
+  /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `setRequested` is
+  /// one, too. The answer is `Answer.agreed`, or a refusal.
+  case operationRequested(AgreedOperation, RequestID)
   /// A peer, or anybody who can reach us, told us the value through `/notify`; the original program and people say
   /// nothing about its lineage. Answered at once by `Effect.answer`.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)

@@ -27,6 +27,8 @@ package struct StatusSnapshot: Equatable, Sendable {
   /// 0 is healthy; each point slows our own accusations (Lifeguard, section IV.A).
   package var localHealth: Int
   package var counters: Counters
+  /// Nil without voters.
+  package var agreement: AgreementStatus?
 }
 
 /// A node's record of one address, reduced to what merging compares.

@@ -11,6 +11,11 @@ extension Node {
 
   package var counters: Counters { outbox.counters }
 
+  /// The voters as this node sees them; nil if the cluster has none.
+  package var agreement: AgreementStatus? { consensus?.status(shown: stamp) }
+  /// What this voter's disk is known to have; nil if it does not vote.
+  package var votes: VoterRecord? { consensus?.voter?.acceptor.synced }
+
   /// How often we look for tombstones to forget.
   package static let forgetInterval = FailureDetector.forgetInterval
 
@@ -30,7 +35,7 @@ extension Node {
       isLeaving: presence.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,
-      counters: outbox.counters)
+      counters: outbox.counters, agreement: agreement)
   }
 
   /// Where members are, and where lost ones were. The first few include some of both.

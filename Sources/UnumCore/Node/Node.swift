@@ -16,6 +16,8 @@ package struct Node: Equatable, Sendable {
   var detector: FailureDetector
   /// The value. The simulation reads it after each step, and a call would copy the whole node.
   package private(set) var replica: Replica
+  /// Agreed writes, if the cluster has voters.
+  private(set) var consensus: Consensus?
   /// Joining, readiness and leaving.
   var presence: Presence
   /// Telling others.
@@ -39,9 +41,10 @@ package struct Node: Equatable, Sendable {
   ///   - restored: the write that the node held when it last ran. Read it from `stamp` before the first event: no
   ///     effect announces it.
   ///   - lastSeen: where members were when the node last ran. It contacts them there, as it does lost members.
+  ///   - votes: what its disk has, if its name is a voter's.
   package init(
     identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now, restored: Write = .initial,
-    lastSeen: [LastSeen] = []
+    lastSeen: [LastSeen] = [], votes: VoterRecord? = nil
   ) {
     let start = now.monotonic
     var (identity, generator) = (identity, Generator(seed: seed))
@@ -50,7 +53,11 @@ package struct Node: Equatable, Sendable {
     context = Context(identity: identity, settings: settings, now: now, members: Membership(ourselves: ourselves))
     admission = Admission(key: key, at: start, settings)
     detector = FailureDetector(at: start, settings, using: &generator)
-    replica = Replica(restored, at: start, settings)
+    if let voters = settings.voters {
+      consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
+    }
+    // A voter's disk is its acceptor's.
+    replica = Replica(restored, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
     presence = Presence(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
     summaries = Summaries(at: start, settings)
@@ -96,6 +103,9 @@ package struct Node: Equatable, Sendable {
     case .timePassed: break
     case .received(let bytes, let source): receive(bytes, from: source)
     case .dropped(let reason, let source): presence.dropped(reason, from: source, context, into: &outbox)
+    case .operationRequested(let operation, let request): ask(operation, request)
+    case .setRequested(let value, let request) where context.settings.voters != nil:
+      ask(AgreedOperation(.set(value)), request)
     case .setRequested(let value, let request):
       replica.set(value, request, readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
@@ -103,8 +113,10 @@ package struct Node: Equatable, Sendable {
     case .copiesWanted(let stamp, let goal, let time, let request):
       replica.waitForCopies(of: stamp, goal, within: time, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
-    case .stored: replica.stored(at: context.time, into: &outbox)
-    case .storeFailed(let reason): replica.storeFailed(reason, into: &outbox)
+    case .stored:
+      replica.stored(at: context.time, into: &outbox)
+      consensus?.stored(shown: replica.register.stamp, context, using: &generator, into: &outbox)
+    case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
       presence.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
     case .connectionRefused(let member):
@@ -118,6 +130,16 @@ package struct Node: Equatable, Sendable {
     case .moved(let identity): if presence.canMove(to: identity.address, context) { move(to: identity) }
     case .leaveRequested: if !presence.isLeaving { leave() }
     }
+  }
+
+  private mutating func ask(_ operation: AgreedOperation, _ request: RequestID) {
+    precondition(context.settings.voters != nil, "only voters agree")
+    consensus?.request(operation, request, readiness: presence.readiness, context, into: &outbox)
+  }
+
+  private mutating func storeFailed(_ reason: String) {
+    replica.storeFailed(reason, into: &outbox)
+    consensus?.storeFailed()
   }
 
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
@@ -147,6 +169,9 @@ package struct Node: Equatable, Sendable {
     admission.receive(incoming, &context, into: &outbox)
     let isStampTaken = replica.receive(incoming, &context, into: &outbox)
     presence.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
+    if case .agreement(let message) = incoming.message.body {
+      consensus?.receive(message, incoming, shown: replica.register.stamp, context, using: &generator, into: &outbox)
+    }
     gossip.compareLists(with: incoming, context, into: &outbox)
     detector.receive(incoming, owing: owed, &context, using: &generator, into: &outbox)
     gossip.receive(incoming, learnt: learnt, context, into: &outbox)
@@ -224,8 +249,12 @@ package struct Node: Equatable, Sendable {
       gossip.ticker.post(replica.register.stamp, replica.register.lineage, to: members, context, into: &outbox)
     case .stampChanged(let cause):
       gossip.stampChanged(because: cause, context)
+      consensus?.stampChanged(at: context.time)
       summaries.changed()
     case .stampRepeated: gossip.stampRepeated()
+    case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, at: context.time, into: &outbox)
+    case .decided(let request, let outcome): outbox.emit(.answer(request, .agreed(outcome)))
+    case .diskHangs: storeFailed(PendingWrites.silence)
     }
   }
 
@@ -249,6 +278,11 @@ package struct Node: Equatable, Sendable {
       detector.advance(&context, using: &generator, into: &outbox)
       catchUp()
     }
+    if consensus?.deadline(context) ?? .distantFuture <= now {
+      consensus?.advance(
+        shown: replica.register.stamp, vouches: presence.gate.vouches, context, using: &generator, into: &outbox)
+      catchUp()
+    }
     if gossip.deadline(context.settings) <= now {
       gossip.advance(
         replica.register.held, loss: detector.probe.loss, nextSentinel: { detector.sentinels.next(at: $0) }, context,
@@ -266,7 +300,8 @@ package struct Node: Equatable, Sendable {
   @inline(__always)
   private func earliestDeadline() -> Instant {
     let members = min(presence.deadline(context), admission.deadline, detector.deadline(context.settings))
-    return min(members, min(gossip.deadline(context.settings), replica.deadline, summaries.deadline))
+    let value = min(replica.deadline, consensus?.deadline(context) ?? .distantFuture)
+    return min(members, min(gossip.deadline(context.settings), value, summaries.deadline))
   }
 
   // MARK: The outbox

@@ -36,7 +36,7 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// - Parameter restored: the stamp that the node starts with.
   init(restored: Stamp, at now: Instant, _ settings: Settings) {
-    knowsNothing = restored.generation == 0 && !settings.startsAlone
+    knowsNothing = restored.generation <= settings.voters?.initial.generation ?? 0 && !settings.startsAlone
     until = now + (settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
     reportAt = now
   }

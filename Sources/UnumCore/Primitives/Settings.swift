@@ -33,6 +33,11 @@ package struct Settings: Equatable, Sendable {
   /// How many nodes the cluster should have (`--size`). No node can work that out, and a majority needs it.
   package var size: Int?
 
+  /// Who agrees on each write (`--voters`); nil if every node writes on its own.
+  package var voters: Electorate?
+  /// How long an operation waits for the voters: several takeovers, even across the world. Clients seldom wait longer.
+  package var agreementTimeout: Duration = .seconds(2)
+
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []
 

@@ -13,14 +13,22 @@ struct Ancestry: Equatable, Sendable {
   /// The generation since which there has been no gap. Hashes between it and `first` were dropped for their age.
   private var origin: UInt64 = 0
 
-  init(of write: Write) { follow(write) }
+  /// With voters no stamp has a rival.
+  private let isAgreed: Bool
+
+  init(of write: Write, isAgreed: Bool = false) {
+    self.isAgreed = isAgreed
+    follow(write)
+  }
 
   /// Whether this is the latest stamp or led to it; nil if we do not know what its generation held. As with lineages,
   /// one rival in 65,535 passes for an ancestor.
   func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.hash(of: stamp), in: stamp.generation) }
 
   /// The same for a stamp of which we know only the hash.
-  func contains(_ other: UInt16, in generation: UInt64) -> Bool? { hash(of: generation).map { $0 == other } }
+  func contains(_ other: UInt16, in generation: UInt64) -> Bool? {
+    isAgreed ? true : hash(of: generation).map { $0 == other }
+  }
 
   /// The same for a stamp that was among the ancestors before the last change. Age alone does not change that.
   func stillContains(_ stamp: Stamp) -> Bool? { (origin..<first).contains(stamp.generation) ? true : contains(stamp) }

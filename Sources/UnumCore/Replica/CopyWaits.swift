@@ -225,7 +225,7 @@ private struct Copies {
   init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?, since joined: Instant) {
     (self.ancestry, self.disks, self.joined) = (ancestry, disks, joined)
     active = context.members.activeCount
-    majority = context.majority ?? .max
+    majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
     if let onOwnDisk {
       if ancestry.contains(onOwnDisk) == true { (held, stored) = ([onOwnDisk], [onOwnDisk]) }
@@ -269,9 +269,11 @@ private struct Copies {
   /// What we tell a client. We know of copies only if its write is among our ancestors.
   func receipt(for wait: CopyWaits.Wait, isSuperseded: Bool?, _ context: Context) -> Receipt {
     let isKept = isSuperseded == false
+    let copies = isKept ? holding(wait.stamp) : 0
+    // Voters do not say what their disks have, but an agreed write is on a majority of them.
+    let onDisk = max(stored.firstIndex { $0 < wait.stamp } ?? stored.count, context.settings.voters?.majority ?? 0)
     return Receipt(
-      stamp: wait.stamp, copies: isKept ? holding(wait.stamp) : 0,
-      onDisk: isKept ? stored.firstIndex { $0 < wait.stamp } ?? stored.count : 0, needed: needed(for: wait.goal),
+      stamp: wait.stamp, copies: copies, onDisk: min(onDisk, copies), needed: needed(for: wait.goal),
       members: max(context.settings.size ?? 0, active), behind: isKept ? behind(wait.stamp, context) : [],
       waited: context.time - wait.since, isSuperseded: isSuperseded)
   }

@@ -126,4 +126,6 @@ struct PendingWrites: Equatable, Sendable {
   /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. If a disk
   /// takes longer, nobody can tell whether it will ever answer; with less, a hiccup would cost a restart.
   static let diskTimeout: Duration = .seconds(30)
+  /// Why the disk has failed then.
+  static var silence: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }
 }

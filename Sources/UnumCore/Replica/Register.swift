@@ -20,10 +20,12 @@ package struct Register: Equatable, Sendable {
   /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
   private var hidden: Write?
 
-  /// - Parameter restored: what this node held when it last ran, or its initial value.
-  init(_ restored: Write = .initial, at now: Instant) {
+  /// - Parameters:
+  ///   - restored: what this node held when it last ran, or its initial value.
+  ///   - isAgreed: whether voters put all writes into one order.
+  init(_ restored: Write = .initial, isAgreed: Bool = false, at now: Instant) {
     held = restored
-    ancestry = Ancestry(of: restored)
+    ancestry = Ancestry(of: restored, isAgreed: isAgreed)
     changed = now
   }
 

@@ -20,9 +20,9 @@ package struct Replica: Equatable, Sendable {
   private var spreadTime = SpreadTime()
   private var skew: SkewReports
 
-  init(_ restored: Write, at now: Instant, _ settings: Settings) {
-    register = Register(restored, at: now)
-    writes = PendingWrites(hasDisk: settings.hasDisk, stored: restored.stamp)
+  init(_ restored: Write, hasDisk: Bool, at now: Instant, _ settings: Settings) {
+    register = Register(restored, isAgreed: settings.voters != nil, at: now)
+    writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
     skew = SkewReports(at: now)
   }
 
@@ -132,12 +132,22 @@ package struct Replica: Equatable, Sendable {
   mutating func notified(
     of write: Write, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
+    guard context.settings.voters == nil else {
+      let isAhead = write.stamp > register.stamp
+      return outbox.emit(.answer(request, isAhead ? .notAgreed(current: register.stamp) : .accepted(write.stamp)))
+    }
     guard write.generation <= context.ceiling.forStrangers || write.stamp <= register.stamp else {
       outbox.counters.drop(.notify)
       return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forStrangers)))
     }
     merge(write, from: notifier, because: .stamp, at: context.time, into: &outbox)
     outbox.emit(.answer(request, .accepted(write.stamp)))
+  }
+
+  /// Shows a stamp that the voters have committed. Its proposer sends it to all.
+  mutating func agreed(_ stamp: Stamp, isOurs: Bool, at now: Instant, into outbox: inout Outbox) {
+    if isOurs, stamp > register.stamp { spreadTime.wrote(stamp, at: now) }
+    merge(Write(stamp), from: "the voters", because: isOurs ? .write : .directMail, at: now, into: &outbox)
   }
 
   /// Merges the stamp of a datagram, and notes what its sender holds.
@@ -149,7 +159,8 @@ package struct Replica: Equatable, Sendable {
     if isTaken {
       if let member { note(message.stamp, heldBy: member, &context, into: &outbox) }
       // Only from a member: otherwise a stranger could keep us from passing the stamp on.
-      let cause: PushCause = message.body == .directMail && member != nil ? .directMail : .stamp
+      let isSentToAll = message.body.kind == .directMail || message.body.kind == .agreement
+      let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
       merge(
         Write(message.stamp, message.lineage),
         from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause, at: now,
@@ -213,7 +224,7 @@ package struct Replica: Equatable, Sendable {
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time {
-      storeFailed("no answer for \(PendingWrites.diskTimeout.microseconds / 1_000_000) s", into: &outbox)
+      storeFailed(PendingWrites.silence, into: &outbox)
     }
     guard copies.deadline <= context.time else { return }
     copies.advance(

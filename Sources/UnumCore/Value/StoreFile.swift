@@ -8,13 +8,13 @@
 //
 //   offset  size  record
 //        0     8  magic, "unum" and the format's version
-//        8     8  hash of the cluster's name (`Hash.of`)
+//        8     8  hash of the cluster's name and voters (`Settings.clusterIdentity`)
 //       16    16  identity of the store, drawn when it was made
 //       32     8  sequence number: rises by one with each record
 //       40     8  stamp: generation
 //       48     8  stamp: value
 //       56    16  stamp: lineage
-//       72   256  zeros, kept for an agreement: identity, promised and accepted ballot
+//       72   256  a voter's record (`VoterRecord.words`), filled up with zeros; all zeros if it has never voted
 //      328   176  zeros
 //      504     8  SipHash-2-4 of everything before it
 //
@@ -31,6 +31,8 @@ package struct StoreFile: Sendable {
     package var sequence: UInt64
     package var stamp: Stamp
     package var lineage: Lineage
+    /// Its identity is the first half of the store's, with the lowest bit set.
+    package var votes: VoterRecord
   }
 
   /// Why a file is not used. A node that guessed might bring back a value that was replaced, or lose one that it
@@ -40,7 +42,7 @@ package struct StoreFile: Sendable {
     case length(Int)
     /// No record is intact.
     case unreadable
-    /// It belongs to a cluster with another name.
+    /// It belongs to a cluster with another name, or other voters.
     case otherCluster
   }
 
@@ -64,7 +66,7 @@ package struct StoreFile: Sendable {
   package init(cluster: UInt64, identityLow: UInt64, identityHigh: UInt64) {
     last = Entry(
       cluster: cluster, identityLow: identityLow, identityHigh: identityHigh, sequence: 0, stamp: .initial,
-      lineage: .unknown)
+      lineage: .unknown, votes: VoterRecord(identity: identityLow | 1))
   }
 
   /// Continues after the newest record of a file.
@@ -87,9 +89,12 @@ package struct StoreFile: Sendable {
   package var image: [UInt8] { slot + slot + slot }
 
   /// The next record: where in the file it belongs, and its slot.
-  package mutating func next(_ stamp: Stamp, _ lineage: Lineage) -> (offset: Int, slot: [UInt8]) {
+  /// - Parameter votes: nil keeps the last ones.
+  package mutating func next(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil) -> (
+    offset: Int, slot: [UInt8]
+  ) {
     last.sequence += 1
-    (last.stamp, last.lineage) = (stamp, lineage)
+    (last.stamp, last.lineage, last.votes) = (stamp, lineage, votes ?? last.votes)
     return (Int(last.sequence % UInt64(StoreFile.slots)) * StoreFile.slotSize, slot)
   }
 
@@ -104,7 +109,7 @@ package struct StoreFile: Sendable {
       StoreFile.magic, last.cluster, last.identityLow, last.identityHigh, last.sequence, last.stamp.generation,
       UInt64(bitPattern: last.stamp.value), last.lineage.recent, last.lineage.older,
     ]
-    for field in fields { StoreFile.append(field, to: &record) }
+    for field in fields + last.votes.words { StoreFile.append(field, to: &record) }
     record.append(contentsOf: repeatElement(0, count: StoreFile.checksumOffset - record.count))
     StoreFile.append(SipHash.hash(of: record[...], key: StoreFile.key), to: &record)
     let rest = repeatElement(0 as UInt8, count: StoreFile.slotSize / StoreFile.copies - record.count)
@@ -125,6 +130,7 @@ package struct StoreFile: Sendable {
     return Entry(
       cluster: word(8), identityLow: word(16), identityHigh: word(24), sequence: word(32),
       stamp: Stamp(generation: word(40), value: Int64(bitPattern: word(48))),
-      lineage: Lineage(recent: word(56), older: word(64)))
+      lineage: Lineage(recent: word(56), older: word(64)),
+      votes: VoterRecord(identity: word(16) | 1, words: stride(from: 72, to: 328, by: 8).map(word)))
   }
 }

@@ -23,9 +23,9 @@ extension Wire {
     guard bytes[1] & sealedFlag == 0 else { throw DecodeError(.sealed) }
     try requireKnown(bytes[1])
     let end = bytes.count - checksumSize
-    var trailer = Decoder(bytes, from: end, to: bytes.count)
+    var trailer = WireDecoder(bytes, from: end, to: bytes.count)
     guard try trailer.integer(UInt32.self) == Checksum.crc32c(bytes[..<end]) else { throw DecodeError(.corrupted) }
-    var decoder = Decoder(bytes, from: 2, to: end)
+    var decoder = WireDecoder(bytes, from: 2, to: end)
     guard try decoder.integer(UInt64.self) == cluster else { throw DecodeError(.cluster) }
     return try decoder.message()
   }
@@ -37,7 +37,7 @@ extension Wire {
 }
 
 /// Reads the fields of a datagram, in order.
-private struct Decoder {
+struct WireDecoder {
   private let bytes: [UInt8]
   private var position: Int
   private let end: Int
@@ -93,10 +93,10 @@ private struct Decoder {
   }
 
   /// Takes this many bytes as a separate part, which need not be read to its end.
-  private mutating func part(ofSize size: Int) throws(DecodeError) -> Decoder {
+  private mutating func part(ofSize size: Int) throws(DecodeError) -> WireDecoder {
     guard end - position >= size else { throw DecodeError(.malformed) }
     defer { position += size }
-    return Decoder(bytes, from: position, to: position + size)
+    return WireDecoder(bytes, from: position, to: position + size)
   }
 
   private mutating func body(of kind: Message.Kind) throws(DecodeError) -> Message.Body {
@@ -110,6 +110,7 @@ private struct Decoder {
     case .nack: return .nack
     case .gossip: return .gossip
     case .directMail: return .directMail
+    case .agreement: return .agreement(try agreementMessage())
     case .pull: return try pull()
     case .page:
       let flags = try integer(UInt8.self)

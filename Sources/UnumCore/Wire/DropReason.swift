@@ -21,7 +21,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case address = "address"
   /// It has an incarnation that no clock and no member can have made.
   case incarnation = "incarnation"
-  /// Its stamp is above the ceiling for members.
+  /// Its stamp, term or round is above the ceiling for members.
   case stamp = "stamp"
   /// It is a notify above the ceiling for strangers.
   case notify = "notify"
@@ -29,7 +29,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case flood = "flood"
   /// It answers no request of ours, or comes from a node that we did not ask.
   case unsolicited = "unsolicited"
-  /// Only members may make this request.
+  /// Only members may make this request, or only voters.
   case notMember = "not_member"
   /// The list has no room for another member.
   case full = "full"

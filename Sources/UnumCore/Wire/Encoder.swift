@@ -5,7 +5,7 @@
 extension Wire {
   /// The bytes of one datagram.
   package static func encode(_ message: Message, cluster: UInt64) -> [UInt8] {
-    var encoder = Encoder()
+    var encoder = WireEncoder()
     encoder.put(Header(cluster: cluster))
     encoder.put(message.sender.highestVersion)
     encoder.put(message.body.kind.rawValue)
@@ -81,6 +81,7 @@ extension Wire {
     case .indirectAck(let target, _): size(of: target) + 8
     case .pull(let after, let buckets): 1 + (after.map { size(of: $0) } ?? 0) + buckets.count * 8
     case .page, .notice: 1
+    case .agreement(let message): size(of: message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: 0
     }
   }
@@ -89,7 +90,7 @@ extension Wire {
 extension Header {
   /// The header alone: the whole answer to a node that could not read more.
   package var bytes: [UInt8] {
-    var encoder = Encoder()
+    var encoder = WireEncoder()
     encoder.put(self)
     return encoder.bytes
   }
@@ -98,7 +99,7 @@ extension Header {
   /// answers. So the asker knows which of its datagrams that was, even if the answer comes from another address of the
   /// same machine. And only somebody who saw the datagram can forge the answer.
   func answer(to request: [UInt8]) -> [UInt8] {
-    var encoder = Encoder()
+    var encoder = WireEncoder()
     encoder.put(self)
     encoder.put(Hash.of(request))
     return encoder.bytes
@@ -106,7 +107,7 @@ extension Header {
 }
 
 /// Writes the fields of a datagram, in order.
-private struct Encoder {
+struct WireEncoder {
   private(set) var bytes: [UInt8] = []
 
   /// Padding is copied from here, because appending a repeated element takes a step for each byte.
@@ -164,6 +165,8 @@ private struct Encoder {
       put(UInt8(more ? 1 : 0))
     case .notice(let refused):
       put(refused.rawValue)
+    case .agreement(let message):
+      put(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail:
       break
     }
@@ -181,6 +184,6 @@ private struct Encoder {
   }
 
   mutating func pad(to size: Int) {
-    if bytes.count < size { bytes += Encoder.zeros[bytes.count..<size] }
+    if bytes.count < size { bytes += WireEncoder.zeros[bytes.count..<size] }
   }
 }

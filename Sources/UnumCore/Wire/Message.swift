@@ -74,7 +74,7 @@ package struct Message: Equatable, Sendable {
   /// The kinds of datagram; the raw value is the byte on the wire. One that we do not know is read as `gossip`.
   package enum Kind: UInt8, CaseIterable, Sendable {
     case ping = 1
-    case ack, misdirected, join, pingRequest, indirectAck, nack, gossip, pull, page, notice, directMail
+    case ack, misdirected, join, pingRequest, indirectAck, nack, gossip, pull, page, notice, directMail, agreement
 
     /// The name in `/metrics`, which is published: it stays the same when a case is renamed.
     package var name: String {
@@ -91,6 +91,7 @@ package struct Message: Equatable, Sendable {
       case .page: "page"
       case .notice: "notice"
       case .directMail: "direct_mail"
+      case .agreement: "agreement"
       }
     }
   }
@@ -127,6 +128,8 @@ package struct Message: Equatable, Sendable {
     /// News, too. The sender sends its stamp to all members itself, so the receiver need not pass it on at once (see
     /// `Push`).
     case directMail
+    /// Only in a cluster with voters (see `Consensus`).
+    indirect case agreement(AgreementMessage)
 
     package var kind: Kind {
       switch self {
@@ -142,6 +145,7 @@ package struct Message: Equatable, Sendable {
       case .page: .page
       case .notice: .notice
       case .directMail: .directMail
+      case .agreement: .agreement
       }
     }
   }
@@ -160,7 +164,7 @@ extension Message.Body {
   var isAnswer: Bool {
     switch self {
     case .ack, .misdirected, .indirectAck, .nack, .page, .notice: true
-    case .ping, .join, .pingRequest, .gossip, .directMail, .pull: false
+    case .ping, .join, .pingRequest, .gossip, .directMail, .pull, .agreement: false
     }
   }
 }

@@ -3,7 +3,7 @@
 //   offset  size  clear header (part of the seal's associated data)
 //        0     1  version, 2: the oldest version that understands this datagram
 //        1     1  flags: bit 0 sealed
-//        2     8  hash of the cluster's name (`Hash.of`)
+//        2     8  hash of the cluster's name and voters (`Settings.clusterIdentity`)
 //                 body
 //       10     1  the highest version that the sender understands
 //       11     1  kind (`Message.Kind`); from 128 on critical
@@ -29,6 +29,7 @@
 //                   page      1 byte (bit 0: there are more records)
 //                   notice    1 byte: `RefusedAddress`
 //                   ack       8 bytes of a challenge, or nothing; never with D
+//                   agreement see `Wire+Agreement.swift`
 //                   misdirected, join, nack, gossip, direct mail   nothing
 //              D  8 bytes if the sender's flags say so: the generation that its disk has. That stamp's hash may follow in 2.
 //                 They count among the bytes for the kind; they are not read if the kind is unknown

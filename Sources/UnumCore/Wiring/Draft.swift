@@ -24,7 +24,7 @@ struct Draft {
       // A stranger has paid for no records in a notice, or in a ping that it caused with a short datagram.
       case .notice: size
       case .ping: datagram.expectedRecord == 0 ? size : Wire.safePlainSize
-      case .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page: Wire.safePlainSize
+      case .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .agreement: Wire.safePlainSize
       }
     // An answer may be as long as its request, and a later version's requests may be longer than our datagrams can be.
     let limit = min(datagram.limit ?? usual, Wire.maximumPlainSize)

@@ -30,6 +30,12 @@ enum News: Equatable, Sendable {
   case stampChanged(PushCause)
   /// A member has sent us, for the first time, the stamp that we hold already.
   case stampRepeated
+  /// The voters have committed this stamp, in a round that we proposed or another did.
+  case agreed(Stamp, isOurs: Bool)
+  /// This has come of a client's operation. It is news so that the client hears it after its stamp is shown.
+  case decided(RequestID, AgreedOutcome)
+  /// The disk has not answered for `PendingWrites.diskTimeout`.
+  case diskHangs
 }
 
 /// Where a stamp that is pushed has come from.

@@ -98,7 +98,8 @@ struct PendingRequests: Equatable, Sendable {
     case (.notice, .join): isExpected = true
     case (.notice, .reach): isExpected = isFromTarget
     case (.indirectAck, _), (.nack, _), (.page, _), (.notice, _): isExpected = false
-    case (.ping, _), (.join, _), (.pingRequest, _), (.gossip, _), (.directMail, _), (.pull, _): isExpected = false
+    case (.ping, _), (.join, _), (.pingRequest, _), (.gossip, _), (.directMail, _), (.pull, _), (.agreement, _):
+      isExpected = false
     }
     return isExpected ? request : nil
   }

@@ -1,0 +1,71 @@
+// A voter's memory: the acceptor of Paxos. Whatever it is asked, it answers with the record that its disk has synced, so
+// no answer can be true now and false after a power cut.
+//
+// One record is on its way to the disk at a time, always the newest. The stamp that the node shows rides along. Rejected:
+// storing that stamp by itself, which would sync twice in each round.
+
+/// Promises, accepts, and keeps both on the disk.
+struct Acceptor: Equatable, Sendable {
+  /// What the disk has.
+  private(set) var synced: VoterRecord
+  /// What it will have.
+  private(set) var record: VoterRecord
+  private var onItsWay: VoterRecord?
+  /// The seats that have asked, and not been answered with the latest record.
+  private var owed: [Int] = []
+  /// The last shown stamp that went to the disk, and when to store a later one although nothing else has changed.
+  private var stamp: Stamp
+  private var storeAt = Instant.distantFuture
+  /// When a disk that has not answered counts as failed.
+  private var diskDeadline = Instant.distantFuture
+  private var hasFailed = false
+
+  init(_ record: VoterRecord, shown: Stamp) { (synced, self.record, stamp) = (record, record, shown) }
+
+  mutating func prepare(_ term: Term, from seat: Int, into mail: inout Mail) {
+    record.promised = max(record.promised, term)
+    answer(seat, into: &mail)
+  }
+
+  mutating func accept(_ state: AgreedState, in term: Term, from seat: Int, into mail: inout Mail) {
+    if term >= record.promised, (term, state.round) > (record.accepted, record.state.round) {
+      (record.promised, record.accepted, record.state) = (term, term, state)
+    }
+    answer(seat, into: &mail)
+  }
+
+  private mutating func answer(_ seat: Int, into mail: inout Mail) {
+    if record == synced { return mail.send(.vote(synced), to: seat) }
+    if !owed.contains(seat) { owed.append(seat) }
+  }
+
+  // MARK: The disk
+
+  var deadline: Instant { onItsWay == nil ? storeAt : diskDeadline }
+
+  /// Hands the record to the disk if it lacks it, and has nothing else to do.
+  mutating func advance(shown: Stamp, at now: Instant, into outbox: inout Outbox) {
+    if diskDeadline <= now { outbox.tell(.diskHangs) }
+    guard !hasFailed, onItsWay == nil else { return }
+    if shown != stamp { storeAt = min(storeAt, now + Acceptor.stampDelay) }
+    guard record != synced || storeAt <= now else { return }
+    (onItsWay, stamp, storeAt, diskDeadline) = (record, shown, .distantFuture, now + PendingWrites.diskTimeout)
+    outbox.emit(.storeVotes(record, shown))
+  }
+
+  mutating func stored(into mail: inout Mail) {
+    guard let stored = onItsWay else { return }
+    (synced, onItsWay, diskDeadline) = (stored, nil, .distantFuture)
+    for seat in owed { mail.send(.vote(synced), to: seat) }
+    if record == synced { owed.removeAll(keepingCapacity: true) }
+  }
+
+  /// This is final: it votes for nothing new.
+  mutating func storeFailed() {
+    (hasFailed, onItsWay, storeAt, diskDeadline) = (true, nil, .distantFuture, .distantFuture)
+  }
+
+  /// How long a shown stamp waits for a round to take it along. A voter that restarts shows what it had stored until it
+  /// hears from another, so this is short; but a client that writes one value after another never meets it.
+  private static let stampDelay: Duration = .milliseconds(100)
+}

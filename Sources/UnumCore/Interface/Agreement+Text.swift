@@ -1,0 +1,55 @@
+// Operations, votes and the voters' messages in words, for traces.
+
+extension AgreedOperation {
+  package var inWords: String {
+    let verb =
+      switch change {
+      case .read: "read"
+      case .set(let value): "set \(value)"
+      case .add(let amount): "add \(amount)"
+      }
+    return verb + (condition.map { " if it is \($0.text)" } ?? "")
+  }
+}
+
+extension AgreedOutcome {
+  package var inWords: String {
+    switch self {
+    case .done(let stamp): "it is \(stamp.inWords)"
+    case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
+    case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
+    case .notApplied(let problem): "not applied (\(problem))"
+    case .unknown(let problem): "unknown (\(problem))"
+    }
+  }
+}
+
+extension Term {
+  fileprivate var inWords: String { "term \(counter) of seat \(seat)" }
+}
+
+extension AgreedState {
+  fileprivate var inWords: String { round == 0 ? "nothing" : "round \(round) with \(stamp.inWords)" }
+}
+
+extension VoterRecord {
+  package var inWords: String { "a promise to \(promised.inWords), and \(state.inWords) from term \(accepted.counter)" }
+}
+
+extension AgreementMessage {
+  package var inWords: String {
+    switch self {
+    case .prepare(let term): "prepares \(term.inWords)"
+    case .accept(let term, let state): "proposes \(state.inWords) in \(term.inWords)"
+    case .vote(let record): "has stored \(record.inWords)"
+    case .commit(let state): "commits \(state.inWords)"
+    case .submit(_, let batch): "submits a batch of \(batch.operations.count) after round \(batch.after)"
+    case .ticketWanted: "wants a ticket"
+    case .ticket(let ticket): ticket.problem.map { "gives no ticket (\($0))" } ?? "gives a ticket"
+    case .forward(let forward): "forwards its batch \(forward.id.number), of \(forward.operations.count)"
+    case .verdict(let id, .applied(let before), _): "batch \(id.number) was applied to \(before.inWords)"
+    case .verdict(let id, .notApplied(let problem), _): "batch \(id.number) was not applied (\(problem))"
+    case .verdict(let id, .unknown(let problem), _): "the fate of batch \(id.number) is unknown (\(problem))"
+    }
+  }
+}

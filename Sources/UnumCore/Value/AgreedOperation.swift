@@ -1,0 +1,65 @@
+// What a client may ask of the voters, and what comes of it.
+//
+// An operation is a pure function of the stamp before it. So nobody sends answers around: whoever knows that stamp works
+// them out.
+
+/// A read or a write that the voters put into one order with all others.
+package struct AgreedOperation: Equatable, Sendable {
+  package enum Change: Equatable, Sendable {
+    case read
+    case set(Int64)
+    case add(Int64)
+  }
+
+  package var change: Change
+  /// The stamp that must be the present one; nil if any will do.
+  package var condition: Stamp?
+
+  package init(_ change: Change, if condition: Stamp? = nil) {
+    self.change = change
+    self.condition = condition
+  }
+
+  /// Carries it out. Each write raises the generation by one.
+  package func apply(to stamp: inout Stamp) -> AgreedOutcome {
+    guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
+    let (value, overflows): (Int64, Bool)
+    switch change {
+    case .read: return .done(stamp)
+    case .set(let new): (value, overflows) = (new, false)
+    case .add(let amount): (value, overflows) = stamp.value.addingReportingOverflow(amount)
+    }
+    guard !overflows, stamp.generation < Wire.maximumGeneration else { return .overflow(stamp) }
+    stamp = Stamp(generation: stamp.generation + 1, value: value)
+    return .done(stamp)
+  }
+}
+
+/// What came of an operation.
+package enum AgreedOutcome: Equatable, Sendable {
+  /// A write made this stamp, or a read found it.
+  case done(Stamp)
+  /// Nothing was written, because this is the present stamp.
+  case conditionFailed(Stamp)
+  /// Nothing was written, because the sum with this stamp's value does not fit into 64 bits.
+  case overflow(Stamp)
+  /// It has not taken effect, and never will. A read that fails always ends like this.
+  case notApplied(AgreementProblem)
+  /// It may have taken effect, or may still do so, once at most.
+  case unknown(AgreementProblem)
+}
+
+/// Why the voters did not decide. The raw value is the byte on the wire.
+package enum AgreementProblem: UInt8, CaseIterable, Sendable {
+  /// Fewer than a majority of the voters are active members.
+  case noMajority = 1
+  /// The voters have never all met. They must, once.
+  case notFounded
+  /// This voter's disk is new, and has not been given the seat of its name: that takes a majority of the others, and
+  /// waits while another live member has the name.
+  case noSeat
+  /// Too many voters have lost their disks, or one has while they were founding. No waiting mends that.
+  case disksLost
+  /// The voters did not answer in time.
+  case timeout
+}

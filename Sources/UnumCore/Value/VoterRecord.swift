@@ -1,0 +1,115 @@
+// What the voters agree on, and what each of them keeps on its disk. There is no log: the state is the stamp, and a
+// receipt for each voter's last batch.
+
+/// One proposer's turn: a ballot of Paxos. Terms are ordered by counter, then seat, then chance.
+package struct Term: Comparable, Sendable {
+  package var counter: UInt64
+  /// The proposer's seat in the highest byte, and below it a random number: two processes may bear one name, and one
+  /// that restarts does not remember all terms that it began.
+  package var proposer: UInt64
+
+  package init(counter: UInt64, proposer: UInt64) { (self.counter, self.proposer) = (counter, proposer) }
+
+  package init(counter: UInt64, seat: Int, random: UInt64) {
+    self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
+  }
+
+  /// Lower than all terms that anybody begins.
+  package static let zero = Term(counter: 0, proposer: 0)
+
+  package var seat: Int { Int(proposer >> 56) }
+
+  package static func < (left: Term, right: Term) -> Bool {
+    (left.counter, left.proposer) < (right.counter, right.proposer)
+  }
+}
+
+/// The place of one name in `--voters`: which disk votes under it, and the receipt for that voter's last batch.
+package struct Seat: Equatable, Sendable {
+  /// The identity of a disk, or `vacant`.
+  package var holder: UInt64
+  /// The round that last changed this seat.
+  package var round: UInt64
+  /// The holder's batch in that round; 0 if the round changed the holder.
+  package var batch: UInt64
+  /// The stamp before that batch.
+  package var before: Stamp
+
+  package init(holder: UInt64, round: UInt64, batch: UInt64 = 0, before: Stamp = Stamp(generation: 0, value: 0)) {
+    (self.holder, self.round, self.batch, self.before) = (holder, round, batch, before)
+  }
+
+  package static let vacant: UInt64 = 0
+}
+
+/// What a round decides.
+package struct AgreedState: Equatable, Sendable {
+  /// 0 on a new disk, and 1 for the founding.
+  package var round: UInt64
+  package var stamp: Stamp
+  /// One for each voter; none in round 0.
+  package var seats: [Seat]
+
+  package init(round: UInt64, stamp: Stamp, seats: [Seat]) {
+    (self.round, self.stamp, self.seats) = (round, stamp, seats)
+  }
+
+  package static let blank = AgreedState(round: 0, stamp: Stamp(generation: 0, value: 0), seats: [])
+
+  /// How many of its own seats must vote for it. The founding needs all: otherwise two new disks could found a second
+  /// cluster beside one that they know nothing of.
+  package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
+}
+
+/// What a voter has on its disk. Whatever it is asked, this is its answer.
+package struct VoterRecord: Equatable, Sendable {
+  /// Drawn when the disk was made, and never `Seat.vacant`. A disk that was emptied has forgotten its promises, and must
+  /// not pass for the old one.
+  package var identity: UInt64
+  /// It accepts nothing from a lower term.
+  package var promised = Term.zero
+  /// The term in which it accepted the state.
+  package var accepted = Term.zero
+  package var state = AgreedState.blank
+
+  /// The record of a new disk.
+  package init(identity: UInt64) { self.identity = identity }
+
+  /// Whether it has accepted something later than the other has.
+  func isNewer(than other: VoterRecord) -> Bool { (accepted, state.round) > (other.accepted, other.state.round) }
+}
+
+// Disk and wire hold the same words in the same order.
+extension VoterRecord {
+  /// All but the identity: seven words, and five for each seat.
+  var words: [UInt64] { [promised.counter, promised.proposer, accepted.counter, accepted.proposer] + state.words }
+
+  /// - Parameter words: at least seven.
+  init(identity: UInt64, words: [UInt64]) {
+    self.identity = identity
+    (promised, accepted) = (Term(counter: words[0], proposer: words[1]), Term(counter: words[2], proposer: words[3]))
+    state = AgreedState(words: Array(words[4...]))
+  }
+}
+
+extension AgreedState {
+  static func wordCount(seats: Int) -> Int { 3 + 5 * seats }
+
+  var words: [UInt64] {
+    var words = [round, stamp.generation, UInt64(bitPattern: stamp.value)]
+    words.reserveCapacity(AgreedState.wordCount(seats: seats.count))
+    for seat in seats {
+      words += [seat.holder, seat.round, seat.batch, seat.before.generation, UInt64(bitPattern: seat.before.value)]
+    }
+    return words
+  }
+
+  /// - Parameter words: at least three. Zeros after the last seat are padding: every seat has a round.
+  init(words: [UInt64]) {
+    let stamp = { (index: Int) in Stamp(generation: words[index], value: Int64(bitPattern: words[index + 1])) }
+    let seats = stride(from: 3, through: words.count - 5, by: 5).prefix { words[$0 + 1] > 0 }.map { index in
+      Seat(holder: words[index], round: words[index + 1], batch: words[index + 2], before: stamp(index + 3))
+    }
+    self.init(round: words[0], stamp: stamp(1), seats: seats)
+  }
+}

@@ -1,0 +1,78 @@
+// What voters say to each other, and what other nodes say to them. All of it may be lost, repeated or late.
+
+/// The body of a datagram of the kind `agreement`.
+package enum AgreementMessage: Equatable, Sendable {
+  /// "Accept nothing from a lower term." Answered by `vote`.
+  case prepare(Term)
+  /// "Store this state." Answered by `vote`.
+  case accept(Term, AgreedState)
+  /// "This is on my disk."
+  case vote(VoterRecord)
+  /// "A quorum has stored this state."
+  case commit(AgreedState)
+  /// "Put this into a round", from the voter with this disk to the proposer. Answered by `commit`.
+  case submit(identity: UInt64, Batch)
+  /// From a node that does not vote. Answered by `ticket`.
+  case ticketWanted
+  case ticket(Ticket)
+  /// "Submit this for me." Answered by `verdict`.
+  case forward(Forward)
+  /// What came of it, and a ticket for the next one.
+  case verdict(ForwardID, Verdict, Ticket)
+}
+
+/// Operations that take effect together, in this order, or not at all.
+package struct Batch: Equatable, Sendable {
+  /// Random, and never 0.
+  package var id: UInt64
+  /// The last round that its voter knows. It is applied only if no later one has changed that voter's seat, and so once
+  /// at most. With 0 it is never applied, and only asks for the seat or for the last commit.
+  package var after: UInt64
+  package var operations: [AgreedOperation]
+
+  package init(id: UInt64, after: UInt64, operations: [AgreedOperation]) {
+    (self.id, self.after, self.operations) = (id, after, operations)
+  }
+}
+
+/// A voter's leave to forward operations to this very process, for a short while by its own clock.
+package struct Ticket: Equatable, Sendable {
+  /// Drawn when the voter started.
+  package var process: UInt64
+  package var expires: Instant
+  /// Why it would be of no use.
+  package var problem: AgreementProblem?
+
+  package init(process: UInt64, expires: Instant, problem: AgreementProblem? = nil) {
+    (self.process, self.expires, self.problem) = (process, expires, problem)
+  }
+}
+
+/// Names the batches of a node that does not vote.
+package struct ForwardID: Equatable, Sendable {
+  /// Drawn when that node started.
+  package var process: UInt64
+  /// Rises with each batch.
+  package var number: UInt64
+
+  package init(process: UInt64, number: UInt64) { (self.process, self.number) = (process, number) }
+}
+
+/// A batch on its way to a voter.
+package struct Forward: Equatable, Sendable {
+  package var id: ForwardID
+  package var ticket: Ticket
+  package var operations: [AgreedOperation]
+
+  package init(id: ForwardID, ticket: Ticket, operations: [AgreedOperation]) {
+    (self.id, self.ticket, self.operations) = (id, ticket, operations)
+  }
+}
+
+/// What came of some operations.
+package enum Verdict: Equatable, Sendable {
+  /// They were carried out, beginning with this stamp.
+  case applied(before: Stamp)
+  case notApplied(AgreementProblem)
+  case unknown(AgreementProblem)
+}

@@ -1,0 +1,217 @@
+// The body of a datagram of the kind `agreement`, byte by byte. Its first byte says which message it is:
+//
+//   1 prepare        term
+//   2 accept         term, state
+//   3 vote           8 bytes of identity, promised term, accepted term, state
+//   4 commit         state
+//   5 submit         8 bytes each of identity, id and after; operations
+//   6 ticket wanted  nothing
+//   7 ticket         ticket
+//   8 forward        8 bytes each of process and number; ticket, operations
+//   9 verdict        8 bytes each of process and number; 1 byte (0 applied, 1 not applied, 2 unknown); 1 byte of
+//                    `AgreementProblem`, or 0; the stamp before, or zeros; ticket
+//
+//   term        8 bytes of counter; 1 of seat and 7 of chance
+//   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a stamp
+//   stamp       8 bytes each of generation and value
+//   ticket      8 bytes each of process and expiry; 1 byte of `AgreementProblem`, or 0
+//   operations  2 bytes, their number; for each 1 byte (bits 0-1: 0 read, 1 set, 2 add; bit 2: a condition follows),
+//               8 of argument unless it reads, and the condition's stamp
+
+extension Wire {
+  /// The bytes that the operations of one batch may take: 38 additions. Then any such datagram has `safePlainSize` at
+  /// most, so that agreement goes on over a path that drops large ones.
+  package static let batchRoom = 350
+
+  static func size(of operation: AgreedOperation) -> Int {
+    (operation.change == .read ? 1 : 9) + (operation.condition == nil ? 0 : 16)
+  }
+
+  static func size(of operations: [AgreedOperation]) -> Int { operations.reduce(0) { $0 + size(of: $1) } }
+
+  static func size(of message: AgreementMessage) -> Int {
+    let sizeOf = { (state: AgreedState) in 1 + 8 * AgreedState.wordCount(seats: state.seats.count) }
+    let (word, pair, ticket) = (8, 16, 17)
+    switch message {
+    case .prepare: return 1 + pair
+    case .accept(_, let state): return 1 + pair + sizeOf(state)
+    case .vote(let record): return 1 + word + 2 * pair + sizeOf(record.state)
+    case .commit(let state): return 1 + sizeOf(state)
+    case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
+    case .ticketWanted: return 1
+    case .ticket: return 1 + ticket
+    case .forward(let forward): return 1 + pair + ticket + 2 + size(of: forward.operations)
+    case .verdict: return 1 + pair + 2 + pair + ticket
+    }
+  }
+}
+
+extension WireEncoder {
+  mutating func put(_ message: AgreementMessage) {
+    switch message {
+    case .prepare(let term): begin(1, term.counter, term.proposer)
+    case .accept(let term, let state):
+      begin(2, term.counter, term.proposer)
+      put(state)
+    case .vote(let record):
+      let (promised, accepted) = (record.promised, record.accepted)
+      begin(3, record.identity, promised.counter, promised.proposer, accepted.counter, accepted.proposer)
+      put(record.state)
+    case .commit(let state):
+      begin(4)
+      put(state)
+    case .submit(let identity, let batch):
+      begin(5, identity, batch.id, batch.after)
+      put(batch.operations)
+    case .ticketWanted: begin(6)
+    case .ticket(let ticket):
+      begin(7)
+      put(ticket)
+    case .forward(let forward):
+      begin(8, forward.id.process, forward.id.number)
+      put(forward.ticket)
+      put(forward.operations)
+    case .verdict(let id, let verdict, let ticket):
+      begin(9, id.process, id.number)
+      put(verdict)
+      put(ticket)
+    }
+  }
+
+  private mutating func begin(_ number: UInt8, _ words: UInt64...) {
+    put(number)
+    for word in words { put(word) }
+  }
+
+  private mutating func put(_ state: AgreedState) {
+    put(UInt8(state.seats.count))
+    for word in state.words { put(word) }
+  }
+
+  private mutating func put(_ stamp: Stamp) {
+    put(stamp.generation)
+    put(stamp.value)
+  }
+
+  private mutating func put(_ ticket: Ticket) {
+    put(ticket.process)
+    put(ticket.expires.microseconds)
+    put(ticket.problem?.rawValue ?? 0)
+  }
+
+  private mutating func put(_ verdict: Verdict) {
+    let none = Stamp(generation: 0, value: 0)
+    let (number, problem, stamp): (UInt8, UInt8, Stamp) =
+      switch verdict {
+      case .applied(let before): (0, 0, before)
+      case .notApplied(let problem): (1, problem.rawValue, none)
+      case .unknown(let problem): (2, problem.rawValue, none)
+      }
+    put(number)
+    put(problem)
+    put(stamp)
+  }
+
+  private mutating func put(_ operations: [AgreedOperation]) {
+    put(UInt16(operations.count))
+    for operation in operations {
+      let (number, argument): (UInt8, Int64?) =
+        switch operation.change {
+        case .read: (0, nil)
+        case .set(let value): (1, value)
+        case .add(let amount): (2, amount)
+        }
+      put(operation.condition == nil ? number : number | 4)
+      if let argument { put(argument) }
+      if let condition = operation.condition { put(condition) }
+    }
+  }
+}
+
+extension WireDecoder {
+  mutating func agreementMessage() throws(DecodeError) -> AgreementMessage {
+    switch try integer(UInt8.self) {
+    case 1: .prepare(try term())
+    case 2: .accept(try term(), try state())
+    case 3: .vote(try voterRecord())
+    case 4: .commit(try state())
+    case 5: .submit(identity: try name(), Batch(id: try name(), after: try integer(), operations: try operations()))
+    case 6: .ticketWanted
+    case 7: .ticket(try ticket())
+    case 8: .forward(Forward(id: try forwardID(), ticket: try ticket(), operations: try operations()))
+    case 9: .verdict(try forwardID(), try verdict(), try ticket())
+    default: throw DecodeError(.unsupported)
+    }
+  }
+
+  /// The number of a disk or a batch. 0 stands for none.
+  private mutating func name() throws(DecodeError) -> UInt64 {
+    let number = try integer(UInt64.self)
+    guard number != 0 else { throw DecodeError(.malformed) }
+    return number
+  }
+
+  private mutating func term() throws(DecodeError) -> Term { Term(counter: try integer(), proposer: try integer()) }
+
+  private mutating func stamp() throws(DecodeError) -> Stamp { Stamp(generation: try integer(), value: try integer()) }
+
+  private mutating func forwardID() throws(DecodeError) -> ForwardID {
+    ForwardID(process: try integer(), number: try integer())
+  }
+
+  private mutating func state() throws(DecodeError) -> AgreedState {
+    let count = Int(try integer(UInt8.self))
+    guard count == 0 || Electorate.sizes.contains(count) else { throw DecodeError(.malformed) }
+    var words: [UInt64] = []
+    words.reserveCapacity(AgreedState.wordCount(seats: count))
+    for _ in 0..<AgreedState.wordCount(seats: count) { words.append(try integer()) }
+    let state = AgreedState(words: words)
+    guard state.seats.count == count, (state.round == 0) == (count == 0),
+      state.seats.allSatisfy({ $0.round <= state.round })
+    else { throw DecodeError(.malformed) }
+    return state
+  }
+
+  private mutating func voterRecord() throws(DecodeError) -> VoterRecord {
+    var record = VoterRecord(identity: try name())
+    (record.promised, record.accepted, record.state) = (try term(), try term(), try state())
+    guard record.accepted <= record.promised else { throw DecodeError(.malformed) }
+    return record
+  }
+
+  /// A problem of a later version is still a problem.
+  private mutating func problem() throws(DecodeError) -> AgreementProblem? {
+    let number = try integer(UInt8.self)
+    return number == 0 ? nil : AgreementProblem(rawValue: number) ?? .timeout
+  }
+
+  private mutating func ticket() throws(DecodeError) -> Ticket {
+    Ticket(process: try integer(), expires: Instant(microseconds: try integer()), problem: try problem())
+  }
+
+  private mutating func verdict() throws(DecodeError) -> Verdict {
+    switch (try integer(UInt8.self), try problem(), try stamp()) {
+    case (0, nil, let stamp): .applied(before: stamp)
+    case (1, let problem?, _): .notApplied(problem)
+    case (2, let problem?, _): .unknown(problem)
+    default: throw DecodeError(.malformed)
+    }
+  }
+
+  private mutating func operations() throws(DecodeError) -> [AgreedOperation] {
+    var operations: [AgreedOperation] = []
+    for _ in 0..<(try integer(UInt16.self)) {
+      let bits = try integer(UInt8.self)
+      let change: AgreedOperation.Change =
+        switch bits & ~4 {
+        case 0: .read
+        case 1: .set(try integer())
+        case 2: .add(try integer())
+        default: throw DecodeError(.unsupported)
+        }
+      operations.append(AgreedOperation(change, if: bits & 4 == 0 ? nil : try stamp()))
+    }
+    guard Wire.size(of: operations) <= Wire.batchRoom else { throw DecodeError(.malformed) }
+    return operations
+  }
+}
