@@ -7,7 +7,8 @@ extension UnumNode {
   /// The settings of a node. The program `unum` has an option for each.
   ///
   /// Log lines name those options when they give advice: `--join` is ``seeds``, `--alone` is ``startsAlone``,
-  /// `--key-file` is ``keys``, and the others have the names of their settings.
+  /// `--key-file` is ``keys``, `--initial` is ``initialGeneration`` and ``initialValue``, and the others have the names
+  /// of their settings.
   public struct Configuration: Sendable {
     /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
     /// name with several addresses stands for all of them, and is looked up again on each attempt.
@@ -17,7 +18,7 @@ extension UnumNode {
     public var size: Int?
     /// The cluster's name, at most 64 bytes of UTF-8. Clusters with different names never merge.
     public var cluster: String
-    /// A label for people, at most 64 bytes of UTF-8; the host name if nil.
+    /// A label for people and for ``voters``, at most 64 bytes of UTF-8; the host name if nil.
     public var name: String?
     /// The UDP address to listen on: `ip`, `ip:port`, `[ipv6]:port` or `:port`. Port 0 takes any free one, and
     /// `[::]:7946` takes both families.
@@ -31,6 +32,15 @@ extension UnumNode {
     public var httpPort: UInt16?
     /// The value until somebody writes; give all nodes the same. No node takes it from another, or from its disk.
     public var initialValue = Stamp.initial.value
+    /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. There
+    /// both belong to the cluster's identity, as its name does.
+    public var initialGeneration: UInt64 = 0
+    /// The names of the one, three or five nodes that agree on each write; give all nodes the same, and never change
+    /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
+    ///
+    /// With voters, writes take effect in one order, and fail without a majority of them. Without any, every node takes
+    /// writes, even in a partition, and concurrent ones may overwrite each other.
+    public var voters: [String] = []
     /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
     public var dataDirectory: String?
     /// Whether to remove the list of members from that directory, because it is a copy from another cluster.
@@ -50,6 +60,9 @@ extension UnumNode {
     package var tuning = Settings()
     /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
     package var leaveTime: Duration = .seconds(2)
+
+    /// The stamp until somebody writes.
+    var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue) }
 
     /// Makes a configuration. The properties of the same names say what the parameters mean.
     public init(

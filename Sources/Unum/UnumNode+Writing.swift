@@ -11,8 +11,19 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
   /// Nothing was written, because the generation would be above this one. The limit follows the clock, and rises by a
   /// million each second.
   case aboveCeiling(UInt64)
-  /// Nothing was written, because a majority needs ``UnumNode/Configuration/size``.
+  /// Nothing was written, because a majority needs ``UnumNode/Configuration/size``, or voters.
   case noSize
+  /// Nothing was done, because that needs ``UnumNode/Configuration/voters``.
+  case noVoters
+  /// Nothing was written, because this is the present stamp, and not the one that the write depends on.
+  case conditionFailed(current: Stamp)
+  /// Nothing was written, because the sum with this stamp's value does not fit into 64 bits.
+  case overflow(current: Stamp)
+  /// It has not taken effect and never will, because the voters could not decide, for this reason. It is safe to try
+  /// again, on any node.
+  case notApplied(reason: String)
+  /// Nothing was merged, because a cluster with voters takes stamps only from them. This node holds the one given here.
+  case notAgreed(current: Stamp)
   /// The value is written, and goes on spreading, but too few members were known to hold it in time.
   case tooFewCopies(Receipt)
   /// The value was written, and a concurrent write has replaced it.
@@ -32,6 +43,17 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
         + "each second, so try again."
     case .noSize:
       "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or for all."
+    case .noVoters:
+      "Nothing was done: adding, conditional writes and linearizable reads need voters. Start the cluster with some."
+    case .conditionFailed(let current):
+      "Nothing was written, because the condition does not hold: the value is \(current.inWords). Try again with "
+        + "\(current.text) if you still want to write."
+    case .overflow(let current):
+      "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.inWords)."
+    case .notApplied(let reason): "Nothing was done, because \(reason). Try again, or ask another node."
+    case .notAgreed(let current):
+      "Nothing was merged, because this cluster takes only values that its voters have agreed on; this node holds "
+        + "\(current.inWords). Write the value instead."
     case .tooFewCopies(let receipt):
       "The value is written here, as generation \(receipt.stamp.generation), but after \(receipt.waited.inWords) only "
         + "\(receipt.copies) of the \(receipt.needed) members that you want are known to hold it"
@@ -64,13 +86,18 @@ extension UnumNode {
   /// It returns as soon as this node holds the value, on its disk if it has one. A concurrent write elsewhere may still
   /// win: the greatest generation does, and within a generation the greater value. While the node is starting, a write
   /// waits for it, four seconds at most. Cancellation does not take a write back.
+  ///
+  /// With ``Configuration/voters``, it returns once a majority of them has the value on disk, and only a later write
+  /// can replace it.
   /// - Returns: the new stamp, which ``current`` shows from now on, unless there is a greater one.
   /// - Throws: a ``WriteError``.
   @discardableResult
-  public func set(_ value: Int64) async throws(WriteError) -> Stamp { try await set(value, by: .application) }
+  public func set(_ value: Int64) async throws(WriteError) -> Stamp {
+    try await perform(AgreedOperation(.set(value)), by: .application).mapError(\.error).get()
+  }
 
-  /// Writes a value, and waits until enough members hold it. This is not consensus: a concurrent write may replace it
-  /// later.
+  /// Writes a value, and waits until enough members hold it. Without voters this is not consensus: a concurrent write
+  /// may replace it later.
   /// - Parameters:
   ///   - value: what to write.
   ///   - goal: how many members must hold it, this node included. A member with a disk counts once it is on that disk.
@@ -81,48 +108,60 @@ extension UnumNode {
   public func set(_ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)) async throws(WriteError)
     -> Receipt
   {
-    let receipt = try await set(value, by: .application, waitFor: goal, timeout: timeout, until: Withdrawal())
+    let receipt = try await perform(
+      AgreedOperation(.set(value)), by: .application, waitFor: goal, timeout: timeout, until: Withdrawal()
+    ).mapError(\.error).get()
     if let error = WriteError(receipt) { throw error }
     return receipt
   }
 
   /// Takes a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
-  /// write comes after it.
+  /// write comes after it. With voters, a node that is behind asks them instead.
   /// - Throws: ``WriteError/aboveCeiling(_:)`` for a generation that no node can have made, or
-  ///   ``WriteError/notReady(reason:)``.
-  public func merge(_ stamp: Stamp) async throws(WriteError) { try await merge(stamp, via: nil) }
+  ///   ``WriteError/notReady(reason:)``. With voters, what ``readLinearizable()`` throws, or
+  ///   ``WriteError/notAgreed(current:)`` for a stamp that is ahead of theirs.
+  public func merge(_ stamp: Stamp) async throws(WriteError) {
+    guard hasVoters else { return try await merge(stamp, via: nil) }
+    guard stamp > current else { return }
+    let agreed = try await readLinearizable()
+    if stamp > agreed { throw .notAgreed(current: agreed) }
+  }
 
-  /// The same for a client that the history names.
+  /// The same without voters, for a client that the history names.
   package func merge(_ stamp: Stamp, via client: History.Client?) async throws(WriteError) {
     // The stamp's lineage is unknown until a datagram from its writer arrives.
     if stamp > current { try await merge(stamp, .unknown, from: "client", via: client) }
   }
 
-  /// A write that the history puts down to this writer.
-  package func set(_ value: Int64, by writer: History.Source) async throws(WriteError) -> Stamp {
-    await waitBrieflyForStart()
-    return try await withCheckedContinuation { answer in set(value, by: writer) { answer.resume(returning: $0) } }.get()
-  }
-
-  /// The write without a task. It calls back once, on any thread, and at once unless the node starts or has a disk.
-  package func set(
-    _ value: Int64, by writer: History.Source, completion: @escaping @Sendable (Result<Stamp, WriteError>) -> Void
-  ) {
-    let readiness = readiness
-    // The core would refuse it too, but in the same words as a write that the failure interrupted.
-    if case .notStoring = readiness { return completion(.failure(.notReady(reason: readiness.inWords))) }
-    guard let agent else { return completion(.failure(.notReady(reason: readiness.inWords))) }
-    agent.set(value, by: writer) { completion($0.stamp) }
-  }
+  /// Whether the node knows what a majority is.
+  package var knowsMajority: Bool { configuration.size != nil || hasVoters }
 
   /// A write whose receipt may say anything. The wait ends early if it is withdrawn.
-  package func set(
-    _ value: Int64, by writer: History.Source, waitFor goal: CopyGoal, timeout: Duration, until withdrawal: Withdrawal
-  ) async throws(WriteError) -> Receipt {
-    guard goal != .majority || configuration.size != nil else { throw .noSize }
-    let stamp = try await set(value, by: writer)
-    let time = min(max(timeout, .zero), .seconds(3600))
-    let answer: Answer? = await withTaskCancellationHandler {
+  package func perform(
+    _ write: AgreedOperation, by writer: History.Source, waitFor goal: CopyGoal, timeout: Duration,
+    until withdrawal: Withdrawal
+  ) async -> Result<Receipt, OperationFailure> {
+    guard goal != .majority || knowsMajority else { return .failure(OperationFailure(.noSize)) }
+    let began = Instant.sinceBoot
+    let stamp: Stamp
+    switch await perform(write, by: writer) {
+    case .success(let written): stamp = written
+    case .failure(let failure): return .failure(failure)
+    }
+    if goal == .majority, configuration.size == nil, let voters = agent?.configuration.settings.voters {
+      return .success(Receipt(agreed: stamp, by: voters, after: .sinceBoot - began))
+    }
+    let answer = await copies(of: stamp, goal, within: min(max(timeout, .zero), .seconds(3600)), until: withdrawal)
+    if case .copied(let receipt) = answer { return .success(receipt) }
+    let why = answer == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped"
+    return .failure(
+      OperationFailure(.unknown(reason: "The value is written here, as generation \(stamp.generation), but \(why)")))
+  }
+
+  private func copies(of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until withdrawal: Withdrawal) async
+    -> Answer?
+  {
+    await withTaskCancellationHandler {
       guard let agent else { return nil }
       return await withCheckedContinuation { answer in
         agent.waitForCopies(of: stamp, goal, within: time, until: withdrawal) { answer.resume(returning: $0) }
@@ -130,9 +169,6 @@ extension UnumNode {
     } onCancel: {
       withdrawal.withdraw()
     }
-    if case .copied(let receipt) = answer { return receipt }
-    let why = answer == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped"
-    throw .unknown(reason: "The value is written here, as generation \(stamp.generation), but \(why)")
   }
 
   /// Merges a stamp from a notify.
@@ -159,12 +195,23 @@ extension UnumNode {
   }
 }
 
+extension Receipt {
+  /// What is known of every agreed write: a majority of the voters has it on disk.
+  fileprivate init(agreed stamp: Stamp, by voters: Electorate, after time: Duration) {
+    self.init(
+      stamp: stamp, copies: voters.majority, onDisk: voters.majority, needed: voters.majority,
+      members: voters.names.count, behind: [], waited: time, isSuperseded: false)
+  }
+}
+
 extension Answer {
   /// The answer to a write or a notify.
-  fileprivate var stamp: Result<Stamp, WriteError> {
+  var stamp: Result<Stamp, WriteError> {
     switch self {
     case .accepted(let stamp): .success(stamp)
     case .copied(let receipt): .success(receipt.stamp)
+    case .agreed(let outcome): outcome.result(missing: []).mapError(\.error)
+    case .notAgreed(let current): .failure(.notAgreed(current: current))
     case .aboveCeiling(let ceiling): .failure(.aboveCeiling(ceiling))
     case .overloaded: .failure(.overloaded)
     case .notReady(let state): .failure(.notReady(reason: state.inWords))

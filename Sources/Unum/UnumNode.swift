@@ -67,7 +67,7 @@ public final class UnumNode: Service {
   ) {
     self.configuration = configuration
     self.logger = logger
-    shown = Published(Stamp(generation: 0, value: configuration.initialValue))
+    shown = Published(configuration.initial)
     loop = eventLoopGroup.next()
     threads = threadPool
   }

@@ -9,7 +9,7 @@ extension UnumRoutes {
   func answer(_ call: Call) async throws(Refusal) -> Reply {
     switch call.route {
     case .get: return try await get(call)
-    case .set: return try await set(call)
+    case .set, .add: return try await write(call)
     case .notify: return try await notify(call)
     case .watch: return try await watch(call)
     case .trace: return try trace(call)
@@ -24,7 +24,7 @@ extension UnumRoutes {
       let others = node.metrics + configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
       return Reply(MetricsText.render(try await status(), node.readiness, shell: others), type: MetricsText.mediaType)
     case .summary where call.wantsPage: return PageText.page(try await status(), node.recentLines)
-    case .summary where call.format == .text: return PageText.summary(node.current)
+    case .summary where call.format == .text: return PageText.summary(node.current, hasVoters: node.hasVoters)
     case .summary, .openapi: return Reply(PageText.openapi, type: "application/json")
     }
   }
@@ -50,6 +50,15 @@ extension UnumRoutes {
     throw Refusal(
       .serviceUnavailable, "not_ready", format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords)."
     )
+  }
+
+  /// Brings this node as far as the client wants it. With voters nobody may supply a stamp, so a node that is behind
+  /// asks them; it shows their answer by the time that it has it. Their order puts any write after all that was seen.
+  private func catchUp(for call: Call) async throws(Refusal) {
+    let (seen, isLinearizable) = (try call.stamp("seen"), try call.isLinearizable())
+    guard node.hasVoters || isLinearizable else { return try await mergeSeen(call) }
+    guard isLinearizable || !call.route.isWrite && seen.map({ $0 > node.current }) == true else { return }
+    _ = try await node.perform(AgreedOperation(.read), by: nil).mapError(Refusal.init).get()
   }
 
   /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
@@ -78,7 +87,7 @@ extension UnumRoutes {
 
   /// Finds a seat. The tokens may have changed since the client was let in, and nobody would send it away for that.
   private func seat(for call: Call) throws(Refusal) -> WaitingRoom.Seat {
-    let seat = try room.enter(call.client, hasWritten: call.route == .set)
+    let seat = try room.enter(call.client, hasWritten: call.route.isWrite)
     try authorize(call)
     return seat
   }
@@ -93,7 +102,7 @@ extension UnumRoutes {
     guard after != nil || wait == nil else {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
-    try await mergeSeen(call)
+    try await catchUp(for: call)
     let tags = call.request.headers[.ifNoneMatch]
     if let after { return try await poll(call, after: after, for: wait ?? .zero) }
     if let known = tags.flatMap({ Stamp(text: $0) }),
@@ -136,7 +145,7 @@ extension UnumRoutes {
     // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
     let last = call["flags"] != nil ? nil : call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
-    try await mergeSeen(call)
+    try await catchUp(for: call)
     let stream = EventStream(
       node: node, members: members, topics: topics, isForFlags: call["flags"] != nil, seen: last ?? after)
     var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
@@ -180,28 +189,18 @@ extension UnumRoutes {
 // MARK: Writing
 
 extension UnumRoutes {
-  private func set(_ call: Call) async throws(Refusal) -> Reply {
-    guard !call.request.headers.contains(.ifMatch), !call.request.headers.contains(.ifNoneMatch) else {
-      throw .badRequest(
-        "Nothing was written: If-Match and If-None-Match ask for a write only if the value is still the same, and other "
-          + "nodes may write at any time; leave them out.")
-    }
-    let (value, copies) = (try await call.value(), try call.copies())
+  private func write(_ call: Call) async throws(Refusal) -> Reply {
+    let (write, copies) = (try await call.write(hasVoters: node.hasVoters), try call.copies())
     // The node checks this too, but by then `seen=` would be merged.
-    guard copies?.goal != .majority || node.configuration.size != nil else { throw Refusal(.noSize) }
+    guard copies?.goal != .majority || node.knowsMajority else { throw Refusal(.noSize) }
     let seat = copies == nil ? nil : try seat(for: call)
-    try await mergeSeen(call)
+    try await catchUp(for: call)
     let writer = History.Source.client(writer(of: call))
-    guard let copies, let seat else {
-      do { return written(.success(try await node.set(value, by: writer)), call.format) } catch { throw Refusal(error) }
-    }
+    guard let copies, let seat else { return written(await node.perform(write, by: writer), call.format) }
     return await seat.wait {
-      do throws(WriteError) {
-        return receipt(
-          try await node.set(value, by: writer, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal),
-          call.format)
-      } catch {
-        return written(.failure(error), call.format)
+      switch await node.perform(write, by: writer, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal) {
+      case .success(let copied): receipt(copied, call.format)
+      case .failure(let failure): written(.failure(failure), call.format)
       }
     }
   }

@@ -113,7 +113,7 @@ public final class UnumRoutes: Sendable {
     do throws(Refusal) {
       reply = try await admit(call)
     } catch {
-      reply = Reply(error, call.format)
+      reply = refused(error, call.format)
     }
     reply.fields += browsers.grants(for: call)
     let hasWaited = reply.stream != nil || call["wait"] != nil || call.request.headers.contains(.prefer)
@@ -133,7 +133,7 @@ public final class UnumRoutes: Sendable {
       var refusal = Refusal(
         .methodNotAllowed, "method_not_allowed", "\(method) is not a method of \(call.route.path); it takes \(allowed)."
       )
-      if call.route == .set, method == .get { refusal.sentence = Call.noValue.sentence }
+      if call.route == .set, method == .get { refusal.sentence = call.noValue.sentence }
       refusal.fields = [(.allow, allowed)]
       throw refusal
     }
@@ -197,11 +197,16 @@ extension UnumRoutes {
   }
 
   /// The answer to a write.
-  func written(_ result: Result<Stamp, WriteError>, _ format: Format) -> Reply {
+  func written(_ result: UnumNode.OperationResult, _ format: Format) -> Reply {
     switch result {
     case .success(let stamp): tagged(Reply(format, text: String(stamp.value), json: stamp), with: stamp)
-    case .failure(let error): Reply(Refusal(error), format)
+    case .failure(let failure): refused(Refusal(failure), format)
     }
+  }
+
+  /// An error, with the ETag of the present stamp if that is the reason.
+  func refused(_ refusal: Refusal, _ format: Format) -> Reply {
+    refusal.current == nil ? Reply(refusal, format) : tagged(Reply(refusal, format), with: refusal.current)
   }
 
   /// Names the stamp that an answer is about, if there is one, and its cluster.

@@ -37,6 +37,7 @@ import UnumCore
         #expect(due == nil, "one timer at a time")
         due = until
       case .join: #expect(due != nil, "nothing waits without a timer")
+      case .skip: Issue.record("without voters, every value counts")
       }
     }
     release(until: .distantFuture)

@@ -1,4 +1,5 @@
 import NIOCore
+import NIOHTTP1
 import NIOPosix
 import TestHelpers
 import Testing
@@ -34,6 +35,20 @@ import UnumCore
         + "Host: \(server.address)\r\nContent-Length: 0\r\n\r\n")
     #expect(notifier.count(of: .delivered) == 1)
     await notifier.close()
+    try await server.close()
+  }
+
+  @Test(arguments: [("ETag: \"1.5\"\r\n", true), ("", false)])
+  func `a 409 is a sign of life only from a member that names its stamp`(field: String, isMember: Bool) async throws {
+    let server = try await RawHTTPServer(answer: "HTTP/1.1 409 Conflict\r\n\(field)Content-Length: 2\r\n\r\nno")
+    let (notifier, events) = make()
+    for round in 1...2 as ClosedRange<UInt64> {
+      notifier.post(Stamp(generation: round, value: 1), to: .member(member, http: server.address))
+      try await eventually("it is answered") { notifier.count(of: isMember ? .delivered : .rejected) == round }
+    }
+    await notifier.close()
+    #expect(events.all == (isMember ? [.notifyDelivered(member), .notifyDelivered(member)] : []))
+    #expect(server.requests.all.map(\.connection) == [1, 1])
     try await server.close()
   }
 
@@ -180,10 +195,10 @@ import UnumCore
     let loop = Loopback.group.next()
     var times = NotifyTimes()
     (times.connect, times.answer) = (.seconds(60), .seconds(60))
-    let status = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)
+    let answer = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)
       .flatMap { connection in connection.post("/notify/2/1").always { _ in connection.close() } }
       .get()
-    #expect(status == 200)
+    #expect(answer.status.code == 200)
     try await server.close()
   }
 

@@ -39,11 +39,13 @@ extension Agent {
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
     shown: Published
   ) async throws -> Agent {
-    let log = NodeLog(seeds: configuration.seeds, logger: logger, shown: shown, loop: loop)
+    let log = NodeLog(settings: configuration.settings, logger: logger, shown: shown, loop: loop)
     var disk: Disk?
     if let path = configuration.given.dataDirectory {
       disk = try await threads.runIfActive(eventLoop: loop) {
-        try Disk(path, cluster: configuration.cluster, forgetsMembers: configuration.given.forgetsMembers)
+        try Disk(
+          path, cluster: configuration.settings.clusterIdentity, hasVoters: configuration.settings.voters != nil,
+          forgetsMembers: configuration.given.forgetsMembers)
       }.get()
     }
     if let written = disk?.written { shown.change(.value) { $0.stamp = written.stamp } }
@@ -98,13 +100,13 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
-    let first = disk?.written ?? Write(Stamp(generation: 0, value: configuration.given.initialValue))
+    let first = disk?.written ?? Write(configuration.given.initial)
     history.withLockedValue { $0.add(first.stamp, from: disk?.written == nil ? .initial : .disk, at: Now.timeOfDay) }
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
-      now: .system, restored: first, lastSeen: disk?.lastSeen ?? [])
+      now: .system, restored: first, lastSeen: disk?.lastSeen ?? [], votes: configuration.votes ? disk?.votes : nil)
     core.withLockedValue { $0.node = node }
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)

@@ -41,7 +41,7 @@ final class Agent: Sendable {
     (self.configuration, self.datagrams, self.disk, self.threads) = (configuration, datagrams, disk, threads)
     (self.log, self.shown) = (log, shown)
     let keys = configuration.given.keys?.ring
-    seal = DatagramSeal(keys, cluster: configuration.cluster)
+    seal = DatagramSeal(keys, cluster: configuration.settings.clusterIdentity)
     core = NIOLockedValueBox(AgentCore(shown: shown, recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
@@ -60,8 +60,15 @@ final class Agent: Sendable {
 
   // MARK: What clients ask; each completion is called exactly once, on any thread
 
-  func set(_ value: Int64, by writer: History.Source, completion: @escaping @Sendable (Answer) -> Void) {
+  func set(_ value: Int64, by writer: History.Source?, completion: @escaping @Sendable (Answer) -> Void) {
     request(completion, writer: writer) { .setRequested(value, $0) }
+  }
+
+  /// Only with voters.
+  func perform(
+    _ operation: AgreedOperation, by writer: History.Source?, completion: @escaping @Sendable (Answer) -> Void
+  ) {
+    request(completion, writer: writer) { .operationRequested(operation, $0) }
   }
 
   func notify(
@@ -79,6 +86,9 @@ final class Agent: Sendable {
     let identity = request(completion) { .copiesWanted(stamp, goal, within: time, $0) }
     withdrawal.whenWithdrawn { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
+
+  /// The voters that no active member has the name of.
+  var missingVoters: [String] { core.withLockedValue { $0.node?.agreement }?.missing ?? [] }
 
   /// The node's whole state; nil before `begin`. It takes time in proportion to the members.
   func status() -> StatusSnapshot? {
@@ -137,9 +147,12 @@ extension Agent {
   }
 
   private func give(_ answer: Answer, to client: AgentCore.Client?) {
-    if case .accepted(let stamp) = answer, let writer = client?.writer {
+    switch answer {
+    case .accepted(let stamp), .agreed(.done(let stamp)):
+      guard let writer = client?.writer else { break }
       history.withLockedValue { $0.add(stamp, from: writer, at: Now.timeOfDay) }
       log.write(accepted: stamp)
+    default: break
     }
     client?.answer(answer)
   }
@@ -153,10 +166,13 @@ extension Agent {
   func perform(_ outcome: AgentCore.Outcome, via sender: History.Client? = nil) {
     for bell in outcome.bells { bell.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
+    var hasAgreed = false
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish, .retract, .readiness, .publishMembers, .confirmFresh: break
+      case .answer(_, .agreed): hasAgreed = true
+      case .report(.valueChanged) where configuration.settings.voters != nil: hasAgreed = true
       case .answer(let request, let answer):
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client)
@@ -166,16 +182,37 @@ extension Agent {
         PortDialer.dial(http, on: loop).whenSuccess { [weak self] isOpen in
           self?.handle(.portAnswered(member, isOpen: isOpen))
         }
-      case .store(let stamp, let lineage):
-        disk?.store(stamp, lineage) { [weak self] failure in self?.handle(failure.map { .storeFailed($0) } ?? .stored) }
+      case .store(let stamp, let lineage): store(stamp, lineage, votes: nil)
+      case .storeVotes(let votes, let stamp): store(stamp, .unknown, votes: votes)
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
-      case .report(let report):
-        history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
-        log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
+      case .report(let report): note(report, via: sender)
       case .left: left.open()
       }
     }
     dispatch(outgoing, mustArm: outcome.mustArm)
+    if hasAgreed { announceAgreed(outcome.effects) }
+  }
+
+  /// Answers the clients of agreed operations. That waits until the datagrams are out, so that the voters can sync the
+  /// next round meanwhile. The new value comes last: the log then knows whether it was written here.
+  private func announceAgreed(_ effects: [Effect]) {
+    for case .answer(let request, .agreed(let outcome)) in effects {
+      give(.agreed(outcome), to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
+    }
+    for case .report(let report) in effects {
+      if case .valueChanged = report { note(report, via: nil) }
+    }
+  }
+
+  private func note(_ report: Report, via sender: History.Client?) {
+    history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
+    log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
+  }
+
+  private func store(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord?) {
+    disk?.store(stamp, lineage, votes: votes) { [weak self] failure in
+      self?.handle(failure.map { .storeFailed($0) } ?? .stored)
+    }
   }
 
   private var workers: Workers? { bindings.withLockedValue { $0.workers } }

@@ -20,6 +20,7 @@ package struct AgentConfiguration: Sendable {
   package var cluster: String { settings.cluster }
   package var seeds: [String] { settings.seeds }
   package var notify: [String] { settings.notifyPeers }
+  var votes: Bool { settings.voters?.seat(of: name) != nil }
 
   /// More seeds or peers than this are a mistake: the address book must hold all seeds, and it has 64 entries.
   private static let maximumHosts = 64
@@ -27,6 +28,9 @@ package struct AgentConfiguration: Sendable {
   private static let maximumSize = 10_000
   /// Nobody wants log lines less often than once a day.
   private static let longestInterval: Duration = .seconds(86_400)
+
+  /// Below the ceiling of every clock (see `Ceiling`), and it leaves room for 8 * 10^15 writes.
+  private static let highestInitialGeneration: UInt64 = 1_000_000_000_000_000
 
   package init(_ given: UnumNode.Configuration) throws(StartError) {
     self.given = given
@@ -47,6 +51,45 @@ package struct AgentConfiguration: Sendable {
     if let path = given.dataDirectory, path.isEmpty || !ForeignText.isVisible(path) {
       throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
     }
+    settings.voters = try AgentConfiguration.electorate(given)
+    if votes, given.dataDirectory == nil {
+      throw .wrong(
+        .dataDirectory, "\(ForeignText.name(name)) is a voter, and a voter must keep its votes on a disk",
+        "give it a directory of its own")
+    }
+  }
+
+  /// The voters and the stamp that they begin with; nil without voters.
+  private static func electorate(_ given: UnumNode.Configuration) throws(StartError) -> Electorate? {
+    let (names, generation) = (given.voters, given.initialGeneration)
+    guard generation <= highestInitialGeneration else {
+      throw .wrong(.initial, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
+    }
+    guard !names.isEmpty else {
+      guard generation > 0 else { return nil }
+      throw StartError(
+        .configuration, "only a cluster with voters can begin at generation \(generation)",
+        remedy: "give the value alone, or name the voters", with: [.initial, .voters])
+    }
+    if let mistake = try mistake(in: names) {
+      throw .wrong(.voters, mistake, "give the names of 1, 3 or 5 different nodes, as in a,b,c")
+    }
+    return Electorate(names, initial: given.initial)
+  }
+
+  /// What is wrong with a list of voters; nil if nothing is.
+  private static func mistake(in names: [String]) throws(StartError) -> String? {
+    for (index, name) in names.enumerated() {
+      if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
+      let shown = ForeignText.name(try label(name, .voters))
+      // Such a name is a list that was split wrongly, and no node would have it.
+      if name.contains(",") || name.first == " " || name.last == " " {
+        return "\(shown) has a comma, or a space at one end"
+      }
+      if names[..<index].contains(name) { return "\(shown) is named twice" }
+    }
+    if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }
+    return Electorate.sizes.contains(names.count) ? nil : "\(names.count) names"
   }
 
   /// A label for people: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.

@@ -15,14 +15,15 @@ final class NodeLog: Sendable {
   private let shown: Published
   private let loop: any EventLoop
   private let wording: NIOLockedValueBox<LogText>
-  private let limits = NIOLockedValueBox(LogLimits())
+  private let limits: NIOLockedValueBox<LogLimits>
 
   /// - Parameter loop: for the timers.
-  init(seeds: [String], logger: Logger, shown: Published, loop: any EventLoop) {
+  init(settings: Settings, logger: Logger, shown: Published, loop: any EventLoop) {
     self.logger = logger
     self.shown = shown
     self.loop = loop
-    wording = NIOLockedValueBox(LogText(seeds: seeds))
+    wording = NIOLockedValueBox(LogText(seeds: settings.seeds))
+    limits = NIOLockedValueBox(LogLimits(hasVoters: settings.voters != nil))
   }
 
   /// Puts reports into words.
@@ -60,7 +61,7 @@ final class NodeLog: Sendable {
     case .wait(let time):
       let wait = time - Instant.sinceBoot
       loop.scheduleTask(in: .microseconds(wait.microseconds)) { [self] in release(kind) }
-    case .join: break
+    case .join, .skip: break
     }
   }
 

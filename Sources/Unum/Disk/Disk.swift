@@ -34,6 +34,8 @@ package final class Disk: Sendable {
   let restored: Write
   /// The same, if somebody wrote it. Generation 0 is only what an earlier process was started with.
   var written: Write? { restored.stamp.generation > 0 ? restored : nil }
+  /// The votes that the file held at the start, with the identity of this disk. Only a voter has cast any.
+  let votes: VoterRecord
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
   let wasTorn: Bool
   /// The members that the previous process knew.
@@ -48,17 +50,23 @@ package final class Disk: Sendable {
   private let thread = NIOThreadPool(numberOfThreads: 1)
 
   /// Opens the store in this directory, and creates both if they do not exist.
-  /// - Parameter forgetsMembers: whether to remove the list of members.
-  package init(_ directory: String, cluster: String, forgetsMembers: Bool = false) throws(StartError) {
+  /// - Parameters:
+  ///   - cluster: its `Settings.clusterIdentity`.
+  ///   - hasVoters: decides what an error advises.
+  ///   - forgetsMembers: whether to remove the list of members.
+  package init(_ directory: String, cluster: String, hasVoters: Bool = false, forgetsMembers: Bool = false)
+    throws(StartError)
+  {
     self.directory = directory
     path = directory + "/value"
     lock = try Disk.lock(directory)
     let members = Disk.members(in: directory)
     (lastSeen, forgotten) = forgetsMembers ? ([], members.count) : (members, 0)
     do throws(StartError) {
-      let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster))
+      let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster), hasVoters: hasVoters)
       (self.file, self.wasTorn) = (file, wasTorn)
       restored = Write(found.store.last.stamp, found.store.last.lineage)
+      votes = found.store.last.votes
       state = NIOLockedValueBox(found)
       if forgotten > 0 { try Disk.forgetMembers(in: directory) }
     } catch {
@@ -88,7 +96,7 @@ package final class Disk: Sendable {
   /// Opens the file, and writes its newest record again: a killed process's last write may not be on the disk yet, and
   /// others are about to see it.
   private static func open(
-    _ path: String, in directory: String, cluster: UInt64
+    _ path: String, in directory: String, cluster: UInt64, hasVoters: Bool
   ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
     let file: FileDescriptor
     do {
@@ -106,7 +114,7 @@ package final class Disk: Sendable {
       (store, wasTorn) = try StoreFile.reading(bytes, cluster: cluster)
     } catch {
       try? file.close()
-      throw .damaged(path, error)
+      throw .damaged(path, error, hasVoters: hasVoters)
     }
     let (offset, slot) = store.again()
     try refusing(path) {
@@ -150,9 +158,12 @@ package final class Disk: Sendable {
 extension Disk {
   /// Puts a stamp on the disk in place of the last one. Calls back from the disk's thread, with the reason if the disk
   /// has failed.
-  func store(_ stamp: Stamp, _ lineage: Lineage, completion: @escaping @Sendable (String?) -> Void) {
+  /// - Parameter votes: a voter's new record; nil keeps the last one.
+  func store(
+    _ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil, completion: @escaping @Sendable (String?) -> Void
+  ) {
     // At shutdown, other threads run the remaining work items while this thread may still be busy.
-    thread.submit { [self] work in if work == .active { completion(put(stamp, lineage)) } }
+    thread.submit { [self] work in if work == .active { completion(put(stamp, lineage, votes: votes)) } }
   }
 
   /// Checks that the next start would find the last stamp. If not, it calls back from the disk's thread, with the reason.
@@ -162,10 +173,10 @@ extension Disk {
 
   /// Writes and syncs a stamp. Runs on the disk's thread.
   /// - Returns: the reason, if the disk has failed.
-  private func put(_ stamp: Stamp, _ lineage: Lineage) -> String? {
+  private func put(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil) -> String? {
     // The first check keeps us from writing into somebody's backup; the last one makes the confirmation true.
     if let reason = failure() { return reason }
-    let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage) }
+    let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage, votes: votes) }
     let start = Instant.sinceBoot
     do {
       try file.overwrite(slot, at: offset)

@@ -34,6 +34,10 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
     case cluster
     /// The cluster's stated size.
     case size
+    /// The names of the voters.
+    case voters
+    /// The generation and the value until somebody writes.
+    case initial
     /// Where the value is stored.
     case dataDirectory
     /// The address of the HTTP server.
@@ -132,16 +136,25 @@ extension StartError {
     StartError(.machine, "\(path) cannot be used: \(error)", remedy: "choose another directory", with: [.dataDirectory])
   }
 
-  package static func damaged(_ path: String, _ damage: StoreFile.Damage) -> StartError {
-    let restore = "restore it from a backup, or move it away to start with what the other members hold"
+  package static func damaged(_ path: String, _ damage: StoreFile.Damage, hasVoters: Bool) -> StartError {
+    // A voter with an old file would go back on its promises.
+    let restore =
+      hasVoters
+      ? "move it away to start with what the other members hold, and never restore a voter from a backup"
+      : "restore it from a backup, or move it away to start with what the other members hold"
     return switch damage {
     case .unreadable: StartError(.data, "\(path) is damaged", remedy: restore)
     case .length(let length):
       StartError(.data, "\(path) has \(length) bytes instead of \(StoreFile.size)", remedy: restore)
+    case .otherCluster where hasVoters:
+      StartError(
+        .data, "\(path) belongs to a cluster with another name, other voters or another initial stamp",
+        remedy: "to change those, stop the writers, note the greatest ETag, and start all nodes on empty directories "
+          + "with that as their initial stamp; otherwise give the old ones", with: [.cluster, .voters, .initial])
     case .otherCluster:
       StartError(
-        .data, "\(path) belongs to a cluster with another name", remedy: "give that name, or another directory,",
-        with: [.cluster, .dataDirectory])
+        .data, "\(path) belongs to a cluster with another name, or to one with voters",
+        remedy: "give that name, those voters, or another directory,", with: [.cluster, .voters, .dataDirectory])
     }
   }
 }

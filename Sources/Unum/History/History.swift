@@ -65,6 +65,9 @@ package struct History: Sendable {
   /// The values in the order of their stamps.
   func entries(of node: String) -> [HistoryEntry] {
     var entries = values.map { HistoryEntry($0.stamp, from: $0.source, at: $0.time, on: node) }
+    // With voters, a write here also arrives as an agreed value.
+    let written = entries.filter(\.isWrite).map(\.stamp)
+    entries.removeAll { $0.origin == .notifier && written.contains($0.stamp) }
     entries.sort { $0.stamp < $1.stamp }
     // Our writes that nothing has been said about yet, in order.
     var open = entries.indices.filter { entries[$0].isWrite }

@@ -19,6 +19,8 @@ package struct LogLimits: Sendable {
     case wait(until: Instant)
     /// The entry is summed up with those that are already waiting.
     case join
+    /// The log has this value already, or a later one.
+    case skip
   }
 
   /// Entries that became one line.
@@ -46,12 +48,19 @@ package struct LogLimits: Sendable {
   private static let interval: Duration = .seconds(1)
 
   private var budgets = Kind.allCases.map { _ in Budget() }
+  private let hasVoters: Bool
+  /// With voters, the greatest value so far. A write here comes twice, in either order: as agreed, and as ours.
+  private var newest: Stamp?
 
-  package init() {}
+  package init(hasVoters: Bool = false) { self.hasVoters = hasVoters }
 
   /// Decides what to do with an entry.
   /// - Parameter now: the time, which is not read during a flood.
   package mutating func add(_ entry: Entry, _ kind: Kind, at now: @autoclosure () -> Instant) -> Decision {
+    if hasVoters, let value = entry.newValue {
+      if let newest, value <= newest { return .skip }
+      newest = value
+    }
     if budgets[kind.rawValue].waiting?.join(entry) != nil { return .join }
     let now = now()
     // The first moment at which one more line would not exceed the budget.
@@ -107,6 +116,7 @@ extension LogLimits {
     case valueWritten, valueChanged, writeOverwritten, writesUnknown, initialValuesDiffer
     case alive, suspect, dead, left, replaced, forgotten, elsewhere
     case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
+    case proposing, duplicateName
 
     /// The kind of a report; nil if it needs no rate limit, because only the node itself causes it, and rarely.
     package init?(_ report: Report) {
@@ -124,6 +134,9 @@ extension LogLimits {
       case .advertisedAddressRefused: self = .addressRefused
       case .advertisedAddressReached: self = .addressReached
       case .sizeTooSmall: self = .sizeTooSmall
+      case .agreement(.proposing): self = .proposing
+      case .agreement(.duplicateName): self = .duplicateName
+      case .agreement(.seated), .agreement(.failing), .agreement(.recovered): return nil
       case .stampGivenUp, .withoutMajority, .answersOnlyHTTP, .ready, .summary, .seedUnresolved, .noSeedAnswered,
         .heldBack, .goesOn, .storeFailed:
         return nil

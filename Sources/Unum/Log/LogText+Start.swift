@@ -78,7 +78,8 @@ extension LogText {
       .info,
       "Unum \(UnumNode.version): \(ForeignText.name(identity.name)) at \(identity.address) (\(found.words)), "
         + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
-        + "cluster \(ForeignText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")")
+        + "cluster \(ForeignText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")"
+        + role(of: identity.name, among: settings.voters))
   }
 
   /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let a

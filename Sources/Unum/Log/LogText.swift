@@ -81,6 +81,7 @@ package struct LogText: Sendable {
     case .sizeTooSmall(let size): LogText.sizeLine(size)
     case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
     case .storeFailed(let reason): LogText.diskLine(reason)
+    case .agreement(let report): LogText.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
     }

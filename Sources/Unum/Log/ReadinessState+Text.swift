@@ -32,7 +32,9 @@ extension Obstacle {
     switch why {
     case .version(let version):
       "seed \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
-    case .cluster: "seed \(node) belongs to a cluster with another name (CLUSTER_NAME)"
+    case .cluster:
+      "seed \(node) belongs to a cluster with another name (CLUSTER_NAME), other voters (VOTERS), or voters with "
+        + "another initial stamp (INITIAL_VALUE)"
     case .otherKey: "seed \(node) seals its datagrams with a key that this node does not have (KEY_FILE)"
     case .noKey: "seed \(node) does not seal its datagrams, and this node takes only sealed ones (SEAL)"
     case .heldBack: "member \(node) does not know the value either, and cannot understand one of its seeds"

@@ -7,6 +7,7 @@
 
 import NIOConcurrencyHelpers
 package import NIOCore
+import NIOHTTP1
 package import NIOPosix
 package import UnumCore
 
@@ -14,7 +15,7 @@ package import UnumCore
 package final class Notifier: Sendable {
   /// The outcome of one post.
   package enum Outcome: String, CaseIterable, Sendable {
-    /// The answer was 200.
+    /// The answer was 200, or that of a member which is behind and waits for the voters' word.
     case delivered = "delivered"
     /// The answer was something else.
     case rejected = "rejected"
@@ -229,10 +230,12 @@ extension Notifier {
     let signature = state.value.signatures?.signature(of: notify.stamp, notify.lineage, by: name)
     connection.post(uri, signature: signature).assumeIsolated().whenComplete { [self] result in
       switch result {
-      case .success(let status):
-        conclude(key, status == 200 ? .delivered : .rejected, connection)
+      case .success(let answer):
+        conclude(key, Notifier.isDelivered(answer, to: key) ? .delivered : .rejected, connection)
         // A member that wants a token is as alive as one that takes the value.
-        if status == 401, case .member(let member) = key { report(.notifyDelivered(member, isTaken: false)) }
+        if answer.status.code == 401, case .member(let member) = key {
+          report(.notifyDelivered(member, isTaken: false))
+        }
       case .failure(let error):
         connection.close()
         // After a timeout, we closed the connection ourselves.
@@ -245,6 +248,12 @@ extension Notifier {
         connect(notify, key, place)
       }
     }
+  }
+
+  /// With voters, a member that is behind answers 409, and names its stamp. The 409 of another cluster names none.
+  private static func isDelivered(_ answer: HTTPResponseHead, to key: Key) -> Bool {
+    guard case .member = key, answer.status.code == 409 else { return answer.status.code == 200 }
+    return answer.headers.contains(name: "ETag")
   }
 
   private func conclude(_ key: Key, _ outcome: Outcome, _ connection: NotifyConnection?) {

@@ -91,13 +91,13 @@ final class NotifyConnection: Sendable {
     channel.closeFuture.assumeIsolated().whenComplete { _ in body() }
   }
 
-  /// Sends the request, and returns the status of the answer.
+  /// Sends the request, and returns the head of the answer.
   /// - Parameter signature: shows that a member sent it.
-  func post(_ uri: String, signature: String? = nil) -> EventLoopFuture<UInt> {
+  func post(_ uri: String, signature: String? = nil) -> EventLoopFuture<HTTPResponseHead> {
     var headers: HTTPHeaders = ["Host": host, "Content-Length": "0"]
     if let signature { headers.add(name: NotifySignatures.field, value: signature) }
     let head = HTTPRequestHead(version: .http1_1, method: .POST, uri: uri, headers: headers)
-    let promise = channel.eventLoop.makePromise(of: UInt.self)
+    let promise = channel.eventLoop.makePromise(of: HTTPResponseHead.self)
     let handler = self.handler.value
     handler.expect(promise)
     let timeout = channel.eventLoop.assumeIsolated().scheduleTask(in: answerTime) {
@@ -119,7 +119,7 @@ enum NotifyFailure: Error {
 final class NotifyHandler: ChannelInboundHandler {
   typealias InboundIn = HTTPClientResponsePart
 
-  private var promise: EventLoopPromise<UInt>?
+  private var promise: EventLoopPromise<HTTPResponseHead>?
   private var head: HTTPResponseHead?
   private var bodySize = 0
   /// Whether the next request may go out on the same connection.
@@ -129,7 +129,7 @@ final class NotifyHandler: ChannelInboundHandler {
   /// it.
   private static let maximumBody = 16 << 10
 
-  func expect(_ promise: EventLoopPromise<UInt>) {
+  func expect(_ promise: EventLoopPromise<HTTPResponseHead>) {
     self.promise = promise
     head = nil
     bodySize = 0
@@ -158,7 +158,7 @@ final class NotifyHandler: ChannelInboundHandler {
         isReusable = false
         context.close(promise: nil)
       }
-      promise?.succeed(head.status.code)
+      promise?.succeed(head)
     }
   }
 

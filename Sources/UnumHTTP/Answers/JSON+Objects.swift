@@ -25,8 +25,10 @@ extension JSON {
     @OrNull var convergence: String?
     let `self`: Bool
     let key: String?
+    let role: String?
 
-    init(_ member: Member) {
+    init(_ member: Member, role: String? = nil) {
+      self.role = role
       name = member.name
       address = member.address.description
       status = member.status.rawValue
@@ -52,9 +54,11 @@ extension JSON {
     let overwrittenWrites: UInt64
     let unknownWrites: UInt64
     let localHealth: Int
+    let agreement: Agreement?
 
     init(_ status: StatusSnapshot) {
-      members = status.members.map(MemberObject.init)
+      members = status.members.map { MemberObject($0, role: status.agreement?.role(of: $0)) }
+      agreement = status.agreement.map(Agreement.init)
       stamp = status.stamp
       convergence = [
         "current": status.convergence.current, "behind": status.convergence.behind,
@@ -64,6 +68,24 @@ extension JSON {
       overwrittenWrites = status.overwrittenWrites
       unknownWrites = status.unknownWrites
       localHealth = status.localHealth
+    }
+  }
+
+  /// The voters, in `/members`.
+  struct Agreement: Encodable {
+    let voters: [String]
+    let missing: [String]
+    let duplicated: [String]
+    @OrNull var proposer: String?
+    @OrNull var problem: String?
+    let term: UInt64
+    let round: UInt64
+
+    init(_ status: AgreementStatus) {
+      (voters, missing, duplicated) = (status.voters, status.missing, status.duplicated)
+      (term, round) = (status.term, status.round)
+      proposer = status.proposer
+      problem = status.problem?.word
     }
   }
 

@@ -4,7 +4,7 @@ import Unum
 
 /// A node's view of the cluster, written out.
 enum MembersText {
-  /// An aligned table, a line on convergence, and the last lost writes.
+  /// An aligned table, a line on convergence, one on the voters, and the last lost writes.
   static func text(_ status: StatusSnapshot) -> String {
     var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
     rows += status.members.map(row)
@@ -12,7 +12,24 @@ enum MembersText {
       let keys = status.members.map { $0.sealKey.map { $0.description } ?? "-" }
       rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
     }
-    return Table.aligned(rows) + "\n" + convergence(status) + initialValues(status) + collisions(status)
+    if let agreement = status.agreement {
+      rows = zip(rows, ["ROLE"] + status.members.map(agreement.role)).map { $0 + [$1] }
+    }
+    let lines = [convergence(status), voters(status), initialValues(status), collisions(status)]
+    return Table.aligned(rows) + "\n" + lines.joined()
+  }
+
+  /// One line: who votes, who proposes, and what is wrong. Empty without voters.
+  static func voters(_ status: StatusSnapshot) -> String {
+    guard let agreement = status.agreement else { return "" }
+    let clauses = [
+      "The voters are \(LogText.list(agreement.voters))",
+      agreement.proposer.map { "\(ForeignText.name($0)) proposes" },
+      agreement.missing.isEmpty ? nil : "missing: \(LogText.list(agreement.missing))",
+      agreement.duplicated.isEmpty ? nil : "several live members are named \(LogText.list(agreement.duplicated))",
+      agreement.problem.map { "writes fail, because \($0.inWords(missing: []))" },
+    ]
+    return clauses.compactMap(\.self).joined(separator: "; ") + ".\n"
   }
 
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
@@ -51,6 +68,14 @@ enum MembersText {
     let writes = "\(status.sets) write\(status.sets == 1 ? "" : "s")"
     return "Of \(writes) to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
       + (unknown > 0 ? ", and \(unknown) more may have been.\n" : ".\n")
+  }
+}
+
+extension AgreementStatus {
+  /// What a member does. One that is gone proposes nothing, even if it was the last to do so.
+  func role(of member: Member) -> String {
+    guard voters.contains(member.name) else { return "follower" }
+    return member.name == proposer && [.alive, .suspect].contains(member.status) ? "proposer" : "voter"
   }
 }
 

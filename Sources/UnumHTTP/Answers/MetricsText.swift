@@ -16,7 +16,10 @@ enum MetricsText {
     writeValue(status, to: &page)
     writeMembers(status, to: &page)
     writeProtocol(status.counters, to: &page)
-    writeDatagrams(status.counters, to: &page)
+    writeDatagrams(status.counters, hasVoters: status.agreement != nil, to: &page)
+    if let agreement = status.agreement {
+      writeVoters(agreement, own: status.members.first(where: \.isSelf), to: &page)
+    }
     page.gauge("unum_local_health", "Slowness that this node noticed in itself; 0 is healthy.", status.localHealth)
     page.gauge(
       "unum_advertised_address_refused",
@@ -84,9 +87,28 @@ enum MetricsText {
     page.histogram([], counters.spreads)
   }
 
-  private static func writeDatagrams(_ counters: Counters, to page: inout Page) {
+  private static func writeVoters(_ status: AgreementStatus, own: Member?, to page: inout Page) {
+    page.gauge("unum_voters", "How many voters the cluster has.", status.voters.count)
+    page.gauge("unum_voters_active", "Voters that are active members.", status.voters.count - status.missing.count)
+    page.gauge(
+      "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
+      status.problem == nil ? 0 : 1)
+    page.gauge("unum_proposer", "Whether this node proposes.", own.map(status.role) == "proposer" ? 1 : 0)
+    page.gauge("unum_agreement_term", "The highest term seen; it rises when the proposer changes.", status.term)
+    page.gauge("unum_agreement_round", "The last round that this voter knows to be decided.", status.round)
+    page.family("unum_agreed_operations_total", "counter", "Writes and linearizable reads at this node, by outcome.")
+    let counts = status.outcomes
+    for (name, count) in [
+      ("done", counts.done), ("condition_failed", counts.conditionFailed), ("overflow", counts.overflow),
+      ("not_applied", counts.notApplied), ("unknown", counts.unknown),
+    ] {
+      page.sample([("outcome", name)], count)
+    }
+  }
+
+  private static func writeDatagrams(_ counters: Counters, hasVoters: Bool, to page: inout Page) {
     page.family("unum_datagrams_total", "counter", "Datagrams, by kind and direction.")
-    for kind in Message.Kind.allCases {
+    for kind in Message.Kind.allCases where hasVoters || kind != .agreement {
       for direction in Direction.allCases {
         page.sample([("kind", kind.name), ("direction", direction.rawValue)], counters.datagrams(kind, direction))
       }

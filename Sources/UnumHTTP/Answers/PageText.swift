@@ -19,7 +19,8 @@ enum PageText {
     return page([
       "name": escaped(own.map { ForeignText.visible($0.name) } ?? ""),
       "value": String(status.stamp.value), "generation": String(status.stamp.generation),
-      "copies": MembersText.convergence(status), "members": status.members.map(row).joined(),
+      "copies": MembersText.convergence(status), "voters": escaped(MembersText.voters(status)),
+      "members": status.members.map { row($0, role: status.agreement?.role(of: $0)) }.joined(),
       "lines": lines.reversed().map(item).joined(),
     ])
   }
@@ -38,13 +39,18 @@ enum PageText {
   }
 
   /// What people see when they `curl` just the address.
-  static func summary(_ stamp: Stamp) -> Reply {
-    Reply(
+  static func summary(_ stamp: Stamp, hasVoters: Bool) -> Reply {
+    let agreed = """
+
+        /add/1                   adds 1, only with POST; this and /set take If-Match with an ETag
+        /get?linearizable        the value, never behind a confirmed write
+      """
+    return Reply(
       """
       This is a node of Unum, a database that holds one integer: \(stamp.value) now, in generation \(stamp.generation).
 
         /get                     the value
-        /set/5                   writes 5, also with GET
+        /set/5                   writes 5, also with GET\(hasVoters ? agreed : "")
         /members                 who is there, and who holds which value
         /watch                   each new value as it comes
         /history                 the last values, and who wrote them
@@ -73,10 +79,11 @@ enum PageText {
       .joined()
   }
 
-  private static func row(_ member: Member) -> String {
+  private static func row(_ member: Member, role: String?) -> String {
     func cell(_ text: String?, _ name: String = "") -> String { "<td class=\"\(name)\">\(escaped(text ?? "–"))" }
     let status = member.status.rawValue
-    return "<tr>" + cell(ForeignText.visible(member.name)) + cell("\(member.address)", "more") + cell(status, status)
+    let name = ForeignText.visible(member.name) + (role.map { " (\($0))" } ?? "")
+    return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
       + cell(member.stamp.map { String($0.value) }) + cell(member.stamp.map { String($0.generation) }, "more")
       + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")
       + cell(member.isSelf ? "this node" : member.convergence?.rawValue)

@@ -75,7 +75,7 @@ async function write(event) {
   receipt.textContent = "Writing …";
   try {
     const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
-    const path = `/set/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
+    const path = `/${event.submitter?.id === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
     const answer = await ask(path, { method: "POST" });
     const result = await answer.json();
     receipt.className = answer.ok ? "" : "bad";
@@ -89,7 +89,8 @@ async function write(event) {
 }
 
 function copiesText(receipt) {
-  const forecast = predicted();
+  // The forecast knows nothing of voters.
+  const forecast = view?.agreement ? "" : predicted();
   return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after `
     + `${milliseconds(receipt.waited_ms)}${forecast ? `; the simulation predicts ${forecast}` : ""}.`;
 }
@@ -167,13 +168,39 @@ function cell(text, name) {
 function row(member) {
   const element = document.createElement("tr");
   element.append(
-    cell(member.name), cell(member.address, "more"), cell(member.status, member.status), cell(member.text),
-    cell(member.generation, "more"), cell(milliseconds(member.rtt_ms), "more"),
+    cell(member.name + (member.role ? ` (${member.role})` : "")), cell(member.address, "more"),
+    cell(member.status, member.status), cell(member.text), cell(member.generation, "more"), cell(milliseconds(member.rtt_ms), "more"),
     cell(member.self ? "this node" : member.convergence));
   return element;
 }
 
+/** Only a cluster with voters can add. A node may come back without them, at the same address. */
+function showVoters(agreement) {
+  if (!agreement) the("add")?.remove();
+  else if (!the("add")) the("write").append(Object.assign(document.createElement("button"), { id: "add", textContent: "Add" }));
+  document.querySelector("label[for=new]").textContent = agreement ? "Number" : "New value";
+  the("voters").textContent = agreement ? votersText(agreement) : "";
+  the("voters").className = agreement?.problem || agreement?.duplicated.length ? "bad" : "";
+}
+
+const problems = {
+  no_majority: "no majority of the voters is active",
+  not_founded: "the voters have not all met yet, which they must do once",
+  no_seat: "the voter has a new disk, and the others have not given it its seat yet",
+  disks_lost: "too many voters have lost their disks", timeout: "the voters did not answer in time",
+};
+
+function votersText({ voters, proposer, missing, duplicated, problem }) {
+  return [
+    `The voters are ${voters.join(", ")}`, proposer && `${proposer} proposes`,
+    missing.length && `missing: ${missing.join(", ")}`,
+    duplicated.length && `several live members are named ${duplicated.join(", ")}`,
+    problem && `writes fail, because ${problems[problem] ?? problem}`,
+  ].filter(Boolean).join("; ") + ".";
+}
+
 function show(answer) {
+  showVoters(answer.agreement);
   showValue(answer.stamp);
   view = answer;
   showWriter();

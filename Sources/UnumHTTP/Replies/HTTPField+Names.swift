@@ -9,6 +9,7 @@ extension HTTPField.Name {
   /// The name of the cluster that a stamp belongs to.
   static let unumCluster = known("Unum-Cluster")
   static let unumSignature = known(NotifySignatures.field)
+  static let idempotencyKey = known("Idempotency-Key")
   static let lastEventID = known("Last-Event-ID")
   static let prefer = known("Prefer")
   static let referrerPolicy = known("Referrer-Policy")

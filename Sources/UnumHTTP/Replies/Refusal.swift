@@ -16,6 +16,8 @@ struct Refusal: Error, Sendable {
   var fields: Reply.Fields = []
   /// What is known of a write that waited for copies.
   var receipt: Receipt?
+  /// The present stamp, if it is the reason.
+  var current: Stamp?
 
   init(_ status: HTTPResponse.Status, _ reason: String, _ sentence: String) {
     (self.status, self.reason, self.sentence) = (status, reason, sentence)
@@ -34,8 +36,8 @@ struct Refusal: Error, Sendable {
   /// It does not repeat the target, which might contain a token.
   static let noSuchPath = Refusal(
     .notFound, "not_found",
-    "There is no such path here; the paths are /get, /set/<n>, /notify/<value>/<generation>, /watch, /members, /livez, "
-      + "/readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
+    "There is no such path here; the paths are /get, /set/<n>, /add/<n>, /notify/<value>/<generation>, /watch, "
+      + "/members, /livez, /readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
 
   /// It comes too late for this token, but a client that never works gets repaired.
   static let tokenInClear = Refusal(
@@ -53,9 +55,42 @@ struct Refusal: Error, Sendable {
         .badRequest, "no_size",
         "Nothing was written: wait=majority needs the cluster's size. Start the nodes with --size (CLUSTER_SIZE), or say "
           + "how many copies you want, as in wait=2 or wait=all.")
+    case .noVoters:
+      self.init(
+        .badRequest, "no_voters",
+        "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
+          + "any time. Start the nodes with --voters (VOTERS), or use plain /set and /get.")
+    case .conditionFailed(let stamp): self.init(.preconditionFailed, "condition_failed", error, current: stamp)
+    case .overflow(let stamp): self.init(.conflict, "overflow", error, current: stamp)
+    case .notAgreed(let stamp): self.init(.conflict, "not_agreed", error, current: stamp)
+    // If the voters are the reason, `init(_: OperationFailure)` has a better word.
+    case .notApplied: self = .notNow("not_ready", error.description)
     case .tooFewCopies: self.init(.gatewayTimeout, "too_few_copies", error.description)
     case .overwritten: self.init(.conflict, "overwritten", error.description)
     case .unknown: self.init(.gatewayTimeout, "unknown", error.description)
+    }
+  }
+
+  init(_ failure: OperationFailure) {
+    self.init(failure.error)
+    if case .notApplied = failure.error, let problem = failure.problem { reason = problem.word }
+  }
+
+  private init(_ status: HTTPResponse.Status, _ reason: String, _ error: WriteError, current: Stamp) {
+    self.init(status, reason, error.description)
+    self.current = current
+  }
+}
+
+extension AgreementProblem {
+  /// Its name in errors and in `/members`.
+  var word: String {
+    switch self {
+    case .noMajority: "no_majority"
+    case .notFounded: "not_founded"
+    case .noSeat: "no_seat"
+    case .disksLost: "disks_lost"
+    case .timeout: "timeout"
     }
   }
 }
@@ -66,6 +101,7 @@ extension Refusal: Encodable {
   /// Problem details. `about:blank` means that the status says it all (RFC 9457, section 4.2.1).
   func encode(to encoder: any Encoder) throws {
     try receipt?.encode(to: encoder)
+    try current?.encode(to: encoder)
     var problem = encoder.container(keyedBy: CodingKeys.self)
     try problem.encode("about:blank", forKey: .type)
     try problem.encode(status.reasonPhrase, forKey: .title)

@@ -104,7 +104,7 @@ struct BrowserRules: Sendable {
         "This node does not answer browsers under the name \"\(ForeignText.visible(host?.host ?? ""))\": ask for its IP address "
           + "or localhost, or allow the name with --allowed-host (ALLOWED_HOSTS).")
     }
-    let writes = call.route == .set || call.route == .notify || call["seen"] != nil
+    let writes = call.route.isWrite || call.route == .notify || call["seen"] != nil
     // A page of another site cannot fake the User-Agent: the browser would ask in a preflight, and the node never
     // grants that field.
     guard fields.isBrowser, writes, call.request.method != .options, let reason = reason(fields, host) else { return }

@@ -111,18 +111,21 @@ extension Call {
 
   private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
 
-  /// The value to write, from the path, or else from the body.
+  /// The value to write or to add, from the path, or else from the body.
   func value() async throws(Refusal) -> Int64 {
     let text = arguments.isEmpty ? try await body() : arguments.joined(separator: "/")
-    guard !text.isEmpty else { throw Call.noValue }
+    guard !text.isEmpty else { throw noValue }
     guard let value = Int64(text) else {
-      throw .badRequest("A value is \(Call.integer), as in /set/5, and \(quoted(text)) is not.")
+      throw .badRequest("A value is \(Call.integer), as in \(route.path)/5, and \(quoted(text)) is not.")
     }
     return value
   }
 
-  static let noValue = Refusal.badRequest(
-    "Nothing was written, because there is no value: give one as in /set/5, or as the body of POST /set.")
+  var noValue: Refusal {
+    .badRequest(
+      "Nothing was written, because there is no value: give one as in \(route.path)/5, or as the body of POST "
+        + "\(route.path).")
+  }
 
   /// The body without the whitespace that files and shells add. A value has twenty characters at most.
   private func body() async throws(Refusal) -> String {

@@ -9,6 +9,8 @@ extension UnumRoutes {
     case get
     /// `/set/<n>`, and `/set` with the value as its body.
     case set
+    /// `/add/<n>`, and `/add` with the amount as its body. It needs voters.
+    case add
     /// `/notify/<value>/<generation>`, which members post to each other.
     case notify
     /// `/members`: who is there, and who holds which value.
@@ -48,17 +50,21 @@ extension Route {
   }
 
   /// Whether more segments may follow.
-  var takesArguments: Bool { self == .set || self == .notify || self == .flags }
+  var takesArguments: Bool { isWrite || self == .notify || self == .flags }
+
+  /// Whether it makes a new stamp.
+  var isWrite: Bool { self == .set || self == .add }
 
   /// The methods that it takes.
   ///
   /// GET writes because it did in the original and every reader of the tutorial types it. HEAD never writes, because
-  /// crawlers and monitors send it in the belief that it is harmless.
+  /// crawlers and monitors send it in the belief that it is harmless. Only POST adds, because proxies may send a GET or
+  /// a PUT twice.
   func methods(hasArguments: Bool) -> [HTTPRequest.Method] {
     switch self {
     case .set: (hasArguments ? [.get] : []) + [.post, .put, .options]
     case .notify: [.get, .post, .options]
-    case .flags: [.post, .options]
+    case .add, .flags: [.post, .options]
     case .get, .members, .watch, .livez, .readyz, .metrics, .summary, .openapi, .trace, .history:
       [.get, .head, .options]
     }
@@ -68,8 +74,8 @@ extension Route {
   /// some to their notifies.
   var parameters: [String]? {
     switch self {
-    case .get: ["seen", "after", "wait"]
-    case .set: ["seen", "wait", "timeout"]
+    case .get: ["seen", "after", "wait", "linearizable"]
+    case .set, .add: ["seen", "wait", "timeout"]
     case .watch: ["seen", "after", "members", "log", "state", "flags"]
     case .trace: ["last", "about"]
     case .notify: nil
@@ -81,7 +87,7 @@ extension Route {
   var needed: AccessRights {
     switch self {
     case .get, .watch, .members, .metrics, .summary, .flags: .read
-    case .set: .write
+    case .set, .add: .write
     case .notify: .notify
     case .trace, .history: .admin
     // Orchestrators have no tokens, and the description of the interface is no secret.

@@ -188,7 +188,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   private func start(_ request: Arrival, _ context: ChannelHandlerContext) {
     phase = .answering(request.head.version, isLast: request.isLast)
-    guard table.hasStalled, request.head.uri.contains("/set") else { return answer(request, context) }
+    guard table.hasStalled, ["/set", "/add"].contains(where: { request.head.uri.contains($0) }) else {
+      return answer(request, context)
+    }
     // The client of a write that we read late may have given up, and written something else on another node. Then the
     // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
     context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
@@ -206,8 +208,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
     case .notify(let notify):
       send(table.fastPath.take(notify))
       finishAnswer()
-    case .set(let value, let authorization):
-      table.fastPath.set(value, by: table.routes.writer(client, authorization), on: context.eventLoop) { [self] bytes in
+    case .operation(let operation, let authorization):
+      let writer = table.routes.writer(client, authorization)
+      table.fastPath.perform(operation, by: writer, on: context.eventLoop) { [self] bytes in
         send(bytes)
         finishAnswer()
         advance()

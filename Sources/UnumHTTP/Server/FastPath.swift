@@ -1,9 +1,10 @@
-// Answers plain `GET /get`, `/set/<n>` by GET or POST, and notifies that bring no news, on the event loop.
+// Answers plain reads and writes, and notifies that bring no news, on the event loop: `GET /get`, also with
+// `?linearizable`, and `/set/<n>` and `/add/<n>`, also with If-Match.
 //
-// Hummingbird carries each request to a task and back, which costs six times as much as these do themselves. The first
-// two are nearly all that a busy node is asked, and the third is all that an idle one is. The answers come from the same functions as those of the routes. A
-// request is plain only if we know every one of its fields to be harmless, so a field that gets a meaning next year
-// takes the usual way.
+// Hummingbird carries each request to a task and back, which costs six times as much as these do themselves. Reads and
+// writes are nearly all that a busy node is asked, and notifies are all that an idle one is. The answers come from the
+// same functions as those of the routes. A request is plain only if we know every one of its fields to be harmless, so
+// a field that gets a meaning next year takes the usual way.
 
 import HTTPTypes
 import HummingbirdCore
@@ -15,7 +16,7 @@ import Unum
 final class FastPath {
   enum Command {
     case get
-    case set(Int64, authorization: [String])
+    case operation(AgreedOperation, authorization: [String])
     case notify(Call.Notify)
   }
 
@@ -37,13 +38,15 @@ final class FastPath {
     guard request.head.version == .http1_1, !request.isLast, request.body == nil,
       let command = command(of: request.head)
     else { return nil }
-    var (authorization, signatures): ([String], [String]) = ([], [])
+    var (authorization, signatures, tags): ([String], [String], [String]) = ([], [], [])
     for (name, value) in request.head.headers {
       if name.isField("authorization") {
         if client.avoidsTLS { return nil }
         authorization.append(value)
       } else if name.isField("unum-signature") {
         signatures.append(value)
+      } else if name.isField("if-match") {
+        tags.append(value)
       } else if name.isField("user-agent") {
         if BrowserFields.isBrowser(named: value) { return nil }
       } else if name.isField("accept") {
@@ -52,20 +55,37 @@ final class FastPath {
         return nil
       }
     }
-    if case .notify(let notify) = command {
+    switch command {
+    case .get: return routes.rights(authorization).contains(Route.get.needed) ? command : nil
+    case .notify(let notify):
       return routes.mayNotify(notify, authorization: authorization, signature: signatures.first) ? command : nil
+    case .operation(let operation, _): return self.command(for: operation, ifMatch: tags, authorization)
     }
-    let rights = routes.rights(authorization)
-    guard case .set(let value, _) = command else { return rights.contains(Route.get.needed) ? command : nil }
-    // A write to a node that has not begun has to wait for that.
-    return rights.contains(Route.set.needed) && routes.node.hasBegun ? .set(value, authorization: authorization) : nil
+  }
+
+  private func command(for operation: AgreedOperation, ifMatch tags: [String], _ authorization: [String]) -> Command? {
+    // An operation at a node that has not begun has to wait for that.
+    guard routes.rights(authorization).contains(operation.route.needed), routes.node.hasBegun else { return nil }
+    guard !tags.isEmpty else { return .operation(operation, authorization: authorization) }
+    guard operation.route.isWrite, routes.node.hasVoters else { return nil }
+    return try? .operation(
+      AgreedOperation(operation.change, if: Call.condition(in: tags)), authorization: authorization)
   }
 
   private func command(of head: HTTPRequestHead) -> Command? {
     if head.method == .GET, head.uri == "/get" { return .get }
     if head.method == .POST, head.uri.utf8.starts(with: "/notify/".utf8) { return notify(head.uri).map { .notify($0) } }
-    guard head.method == .GET || head.method == .POST, head.uri.utf8.starts(with: "/set/".utf8) else { return nil }
-    return String(head.uri.utf8.dropFirst(5)).flatMap { Int64($0) }.map { .set($0, authorization: []) }
+    return change(of: head).map { .operation(AgreedOperation($0), authorization: []) }
+  }
+
+  private func change(of head: HTTPRequestHead) -> AgreedOperation.Change? {
+    func number(after path: String) -> Int64? {
+      guard head.uri.utf8.starts(with: path.utf8) else { return nil }
+      return String(head.uri.utf8.dropFirst(path.utf8.count)).flatMap { Int64($0) }
+    }
+    if head.method == .GET || head.method == .POST, let value = number(after: "/set/") { return .set(value) }
+    if head.method == .POST, let amount = number(after: "/add/") { return .add(amount) }
+    return head.method == .GET && head.uri == "/get?linearizable" ? .read : nil
   }
 
   /// A notify for our cluster of the stamp that we hold, which no node refuses.
@@ -102,18 +122,32 @@ final class FastPath {
     return bytes
   }
 
-  /// Writes, and calls back on the loop with the answer: at once, unless the node has a disk.
-  func set(
-    _ value: Int64, by writer: History.Client, on loop: any EventLoop, _ completion: @escaping (ByteBuffer) -> Void
+  /// Carries out an operation, and calls back on the loop with the answer: at once, unless it needs a disk or voters.
+  func perform(
+    _ operation: AgreedOperation, by client: History.Client, on loop: any EventLoop,
+    _ completion: @escaping (ByteBuffer) -> Void
   ) {
-    let (began, completion) = (Instant.sinceBoot, NIOLoopBound(completion, eventLoop: loop))
-    routes.node.set(value, by: .client(writer)) { [routes] result in
+    let (began, completion, route) = (Instant.sinceBoot, NIOLoopBound(completion, eventLoop: loop), operation.route)
+    routes.node.perform(operation, by: route.isWrite ? .client(client) : nil) { [routes] result in
       let answer: @Sendable () -> Void = {
-        var reply = routes.written(result, .text)
-        routes.finish(&reply, of: .set, after: .sinceBoot - began)
+        var reply =
+          if !route.isWrite, case .success(let stamp) = result { routes.value(stamp, .text) } else {
+            routes.written(result, .text)
+          }
+        routes.finish(&reply, of: route, after: .sinceBoot - began)
         completion.value(reply.bytes)
       }
       if loop.inEventLoop { answer() } else { loop.execute(answer) }
+    }
+  }
+}
+
+extension AgreedOperation {
+  fileprivate var route: Route {
+    switch change {
+    case .read: .get
+    case .set: .set
+    case .add: .add
     }
   }
 }

@@ -1,0 +1,186 @@
+// What servers with voters answer. Each request goes over a socket, on the fast path and through the router.
+
+import Foundation
+import NIOCore
+import NIOPosix
+import TestHelpers
+import Testing
+import Unum
+
+@testable import UnumHTTP
+
+/// A server and the task that runs it.
+private struct TestServer {
+  let server: UnumServer
+  let running: Task<Void, any Error>
+  /// A field that the fast path does not know, or nothing.
+  let detour: [String]
+
+  struct Answer {
+    var head: String
+    var body: String
+    var status: Int? { Int(head.dropFirst(9).prefix(3)) }
+    var tag: Substring? { head.firstMatch(of: /ETag: "(.*)"/.ignoresCase())?.1 }
+
+    func has(_ status: Int, _ words: String, tag: Substring? = nil) -> Bool {
+      self.status == status && body.contains(words) && self.tag == tag
+    }
+  }
+
+  func ask(_ line: String, _ fields: String...) async throws -> Answer {
+    let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+      .connect(host: "127.0.0.1", port: Int(try #require(server.address).port)) { channel in
+        channel.eventLoop.makeCompletedFuture {
+          try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+        }
+      }
+    let request = (["\(line) HTTP/1.1", "Host: localhost"] + fields + detour + ["", ""]).joined(separator: "\r\n")
+    return try await channel.executeThenClose { input, output in
+      try await output.write(ByteBuffer(string: request))
+      var text = ""
+      for try await bytes in input {
+        text += String(buffer: bytes)
+        let parts = text.components(separatedBy: "\r\n\r\n")
+        let length = text.firstMatch(of: /Content-Length: (\d+)/.ignoresCase()).flatMap { Int($0.1) }
+        if parts.count == 2, parts[1].utf8.count == length { return Answer(head: parts[0], body: parts[1]) }
+      }
+      return Answer(head: "", body: text)
+    }
+  }
+
+  func waitUntilAgreeing() async throws {
+    try await eventually("the voters answer") { (try? await server.node.readLinearizable()) != nil }
+  }
+
+  func stop() async throws {
+    running.cancel()
+    try await running.value
+  }
+}
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) final class AgreedRoutesTests: Sendable {
+  private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
+    .path
+  private let json = "Accept: application/json"
+
+  deinit { try? FileManager.default.removeItem(atPath: directory) }
+
+  private func start(
+    _ name: String = "a", of voters: [String] = ["a"], joining seed: TestServer? = nil, isRouted: Bool = false,
+    tokens: AccessTokens? = nil
+  ) async throws -> TestServer {
+    var settings = UnumNode.Configuration(
+      seeds: seed?.server.node.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
+    (settings.voters, settings.dataDirectory) = (voters, voters.contains(name) ? directory : nil)
+    (settings.tuning.firstStampTimeout, settings.tuning.agreementTimeout) = (.milliseconds(100), .seconds(60))
+    settings.traceMemory = 1 << 20
+    var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
+    configuration.routes.tokens = tokens
+    let server = UnumServer(node: UnumNode(configuration: settings, logger: Log().logger), configuration: configuration)
+    let running = Task { try await server.run() }
+    try await server.node.waitUntilReady()
+    return TestServer(server: server, running: running, detour: isRouted ? ["X-Routed: 1"] : [])
+  }
+
+  @Test(arguments: [false, true], ["a", "d"])
+  func `a voter and a node that does not vote give the same answers`(isRouted: Bool, asked: String) async throws {
+    let voter = try await start(isRouted: isRouted)
+    let other = try await start("d", joining: voter, isRouted: isRouted)
+    let one = asked == "a" ? voter : other
+    try await one.waitUntilAgreeing()
+    #expect(try await one.ask("POST /add/1").has(200, "43", tag: "1.43"))
+    #expect(try await one.ask("POST /set/7", #"If-Match: "1.43""#).has(200, "7", tag: "2.7"))
+    #expect(try await one.ask("POST /add/1", #"If-Match: "1.43""#).has(412, "7 of generation 2", tag: "2.7"))
+    #expect(try await one.ask("POST /add/-9", "If-Match: *").has(200, "-2", tag: "3.-2"))
+    #expect(try await one.ask("POST /add/\(Int64.min)").has(409, "does not fit", tag: "3.-2"))
+    #expect(try await one.ask("GET /get?linearizable").has(200, "-2", tag: "3.-2"))
+    #expect(try await one.ask("POST /add/1?wait=majority", json).has(200, #""on_disk":1"#, tag: "4.-1"))
+    #expect(try await one.ask("POST /add/1?wait=all&timeout=60s", json).has(200, #""copies":2"#, tag: "5.0"))
+    try await other.stop()
+    try await voter.stop()
+  }
+
+  @Test(arguments: [false, true]) func `what is refused changes nothing`(isRouted: Bool) async throws {
+    let one = try await start(isRouted: isRouted)
+    try await one.waitUntilAgreeing()
+    #expect(try await one.ask("GET /add/1").has(405, "it takes POST"))
+    #expect(try await one.ask("POST /add/x").has(400, "as in /add/5"))
+    #expect(try await one.ask("POST /add/1", "Origin: http://other.example").has(403, "a browser"))
+    #expect(try await one.ask("POST /add/1", "Idempotency-Key: k", json).has(400, #""idempotency_key""#))
+    #expect(try await one.ask("POST /set/1", #"If-Match: "0.42", "1.5""#).has(400, "one ETag"))
+    #expect(try await one.ask("POST /set/1", #"If-Match: "0.42""#, #"If-Match: "1.5""#).has(400, "one ETag"))
+    #expect(try await one.ask("GET /get?linearizable=yes").has(400, "true, false or empty"))
+    let failed = try await one.ask("POST /set/1", #"If-Match: "0.1""#, json)
+    #expect(failed.has(412, #""condition_failed""#, tag: "0.42") && failed.body.contains(#""value":42"#))
+    #expect(try await one.ask("POST /notify/9/9", json).has(409, #""not_agreed""#, tag: "0.42"))
+    #expect(try await one.ask("POST /notify/42/0").status == 200)
+    #expect(try await one.ask("GET /get?seen=9.9").has(200, "42", tag: "0.42"))
+    #expect(try await one.ask("POST /set/5?seen=9.9").has(200, "5", tag: "1.5"))
+    try await one.stop()
+  }
+
+  @Test(arguments: [false, true]) func `adding needs the token for writing`(isRouted: Bool) async throws {
+    let token = String(repeating: "w", count: 24)
+    let one = try await start(isRouted: isRouted, tokens: AccessTokens(text: "write \(token)"))
+    try await one.waitUntilAgreeing()
+    #expect(try await one.ask("POST /add/1").status == 401)
+    #expect(try await one.ask("GET /get?linearizable").has(200, "42", tag: "0.42"))
+    #expect(try await one.ask("POST /add/1", "Authorization: Bearer \(token)").has(200, "43", tag: "1.43"))
+    try await one.stop()
+  }
+
+  @Test(arguments: [false, true]) func `without voters, the answer says to name some`(isRouted: Bool) async throws {
+    let one = try await start(of: [], isRouted: isRouted)
+    #expect(try await one.ask("POST /add/1").has(400, "--voters"))
+    #expect(try await one.ask("POST /set/1", "If-Match: *").has(400, "--voters"))
+    #expect(try await one.ask("GET /get?linearizable").has(400, "--voters"))
+    #expect(try await one.ask("GET /get?linearizable=false").has(200, "42", tag: "0.42"))
+    for path in ["/metrics", "/members", "/members?format=json", "/"] {
+      #expect(try await !one.ask("GET \(path)").body.contains(/agree|voter|role|\/add/.ignoresCase()), "\(path)")
+    }
+    try await one.stop()
+  }
+
+  @Test(arguments: [false, true]) func `a 503 names the missing voters`(isRouted: Bool) async throws {
+    let one = try await start(of: ["a", "b", "c"], isRouted: isRouted)
+    try await eventually("it knows") { try await one.ask("GET /members", json).body.contains(#""problem":"n"#) }
+    for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
+      let answer = try await one.ask(line)
+      #expect(answer.has(503, "(missing: b, c)") && answer.head.contains(/Retry-After: 1/.ignoresCase()), "\(answer)")
+    }
+    #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_founded""#))
+    #expect(try await one.ask("GET /get").has(200, "42", tag: "0.42"))
+    #expect(try await one.ask("GET /metrics").has(200, "\nunum_agreement_failing 1\n"))
+    try await one.stop()
+  }
+
+  @Test func `a write that the disk's failure interrupts is a 504`() async throws {
+    let one = try await start()
+    try await one.waitUntilAgreeing()
+    try FileManager.default.removeItem(atPath: directory + "/value")
+    #expect(try await one.ask("POST /add/1").has(504, "may have taken effect"))
+    #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))
+    try await one.stop()
+  }
+
+  @Test func `members, metrics and traces say who votes and what came of it`() async throws {
+    let voter = try await start()
+    let other = try await start("d", joining: voter)
+    try await other.waitUntilAgreeing()
+    _ = try await voter.ask("POST /add/1", #"If-Match: "9.9""#)
+    let members = try await voter.ask("GET /members", json).body
+    #expect(members.contains(/"name":"a","role":"proposer"/) && members.contains(/"name":"d","role":"follower"/))
+    #expect(members.contains(#""agreement":{"duplicated":[],"missing":[],"problem":null,"proposer":"a","round":"#))
+    #expect(try await voter.ask("GET /members").has(200, "\nThe voters are a; a proposes.\n"))
+    #expect(try await voter.ask("GET /", "Accept: text/html").has(200, "a (proposer)"))
+    let page = try MetricsPage(await voter.ask("GET /metrics").body)
+    #expect(["unum_voters", "unum_voters_active", "unum_proposer"].allSatisfy { page.value($0) == 1 })
+    #expect(page.value("unum_agreed_operations_total", ["outcome": "condition_failed"]) == 1)
+    #expect(page.value("unum_datagrams_total", ["kind": "agreement", "direction": "received"]) ?? 0 > 0)
+    let trace = try voter.server.node.trace(last: .seconds(600), about: nil)
+    let lines = Array(AnyIterator(trace.nextLines).joined())
+    #expect(lines.contains { $0.text.contains(/^agreement of \d+ bytes from .*: ./) } && trace.finish().isExact)
+    try await other.stop()
+    try await voter.stop()
+  }
+}

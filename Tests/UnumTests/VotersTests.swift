@@ -1,0 +1,201 @@
+// Clusters with voters, on real sockets and disks. The simulation has the faults; these have what the library adds.
+
+import Dispatch
+import Foundation
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import TestHelpers
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads, .timeLimit(.minutes(20))) final class VotersTests: Sendable {
+  private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
+    .path
+
+  init() throws { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) }
+
+  deinit { try? FileManager.default.removeItem(atPath: directory) }
+
+  private func start(
+    _ name: String, of voters: [String] = ["a", "b", "c"], joining seed: TestNode? = nil, log: Log = Log(),
+    on loops: any EventLoopGroup = Loopback.group, _ change: (inout UnumNode.Configuration) -> Void = { _ in }
+  ) async throws -> TestNode {
+    try await TestNode.start(name, joining: seed, log: log, on: loops) { configuration in
+      configuration.voters = voters
+      configuration.dataDirectory = voters.contains(name) ? "\(directory)/\(name)" : nil
+      configuration.tuning.agreementTimeout = .seconds(60)
+      change(&configuration)
+    }
+  }
+
+  private func waitUntilAgreeing(_ nodes: TestNode...) async throws {
+    for one in nodes { try await eventually("the voters answer") { (try? await one.node.readLinearizable()) != nil } }
+  }
+
+  private func stop(_ nodes: TestNode...) async throws { for one in nodes { try await one.stop() } }
+
+  // MARK: Operations
+
+  @Test func `clients of all nodes, voters or not, each get a number of their own`() async throws {
+    let (keys, log) = (try ClusterKeys(text: ClusterKeys.generate()), Log())
+    let a = try await start("a") { $0.keys = keys }
+    let b = try await start("b", joining: a) { $0.keys = keys }
+    let c = try await start("c", joining: a) { $0.keys = keys }
+    let d = try await start("d", joining: a, log: log) { $0.keys = keys }
+    try await waitUntilAgreeing(a, b, c, d)
+    let values = try await withThrowingTaskGroup(of: Int64.self) { tasks in
+      for node in [a, b, c, d].map(\.node) { for _ in 0..<25 { tasks.addTask { try await node.add(1).value } } }
+      return try await tasks.reduce(into: []) { $0.append($1) }
+    }
+    #expect(values.sorted() == Array(43...142))
+    #expect(try await d.node.readLinearizable() == Stamp(generation: 100, value: 142))
+    for one in [a, b, c, d] {
+      let history = one.node.history
+      #expect(history.count(where: \.isWrite) == 25)
+      #expect(!zip(history, history.dropFirst()).contains { $0.stamp == $1.stamp }, "no value is there twice")
+    }
+    #expect(log.all.first?.hasSuffix("voters a, b, c: this node does not vote") == true)
+    try await stop(d, a, b, c)
+  }
+
+  @Test func `a refusal has the present stamp, and a write is logged once`() async throws {
+    let (log, first) = (Log(), Stamp(generation: 1, value: 5))
+    let a = try await start("a", of: ["a"], log: log)
+    try await waitUntilAgreeing(a)
+    #expect(try await a.node.set(5, ifCurrent: .initial) == first && a.node.current == first)
+    await #expect(throws: WriteError.conditionFailed(current: first)) { try await a.node.set(6, ifCurrent: .initial) }
+    await #expect(throws: WriteError.overflow(current: first)) { try await a.node.add(.max, ifCurrent: first) }
+    await #expect(throws: WriteError.notAgreed(current: first)) {
+      try await a.node.merge(Stamp(generation: 9, value: 9))
+    }
+    #expect(try await a.node.set(7, waitFor: .majority).onDisk == 1)
+    try await stop(a)
+    #expect(log.all.first?.hasSuffix("voters a: this node votes") == true)
+    #expect(
+      log.all.filter { $0.contains("NewVal") } == [
+        "info NewVal: 5 Gen: 1 Notifier: self", "info NewVal: 7 Gen: 2 Notifier: self",
+      ])
+  }
+
+  @Test func `a condition that no datagram could carry fails like any other`() async throws {
+    let a = try await start("a", of: ["a"])
+    let d = try await start("d", of: ["a"], joining: a)
+    try await waitUntilAgreeing(d)
+    await #expect(throws: WriteError.conditionFailed(current: .initial)) {
+      try await d.node.add(1, ifCurrent: Stamp(generation: .max, value: 42))
+    }
+    try await stop(d, a)
+  }
+
+  @Test func `without voters, nothing is added, compared or read linearizably`() async throws {
+    let one = try await TestNode.start()
+    await #expect(throws: WriteError.noVoters) { try await one.node.add(1) }
+    await #expect(throws: WriteError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
+    await #expect(throws: WriteError.noVoters) { try await one.node.readLinearizable() }
+    #expect(one.node.current == .initial)
+    try await one.stop()
+  }
+
+  // MARK: Voters that are missing
+
+  @Test func `missing voters are named, before the founding and when the majority is lost`() async throws {
+    let log = Log()
+    let a = try await start("a", log: log)
+    let b = try await start("b", joining: a)
+    try await eventually("it names c") { log.contains("have not all met yet, which they must do once (missing: c)") }
+    let c = try await start("c", joining: a)
+    try await waitUntilAgreeing(a)
+    try await stop(b, c)
+    let reason = "no majority of the voters is active (missing: b, c)"
+    try await eventually("it names both") { log.contains(reason) }
+    await #expect(throws: WriteError.notApplied(reason: reason)) { try await a.node.add(1) }
+    try await stop(a)
+  }
+
+  @Test func `a write that is under way when its node stops is unknown`() async throws {
+    let (loops, end) = (MultiThreadedEventLoopGroup(numberOfThreads: 1), DispatchSemaphore(value: 0))
+    let a = try await start("a")
+    let b = try await start("b", joining: a, on: loops)
+    let c = try await start("c", joining: a, on: loops)
+    try await waitUntilAgreeing(b, c, a)
+    await withCheckedContinuation { isBlocked in
+      loops.next().execute {
+        isBlocked.resume()
+        end.wait()
+      }
+    }
+    let errors = Collected<WriteError>()
+    a.node.perform(AgreedOperation(.add(1)), by: .application) {
+      if case .failure(let one) = $0 { errors.add(one.error) }
+    }
+    try await stop(a)
+    end.signal()
+    #expect(errors.all.count == 1 && "\(errors.all)".contains("may have taken effect"), "\(errors.all)")
+    try await stop(b, c)
+  }
+
+  @Test func `two live nodes with one voter's name are named`() async throws {
+    let log = Log()
+    let a = try await start("a", log: log)
+    let b = try await start("b", joining: a)
+    let twin = try await start("b", joining: a) { $0.dataDirectory = "\(directory)/twin" }
+    let line = try await waitFor("it says so") { log.all.first { $0.contains("have the same voter's name, b;") } }
+    #expect(line.contains("\(b.address)") && line.contains("\(twin.address)"))
+    try await stop(twin, b, a)
+  }
+
+  // MARK: Starting
+
+  @Test func `a voter goes on from its disk, which no other cluster may use`() async throws {
+    let before = try await start("a", of: ["a"]) { $0.initialGeneration = 70 }
+    #expect(before.node.current == Stamp(generation: 70, value: 42))
+    try await waitUntilAgreeing(before)
+    try await before.node.add(1)
+    try await stop(before)
+    for (voters, generation, advice) in [
+      (["a"], 71 as UInt64, "start all nodes on empty directories"), (["a", "b", "c"], 70, "note the greatest ETag"),
+      ([], 0, "or to one with voters"),
+    ] {
+      // Another test may be starting a process, which holds all our files until its program runs.
+      let error = try await waitFor("the directory is free") {
+        await #expect(throws: StartError.self) {
+          try await start("a", of: voters) { ($0.initialGeneration, $0.dataDirectory) = (generation, directory + "/a") }
+        }.flatMap { $0.cause == .data ? $0 : nil }
+      }
+      #expect(error.description.contains(advice))
+    }
+    let after = try await waitFor("it starts") { try? await start("a", of: ["a"]) { $0.initialGeneration = 70 } }
+    try await waitUntilAgreeing(after)
+    #expect(try await after.node.add(1) == Stamp(generation: 72, value: 44))
+    try await stop(after)
+  }
+
+  @Test func `a seed with the same key and other voters is not blamed for its key`() async throws {
+    let (keys, log) = (try ClusterKeys(text: ClusterKeys.generate()), Log())
+    let a = try await start("a", of: ["a"]) { $0.keys = keys }
+    let d = try await start("d", joining: a, log: log) { ($0.keys, $0.tuning.joinTimeout) = (keys, .seconds(1)) }
+    try await eventually("it says why") { log.contains("other voters (VOTERS)") }
+    #expect(!log.contains("KEY_FILE") && a.node.members.count == 1)
+    try await stop(d, a)
+  }
+
+  @Test(
+    arguments: [
+      (["a", "b"], 0, "voters: 2 names"), (["a", "b", "a"], 0, "voters: a is named twice"),
+      (["b", "", "c"], 0, "voters: name number 2 is blank"), (["3"], 0, "voters: 3 is a number"),
+      (["b,c,d"], 0, "has a comma"), (["b", " c", "d"], 0, "a space at one end"), (["b\n"], 0, "voters: has control"),
+      (["a"], 0, "dataDirectory: a is a voter"),
+      ([], 7, "voters: only a cluster with voters can begin at generation 7"),
+      (["b"], 1_000_000_000_000_001, "initial: generation 1000000000000001 is too high"),
+    ] as [([String], UInt64, String)])
+  func `a wrong setting is one line`(voters: [String], generation: UInt64, words: String) {
+    var configuration = UnumNode.Configuration(name: "a")
+    (configuration.voters, configuration.initialGeneration) = (voters, generation)
+    let error = #expect(throws: StartError.self) { try configuration.validate() }
+    #expect(
+      error?.cause == .configuration && error?.description.contains(words) == true, "\(String(describing: error))")
+  }
+}
