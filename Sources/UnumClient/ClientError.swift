@@ -15,9 +15,14 @@ public enum ClientError: Error, CustomStringConvertible {
   case unavailable([NodeFailure])
   /// A node refused the request itself, for example its token. Nothing was written, and trying again will not help.
   case refused(NodeRefusal)
+  /// The voters hold this stamp, and not the one that the write asked for. Nothing was written.
+  case conditionFailed(Stamp, NodeRefusal)
+  /// The voters hold this stamp, and the sum with its value does not fit into 64 bits. Nothing was written.
+  case overflow(Stamp, NodeRefusal)
   /// The value was written, but too few members confirmed it in time, or a concurrent write replaced it.
   case unconfirmed(Receipt, NodeRefusal)
-  /// The value may have been written. Read it before you write again: a second write could undo somebody else's.
+  /// The value may have been written. Read it before you write again: a second write could undo somebody else's,
+  /// and a second add could count twice.
   case unknown(NodeFailure)
   /// The task was cancelled. Nothing was written.
   case cancelled
@@ -29,10 +34,12 @@ public enum ClientError: Error, CustomStringConvertible {
       self = .unknown(failure)
       return
     }
-    if ["overwritten", "too_few_copies"].contains(refusal.reason) {
+    switch (refusal.reason, refusal.tagged?.stamp) {
+    case ("overwritten", _), ("too_few_copies", _):
       self = Receipt(json: refusal.body).map { .unconfirmed($0, refusal) } ?? .unknown(failure)
-    } else {
-      self = refusal.status < 500 && refusal.reason != nil ? .refused(refusal) : .unknown(failure)
+    case ("condition_failed", let current?): self = .conditionFailed(current, refusal)
+    case ("overflow", let current?): self = .overflow(current, refusal)
+    default: self = refusal.status < 500 && refusal.reason != nil ? .refused(refusal) : .unknown(failure)
     }
   }
 
@@ -48,7 +55,9 @@ public enum ClientError: Error, CustomStringConvertible {
     case .invalid(let problem): problem
     case .unavailable(let failures):
       "no node \(failures.contains(where: \.isFromNode) ? "can do that now" : "answered") (\(failures.inWords))"
-    case .refused(let refusal), .unconfirmed(_, let refusal): refusal.detail
+    case .refused(let refusal), .conditionFailed(_, let refusal), .overflow(_, let refusal),
+      .unconfirmed(_, let refusal):
+      refusal.detail
     case .unknown(let failure):
       "the outcome of the write is unknown (\(failure)); read the value before you write again"
     case .cancelled: "the request was cancelled"
@@ -66,8 +75,8 @@ public struct NodeRefusal: Equatable, Sendable {
   public let detail: String
   /// The answer as the node sent it.
   public let body: String
-  /// The stamp of a write that the node took in spite of the error.
-  let written: ClusterSession?
+  /// The stamp in the ETag: that of a write that the node took in spite of the error, or the one that stood in its way.
+  let tagged: ClusterSession?
 
   /// Whether nothing was done, for a reason that the next node may not have.
   var isOnlyThisNodes: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
@@ -82,7 +91,7 @@ public struct NodeRefusal: Equatable, Sendable {
     let details = Details(json: body)
     (self.status, self.body, reason) = (status, body, details?.reason)
     detail = details?.detail ?? String(body.prefix { !$0.isNewline })
-    written = head.tag.flatMap(head.session)
+    tagged = head.tag.flatMap(head.session)
   }
 }
 

@@ -146,12 +146,28 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public let unknownWrites: UInt64
   /// How much the node doubts its own health; 0 is healthy.
   public let localHealth: Int
+  /// What the node knows about the voters; nil if the cluster has none.
+  public let agreement: Agreement?
 
   private enum CodingKeys: String, CodingKey {
-    case members, stamp, sets
+    case members, stamp, sets, agreement
     case overwrittenWrites = "overwritten_writes"
     case unknownWrites = "unknown_writes"
     case localHealth = "local_health"
+  }
+
+  /// The voters, as the node that answers sees them.
+  public struct Agreement: Decodable, Equatable, Sendable {
+    /// Their names.
+    public let voters: [String]
+    /// Those that no active member has.
+    public let missing: [String]
+    /// Those that several active members have.
+    public let duplicated: [String]
+    /// Who proposes, or did last. Only voters know.
+    public let proposer: String?
+    /// Why the node's writes would fail now, as the `reason` of their 503; nil if it sees no reason.
+    public let problem: String?
   }
 
   /// A member, as the node that answers sees it. What that node does not know is nil.
@@ -172,6 +188,16 @@ public struct MemberList: Decodable, Equatable, Sendable {
       case forgotten
     }
 
+    /// What a member does in a cluster with voters.
+    public enum Role: String, Decodable, Sendable {
+      /// It votes, and puts the writes in order.
+      case proposer
+      /// It votes.
+      case voter
+      /// It passes writes on to a voter, and learns the value by gossip.
+      case follower
+    }
+
     /// The name that it chose, which may contain any character.
     public let name: String?
     /// Where it gossips, as `ip:port`.
@@ -180,6 +206,8 @@ public struct MemberList: Decodable, Equatable, Sendable {
     public let httpPort: UInt16?
     /// What the node believes about it.
     public let status: Status
+    /// Its part in agreement; nil if the cluster has no voters.
+    public let role: Role?
     /// The name of the key that it seals its datagrams with.
     public let key: String?
     private let generation: UInt64?
@@ -202,7 +230,7 @@ public struct MemberList: Decodable, Equatable, Sendable {
     public var isActive: Bool { status == .alive || status == .suspect }
 
     private enum CodingKeys: String, CodingKey {
-      case name, address, status, key, generation, value
+      case name, address, status, role, key, generation, value
       case httpPort = "http_port"
       case milliseconds = "rtt_ms"
       case copy = "convergence"

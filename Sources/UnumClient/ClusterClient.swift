@@ -3,7 +3,7 @@
 // It adds three things to plain HTTP. It believes only a complete answer of a node. It goes on to the next address when
 // that is safe. And it carries the greatest stamp that it has seen from node to node, so that it never goes back.
 // Rejected: repeating a write whose answer was lost. The first one may have arrived, and the second one would then undo
-// whatever others wrote in between.
+// whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -20,7 +20,7 @@ import NIOSSL
 /// The greatest stamp that a client has seen. Give it to the next client, and that one never reads an older value.
 ///
 /// A node merges this stamp before it answers. So a cluster that has started over under the same name gets the old value
-/// back. A cluster with another name refuses the request.
+/// back. A cluster with another name refuses the request, and one with voters never merges a client's stamp.
 public struct ClusterSession: Codable, Equatable, Sendable {
   /// The stamp.
   public var stamp: Stamp
@@ -120,23 +120,64 @@ public final class ClusterClient: Sendable {
     }
   }
 
-  /// Writes a value, and returns its stamp as soon as one node holds it.
+  /// Reads the value through the voters, so that it includes every write that was answered before this call.
+  /// - Throws: as ``get()`` does; ``ClientError/refused(_:)`` also if the cluster has no voters.
+  public func readLinearizable() async throws(ClientError) -> Stamp {
+    try await first { node throws(NodeFailure) in
+      let answer = try await ask(node, Call("get", query: ["linearizable": ""]))
+      let stamp: Stamp = try answer.decoded()
+      keep(answer.head.session(at: stamp))
+      return stamp
+    }
+  }
+
+  // MARK: Writes
+
+  /// Writes a value, and returns its stamp as soon as one node holds it, or a majority of the voters if there are any.
+  /// - Parameters:
+  ///   - value: what to write.
+  ///   - condition: write only if this is the present stamp. That needs voters.
   /// - Throws: ``ClientError/unknown(_:)`` if it may have been written. After any other error it was not.
   @discardableResult
-  public func set(_ value: Int64) async throws(ClientError) -> Stamp {
-    try await write(value, query: [:], within: timeout) { $0 }
+  public func set(_ value: Int64, ifCurrent condition: Stamp? = nil) async throws(ClientError) -> Stamp {
+    try await write("set/\(value)", if: condition, query: [:], within: timeout) { $0 }
   }
 
   /// Writes a value, and waits until enough members hold it.
   /// - Parameters:
   ///   - value: what to write.
-  ///   - goal: how many members; a majority needs nodes that know the cluster's size.
+  ///   - condition: write only if this is the present stamp. That needs voters.
+  ///   - goal: how many members; a majority needs nodes that know the cluster's size, or voters.
   ///   - timeout: how long the node waits for them, in whole milliseconds; five minutes at most.
   /// - Throws: ``ClientError/unconfirmed(_:_:)`` if it was written, but too few hold it or another write replaced it;
   ///   ``ClientError/unknown(_:)`` if nobody can tell. After any other error it was not written.
   @discardableResult
   public func set(
-    _ value: Int64, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)
+    _ value: Int64, ifCurrent condition: Stamp? = nil, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)
+  ) async throws(ClientError) -> Receipt {
+    try await write("set/\(value)", if: condition, waitFor: goal, within: timeout)
+  }
+
+  /// Adds to the value, and returns the stamp of the sum. That needs voters.
+  /// - Parameters:
+  ///   - amount: what to add; it may be negative.
+  ///   - condition: add only if this is the present stamp.
+  /// - Throws: ``ClientError/unknown(_:)`` if it may have been added. After any other error it was not.
+  @discardableResult
+  public func add(_ amount: Int64, ifCurrent condition: Stamp? = nil) async throws(ClientError) -> Stamp {
+    try await write("add/\(amount)", if: condition, query: [:], within: timeout) { $0 }
+  }
+
+  /// Adds to the value, and then waits and throws as ``set(_:ifCurrent:waitFor:timeout:)`` does. That needs voters.
+  @discardableResult
+  public func add(
+    _ amount: Int64, ifCurrent condition: Stamp? = nil, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)
+  ) async throws(ClientError) -> Receipt {
+    try await write("add/\(amount)", if: condition, waitFor: goal, within: timeout)
+  }
+
+  private func write(
+    _ path: String, if condition: Stamp?, waitFor goal: CopyGoal, within time: Duration
   ) async throws(ClientError) -> Receipt {
     let wait =
       switch goal {
@@ -144,15 +185,15 @@ public final class ClusterClient: Sendable {
       case .all: "all"
       case .count(let count): "\(count)"
       }
-    return try await write(
-      value, query: ["wait": wait, "timeout": timeout.asParameter], within: self.timeout + timeout
-    ) {
-      (receipt: Receipt) in receipt.stamp
+    let query = ["wait": wait, "timeout": time.asParameter]
+    return try await write(path, if: condition, query: query, within: timeout + time) { (receipt: Receipt) in
+      receipt.stamp
     }
   }
 
+  /// Every write goes through here. It reaches a second node only if the first certainly has not applied it.
   private func write<Result: Decodable>(
-    _ value: Int64, query: [String: String], within time: Duration, stamp: (Result) -> Stamp
+    _ path: String, if condition: Stamp?, query: [String: String], within time: Duration, stamp: (Result) -> Stamp
   ) async throws(ClientError) -> Result {
     var failures: [NodeFailure] = []
     // A hung node, or a proxy before a dead one, would leave the write unknown. So a read finds them first.
@@ -165,14 +206,15 @@ public final class ClusterClient: Sendable {
         continue
       }
       do throws(NodeFailure) {
-        let call = Call("set/\(value)", query: query.merging(sessionQuery) { $1 }, isWrite: true)
+        var call = Call(path, query: query.merging(sessionQuery) { $1 }, isWrite: true)
+        call.condition = condition
         let answer = try await ask(node, call, within: time)
         let result: Result = try answer.decoded()
         keep(answer.head.session(at: stamp(result)))
         prefer(node)
         return result
       } catch {
-        keep(error.refusal?.written)
+        keep(error.refusal?.tagged)
         if let verdict = ClientError(endingWrite: error) { throw verdict }
         failures.append(error)
       }

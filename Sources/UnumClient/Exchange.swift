@@ -62,6 +62,8 @@ struct Call: Sendable {
   var path: String
   var query: [String: String]
   var isWrite: Bool
+  /// The stamp for `If-Match`.
+  var condition: Stamp?
   var accept = "application/json"
   /// Whether the time and the limit apply to each line, and not to the whole answer.
   var isStream = false
@@ -139,6 +141,7 @@ final class Exchange: HTTPClientResponseDelegate {
   {
     var fields: HTTPHeaders = ["Accept": call.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
+    if let condition = call.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
     do {
       // Writes use POST, because proxies repeat GET and PUT.
       let request = try HTTPClient.Request(

@@ -133,7 +133,7 @@ class Reader:
         (directory / "unum").symlink_to(PROGRAM)
 
     def shell(self, script):
-        return [*self.host.enter, "sh", "-ec", f"cd {self.directory}; PATH=$PWD:$PATH; {script}"]
+        return [*self.host.enter, "sh", "-ec", f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD; {script}"]
 
     def follow(self, commands):
         if any(command.starts_nodes for command in commands):
@@ -232,6 +232,7 @@ def test_the_guide_has_every_route_and_status(node):
 
 def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
     page = start(disk=True, keys=unum("keygen")).writable().ask("GET /metrics").text
+    page += start("--voters", "a", name="a", disk=True).writable().ask("GET /metrics").text
     # This one appears with the first error.
     metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {"unum_datagram_send_errors_total"}
     assert listed("Monitoring.md", "metric") == metrics
@@ -249,6 +250,12 @@ def test_the_program_says_what_troubleshooting_quotes():
     sources = re.sub(r'"\s*\+\s*"', "", swift("Sources"))
     texts = "\n".join(re.findall(r'".*"', sources))
     assert [words for words in listed("Troubleshooting.md", "it says") if words not in texts] == []
+
+
+def test_troubleshooting_has_every_reason_why_voters_do_not_agree():
+    cases = re.search(r"enum AgreementProblem.*?\n}", swift("Sources/UnumCore"), re.S)[0]
+    reasons = {re.sub("[A-Z]", r"_\g<0>", case).lower() for case in re.findall(r"^  case (\w+)", cases, re.M)}
+    assert listed("Troubleshooting.md", "503") == reasons
 
 
 def test_the_changelog_and_the_image_have_the_version():

@@ -45,7 +45,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     ("http", "10.0.0.1:1", "10.0.0.1:2"), ("name", "a", "b"), ("cluster", "a", "b"), ("notify", "a", "b"),
     ("log-level", "trace", "error"), ("log-format", "json", "text"), ("report-interval", "1", "2"),
     ("alone", "yes", "no"), ("drain", "1", "2"), ("allowed-host", "a", "b"), ("connections-per-client", "1", "2"),
-    ("watchers", "1", "2"),
+    ("watchers", "1", "2"), ("voters", "a,b,c", "d"),
     ("size", "1", "10000"), ("initial", "0", "-1"), ("allowed-origin", "https://a", "http://a:3000"),
   ])
   func aFlagWinsOverTheEnvironmentAndTheEnvironmentOverTheDefault(
@@ -207,6 +207,30 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   ])
   func aWrongChoiceOrNumberIsRefused(setting: String, text: String) {
     #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
+  }
+
+  @Test func `voters are names, and the word none overrides the variable`() throws {
+    #expect(try configuration(["voters": "a, b ,c"]).node.voters == ["a", "b", "c"])
+    #expect(try configuration(["voters": "none"], ["VOTERS": "a,b,c"]).node.voters == [])
+  }
+
+  @Test(arguments: ["", " , ", "3", "a,,", "a,b", "a,a,b", "a,b,c,d,e,f,g"])
+  func `a wrong list of voters is refused, and never means none`(text: String) {
+    let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": text]) }
+    #expect(error?.given.hasPrefix("--voters") == true)
+  }
+
+  @Test func `only voters begin with a generation`() throws {
+    for (text, generation, value) in [("7.-5", 7 as UInt64, -5 as Int64), ("\"7.5\"", 7, 5), ("-5", 0, -5)] {
+      let node = try configuration(["voters": "a,b,c", "initial": text]).node
+      #expect(node.initialGeneration == generation && node.initialValue == value)
+    }
+    let lonely = #expect(throws: ConfigurationError.self) { try configuration(["initial": "0.5"]) }
+    #expect(lonely?.remedy.hasSuffix("needs --voters") == true)
+    for text in ["7.", "-1.5", "1000000000000001.5"] {
+      let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": "a,b,c", "initial": text]) }
+      #expect(error?.given == "--initial \(text)")
+    }
   }
 
   @Test func reportsMayBeTurnedOff() throws {

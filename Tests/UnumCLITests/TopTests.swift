@@ -76,11 +76,11 @@ import UnumCore
     """
   }
 
-  private func picture(_ members: [String]) throws -> ClusterPicture {
+  private func picture(_ members: [String], more: String = "") throws -> ClusterPicture {
     var picture = ClusterPicture(of: "node", at: .now)
     let rest =
       #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"overwritten_writes":1,"unknown_writes":2,"local_health":2"#
-    let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)}"
+    let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)\(more)}"
     picture.take(try JSONDecoder().decode(MemberList.self, from: Data(list.utf8)), at: .now)
     for second in 10...30 {
       let reason =
@@ -118,6 +118,21 @@ import UnumCore
         if rows >= 24, columns >= 60 { #expect(lines.contains { $0.hasSuffix("ms  current") }, "\(lines)") }
       }
     }
+  }
+
+  @Test func `with voters, members have roles, and the head says why writes fail`() throws {
+    let members = [("a", "proposer"), ("b", "voter"), ("x", "follower")].enumerated().map { number, pair in
+      member(pair.0, number + 1, "alive", "current").replacing("{", with: "{\"role\":\"\(pair.1)\",")
+    }
+    let agreement =
+      #","agreement":{"voters":["a","b","c"],"missing":["c"],"duplicated":["b"],"proposer":"a","problem":"no_seat"}"#
+    let lines = try picture(members, more: agreement).lines(rows: 24, columns: 80, at: .now)
+    #expect(lines[3...4] == ["Voters: a, b, c", "WRITES FAIL: no seat. Missing: c. Several members are named b"])
+    for (name, role) in [("NAME", "ROLE"), ("a", "proposer"), ("b", "voter"), ("x", "follower")] {
+      #expect(lines.contains { $0.hasPrefix("\(name) ") && $0.contains(" \(role) ") }, "\(lines)")
+    }
+    let plain = try picture([member("a", 1, "alive", "current")]).lines(rows: 24, columns: 80, at: .now)
+    #expect(!plain.contains { $0.contains("ROLE") || $0.contains("Voters") })
   }
 
   @Test func `a node that no longer answers is out of date`() throws {

@@ -56,7 +56,7 @@ final class FakeNode: Sendable {
 
   /// The heads of all requests so far.
   var requests: [String] { received.withLockedValue { $0 } }
-  var writes: Int { requests.count { $0.contains("/set/") } }
+  var writes: Int { requests.count { $0.contains("/set/") || $0.contains("/add/") } }
 
   /// A node that gives this reply to everything but `/readyz`.
   convenience init(_ reply: Reply) async throws {

@@ -11,7 +11,7 @@ import UnumClient
 import UnumCore
 import UnumHTTP
 
-/// The options of `get`, `set`, `watch` and `members`.
+/// The options of `get`, `set`, `add`, `watch` and `members`.
 struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON, as the node sends it.") var json = false
   @Option(
@@ -72,7 +72,7 @@ extension ClusterClient {
         given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: problem,
         remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
     } catch let error as ClientError {
-      if json, let refusal = error.refusal { Terminal.say(refusal.body) } else { Terminal.complain(error.advice) }
+      error.report(asJSON: json)
       throw ExitCode(error.status)
     } catch let error as NodeFailure {
       Terminal.complain(error.description)
@@ -106,15 +106,21 @@ extension HTTPClient {
 }
 
 extension ClientError {
+  /// Prints the node's own JSON, or else a line for people.
+  func report(asJSON json: Bool) {
+    if json, let refusal { Terminal.say(refusal.body) } else { Terminal.complain(advice) }
+  }
+
   fileprivate var status: Int32 {
     switch self {
     case .unavailable(let failures): failures.contains(where: \.isFromNode) ? 1 : 2
     case .unknown: 3
+    case .conditionFailed, .overflow: 4
     case .invalid, .refused, .unconfirmed, .cancelled: 1
     }
   }
 
-  fileprivate var advice: String {
+  private var advice: String {
     if refusal?.status == 401 {
       return "the node wants a valid token; name a file with one in UNUM_TOKEN_FILE"
     }
@@ -124,9 +130,11 @@ extension ClientError {
   }
 
   /// The last error that a node sent.
-  fileprivate var refusal: NodeRefusal? {
+  private var refusal: NodeRefusal? {
     switch self {
-    case .refused(let refusal), .unconfirmed(_, let refusal): refusal
+    case .refused(let refusal), .conditionFailed(_, let refusal), .overflow(_, let refusal),
+      .unconfirmed(_, let refusal):
+      refusal
     case .unknown(let failure): failure.refusal
     case .unavailable(let failures): failures.compactMap(\.refusal).last
     case .invalid, .cancelled: nil

@@ -21,6 +21,9 @@ struct ClusterPicture: Sendable {
   private var figures = Figures()
   private var stamp: Stamp?
   private var members: [MemberList.Member] = []
+  /// Only with voters. Events do not say when the proposer changes, so these two come from the last answer alone.
+  private var agreement: MemberList.Agreement?
+  private var roles: [String: MemberList.Member.Role] = [:]
   /// The log's last lines, newest first.
   private var log: [(time: String, message: String)] = []
   /// When the last value came.
@@ -52,7 +55,9 @@ struct ClusterPicture: Sendable {
   }
 
   mutating func take(_ list: MemberList, at now: ContinuousClock.Instant) {
-    (answered, members) = (now, list.members)
+    (answered, members, agreement) = (now, list.members, list.agreement)
+    roles = [:]
+    for member in members { roles[member.address] = member.role }
     take(list.stamp, at: now)
     figures.take(list)
   }
@@ -70,7 +75,7 @@ struct ClusterPicture: Sendable {
 
   /// The lines, one fewer than the terminal has.
   func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
-    let head = [title(at: now), valueLine, holdersLine, ""] + figures.lines + [""]
+    let head = [title(at: now), valueLine, holdersLine] + (agreement?.lines ?? []) + [""] + figures.lines + [""]
     let room = max(rows - 1 - head.count, 0)
     let table = table(rows: max(room - 1 - ClusterPicture.leastLog, 2), columns: columns)
     let entries = log.flatMap { ClusterPicture.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
@@ -124,6 +129,10 @@ struct ClusterPicture: Sendable {
       rest = ["and \(members.count - shown.count) more\(isWell ? ", all alive" : "")"]
     }
     var cells = [ClusterPicture.titles] + shown.map(\.cells)
+    if agreement != nil {
+      let column = ["ROLE"] + shown.map { roles[$0.address]?.rawValue ?? "-" }
+      for row in cells.indices { cells[row].insert(column[row], at: 3) }
+    }
     for title in ClusterPicture.dispensable where ClusterPicture.width(of: cells) > columns {
       guard let column = cells[0].firstIndex(of: title) else { continue }
       for row in cells.indices { cells[row].remove(at: column) }
@@ -158,6 +167,19 @@ struct ClusterPicture: Sendable {
       }
     }
     return lines + [line]
+  }
+}
+
+extension MemberList.Agreement {
+  /// Who votes, and in a second line what is wrong, if anything is.
+  fileprivate var lines: [String] {
+    func listed(_ names: [String]) -> String { names.map { ForeignText.name($0) }.joined(separator: ", ") }
+    let troubles = [
+      problem.map { "WRITES FAIL: \($0.replacing("_", with: " "))" },
+      missing.isEmpty ? nil : "Missing: \(listed(missing))",
+      duplicated.isEmpty ? nil : "Several members are named \(listed(duplicated))",
+    ].compactMap(\.self)
+    return ["Voters: \(listed(voters))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
   }
 }
 

@@ -93,6 +93,12 @@ struct Given {
     return origins
   }
 
+  /// The names of the voters, or none for the word `none`. Blanks stay, for the library to refuse: `"$A,$B,$C"` with
+  /// unset variables must not become a shorter list, or turn agreement off.
+  var voters: [String] {
+    label.lowercased() == "none" ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(Given.trimmed)
+  }
+
   /// What stands between the commas, trimmed, without the blanks.
   static func items(_ list: String) -> [String] { list.split(separator: ",").map(trimmed).filter { !$0.isEmpty } }
 
@@ -129,11 +135,15 @@ struct Given {
     return try choice(of: Decision.self) == .yes
   }
 
-  func integer() throws(ConfigurationError) -> Int64 {
-    guard let integer = Int64(text) else {
-      throw error("not an integer", remedy: "give a whole number from \(Int64.min) to \(Int64.max)")
+  /// A value, which has generation 0; or with voters also `<generation>.<value>`.
+  func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
+    if let value = Int64(text) { return Stamp(generation: 0, value: value) }
+    let remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
+    guard let stamp = Stamp(text: text) else {
+      throw error("not an integer", remedy: hasVoters ? "\(remedy), or <generation>.<value>" : remedy)
     }
-    return integer
+    guard hasVoters else { throw error("not an integer", remedy: "\(remedy); <generation>.<value> needs --voters") }
+    return stamp
   }
 
   /// A limit of at least one.

@@ -41,9 +41,17 @@ extension Setting {
       help: "How many nodes the cluster should have; a majority is more than half."
     ) { $0.node.size = try $1.count() },
     Setting(
+      "voters", .list("name,…"), variable: "VOTERS", default: "none",
+      help: "1, 3 or 5 nodes that must agree on each write; the same on all nodes."
+    ) { $0.node.voters = $1.voters },
+    Setting(
       "initial", .integer, variable: "INITIAL_VALUE", default: "\(Stamp.initial.value)",
-      help: "The value until somebody writes; give all nodes the same."
-    ) { $0.node.initialValue = try $1.integer() },
+      help: "The first value, the same on all nodes; with voters also generation.value."
+    ) { configuration, given in
+      // Settings are applied in the order of this list, so the voters are known by now.
+      let stamp = try given.initial(hasVoters: !configuration.node.voters.isEmpty)
+      (configuration.node.initialGeneration, configuration.node.initialValue) = (stamp.generation, stamp.value)
+    },
     Setting(
       "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",
       help: "More peers to post /notify to, HTTP (port \(DefaultPort.http))."

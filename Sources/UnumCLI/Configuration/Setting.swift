@@ -75,7 +75,7 @@ struct Setting: Sendable {
     case .seeds: named("join")
     case .notifyPeers: named("notify")
     case .dataDirectory: named("data")
-    case .bind, .advertise, .name, .cluster, .size, .http, .https: named(setting.rawValue)
+    case .bind, .advertise, .name, .cluster, .size, .voters, .initial, .http, .https: named(setting.rawValue)
     }
   }
 
@@ -118,8 +118,9 @@ struct GivenOptions {
       _ = try configuration.server.bindAddress()
       _ = try configuration.server.secureBindAddress()
     } catch {
-      let culprit = error.settings.first.flatMap { given(.of($0)) }?.description ?? "the options"
-      throw ConfigurationError(given: culprit, problem: error.problem, remedy: error.remedy)
+      let setting = error.settings.first.map(Setting.of)
+      let culprit = setting.map { given($0)?.description ?? "without \($0.flag) (\($0.variable))" }
+      throw ConfigurationError(given: culprit ?? "the options", problem: error.problem, remedy: error.remedy)
     }
     return configuration
   }

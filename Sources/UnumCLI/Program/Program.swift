@@ -91,7 +91,7 @@ struct RootCommand: ParsableCommand {
       """,
     version: UnumNode.version,
     subcommands: [
-      Serve.self, Local.self, GetCommand.self, SetCommand.self, WatchCommand.self, MembersCommand.self,
+      Serve.self, Local.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self, MembersCommand.self,
       HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self, Simulate.self,
       Health.self,
     ],

@@ -23,6 +23,9 @@ struct Local: AsyncParsableCommand {
   private static let limits = 1...100
 
   @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = 5
+  // A list, because `serve` may repeat this option, so nobody else refuses a second one.
+  @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
+  var voters: [String] = []
   @Option(
     help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
   var httpPort: Int = 8081
@@ -32,6 +35,7 @@ struct Local: AsyncParsableCommand {
 
   func run() async throws {
     try check()
+    let voters = try voterCount()
     var defaults = ServeConfiguration()
     defaults.log.level = .warning
     let options = GivenOptions.ofProcess([Setting.logLevel.name: logLevel, Setting.logFormat.name: logFormat])
@@ -39,7 +43,10 @@ struct Local: AsyncParsableCommand {
     let openFiles = try OpenFiles.raiseForNode()
     let signals = await StopSignals()
     let logger = makeLogger(log)
-    let cluster = LocalCluster(nodes: nodes, httpPort: httpPort, openFiles: openFiles, logger: logger)
+    let disks = voters > 0 ? try TemporaryDirectory() : nil
+    defer { disks?.remove() }
+    let cluster = LocalCluster(
+      nodes: nodes, voters: voters, disks: disks, httpPort: httpPort, openFiles: openFiles, logger: logger)
     try await supervise(cluster, until: signals, logger: logger) {
       logger.info("SIGHUP: ignored, because there is nothing to reload")
     }
@@ -56,6 +63,19 @@ struct Local: AsyncParsableCommand {
         remedy: "give 0 or 1 to \(65_536 - nodes)")
     }
   }
+
+  /// How many nodes vote; 0 without the option.
+  private func voterCount() throws(ConfigurationError) -> Int {
+    guard !voters.isEmpty else { return 0 }
+    let given = Given(voters.joined(separator: ","), from: .flag("--voters"), mayBeSecret: false)
+    guard let count = Int(given.text), Electorate.sizes.contains(count) else {
+      throw given.error("not a possible number of voters", remedy: "give 1, 3 or 5; unum local names the nodes itself")
+    }
+    guard count <= nodes else {
+      throw given.error("more voters than nodes", remedy: "give fewer, or --nodes \(count)")
+    }
+    return count
+  }
 }
 
 /// An HTTP port is taken. The error names this subcommand's option.
@@ -67,6 +87,9 @@ struct LocalPortInUse: Error, CustomStringConvertible {
 /// The nodes of `unum local`. They are one service, so that they all leave at once and not one after another.
 private struct LocalCluster: Service {
   let nodes: Int
+  /// The first nodes vote, this many.
+  let voters: Int
+  let disks: TemporaryDirectory?
   let httpPort: Int
   let openFiles: Int
   let logger: Logger
@@ -93,10 +116,12 @@ private struct LocalCluster: Service {
 
   /// Makes one node. All nodes join the first one and learn of each other by gossip.
   private func make(_ index: Int, seed: Address?, on threads: Threads) -> UnumServer {
-    let name = "node\(index + 1)"
+    let name = LocalCluster.name(index)
     var node = UnumNode.Configuration(
       seeds: seed.map { ["\($0)"] } ?? [], size: nodes, cluster: "local", name: name, bind: "127.0.0.1:0")
     node.advertise = "127.0.0.1"
+    node.voters = (0..<voters).map(LocalCluster.name)
+    if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
     node.traceMemory = ServeConfiguration().node.traceMemory / nodes
     var server = UnumServer.Configuration(address: "127.0.0.1:\(httpPort == 0 ? 0 : httpPort + index)")
     server.openFiles = openFiles / nodes
@@ -105,11 +130,15 @@ private struct LocalCluster: Service {
     return threads.server(node, server, logger: logger)
   }
 
+  private static func name(_ index: Int) -> String { "node\(index + 1)" }
+
   /// Each node's addresses, and what to type next.
   private func welcome(_ servers: [UnumServer]) -> String {
     let urls = servers.map { "http://\($0.address?.description ?? "")" }
     let list = zip(servers.map(\.node), urls).map { node, url in
-      "  \(node.configuration.name ?? "")  \(url)  gossip on \(node.address?.description ?? "")"
+      let name = node.configuration.name ?? ""
+      let role = node.configuration.voters.contains(name) ? "  votes" : ""
+      return "  \(name)  \(url)  gossip on \(node.address?.description ?? "")\(role)"
     }
     let (first, last) = (urls.first ?? "", urls.last ?? "")
     return """
@@ -117,10 +146,10 @@ private struct LocalCluster: Service {
       \(list.joined(separator: "\n"))
 
       Write on one, read on another:
-        curl \(first)/set/5
-        curl \(last)/get
+        curl \(voters > 0 ? "-X POST \(first)/add/1" : "\(first)/set/5")
+        curl \(voters > 0 ? "'\(last)/get?linearizable'" : "\(last)/get")
 
-      Ctrl-C ends it.
+      Ctrl-C ends it\(disks.map { ", and removes \($0.path)" } ?? "").
       """
   }
 }

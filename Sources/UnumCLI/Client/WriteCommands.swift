@@ -1,0 +1,167 @@
+// `unum set` and `unum add`: a write from a shell, which may have a condition, and may wait for copies.
+
+import ArgumentParser
+import UnumClient
+import UnumCore
+import UnumHTTP
+
+/// Writes a value.
+struct SetCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "set", abstract: "Write a value to a running node.",
+    discussion: """
+      \(ClientOptions.statuses)
+
+      It is 3 if nobody can tell whether the value was written: read it before you write \
+      again. With --wait it is also 1 if a concurrent write has replaced the value, or if \
+      too few members confirm in time; then the value is written anyway. With --if that is \
+      3 instead, and 4 means that the condition does not hold.
+      """)
+
+  // A negative number looks like an option.
+  @Argument(
+    parsing: .allUnrecognized, help: ArgumentHelp("The value, and nodes to ask.", valueName: "value address"),
+    completion: .nothing)
+  var words: [String]
+  @OptionGroup var options: WriteOptions
+
+  func run() async throws { try await options.run(.set, words) }
+}
+
+/// Adds to the value.
+struct AddCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "add", abstract: "Add to the value of a cluster with voters, and print the sum.",
+    discussion: """
+      \(ClientOptions.statuses)
+
+      It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
+      try could count twice. It is 4 if the condition does not hold, or the sum does not fit into 64 bits.
+      """)
+
+  @Argument(
+    parsing: .allUnrecognized,
+    help: ArgumentHelp("The amount, which may be negative, and nodes to ask.", valueName: "amount address"),
+    completion: .nothing)
+  var words: [String]
+  @OptionGroup var options: WriteOptions
+
+  func run() async throws { try await options.run(.add, words) }
+}
+
+/// What the two commands share.
+struct WriteOptions: ParsableArguments {
+  enum Verb: String { case set, add }
+
+  @Option(
+    name: .customLong("if"),
+    help: ArgumentHelp("Write only if the voters hold this stamp, from unum get --etag.", valueName: "stamp"))
+  var condition: String?
+  @Option(
+    help: ArgumentHelp("Wait until this many members hold it: majority, all or a number.", valueName: "members"),
+    completion: .list(["majority", "all"]))
+  var wait: String?
+  @Option(help: ArgumentHelp("How long to wait for them, such as 500ms; 2s if unset.", valueName: "time"))
+  var timeout: String?
+  @OptionGroup var options: ClientOptions
+
+  /// A write whose words have all been understood.
+  private struct Write {
+    var verb: Verb
+    var number: Int64
+    var condition: Stamp?
+    var goal: CopyGoal?
+    var time: Duration
+
+    /// Scripts repeat such a write after status 1, so that status must never stand for one that was taken.
+    var needsVoters: Bool { verb == .add || condition != nil }
+  }
+
+  /// - Parameter words: the number, and then addresses.
+  func run(_ verb: Verb, _ words: [String]) async throws {
+    let words = words.filter { $0 != "--" }
+    guard let number = words.first.flatMap({ Int64($0) }) else {
+      throw ConfigurationError(
+        given: words.first ?? "", problem: "not a value",
+        remedy: "give a 64-bit integer first, as in unum \(verb.rawValue) 5")
+    }
+    let write = try Write(
+      verb: verb, number: number, condition: stamp(), goal: goal(),
+      time: Quantity.time("--timeout", timeout ?? "2s", atMost: WaitTime.longest))
+    try await options.withClient(Array(words.dropFirst())) { client in
+      let line: String
+      do {
+        line = try await send(write, with: client)
+      } catch {
+        // Even if too few members hold the write, it is written.
+        try finish(write, with: client, printing: nil)
+        throw error
+      }
+      try finish(write, with: client, printing: line)
+    }
+  }
+
+  private func stamp() throws(ConfigurationError) -> Stamp? {
+    guard let condition else { return nil }
+    guard let stamp = Stamp(text: condition) else {
+      throw Given(condition, from: .flag("--if"), mayBeSecret: false)
+        .error("not a stamp", remedy: "give <generation>.<value>, as unum get --etag prints it")
+    }
+    return stamp
+  }
+
+  private func goal() throws(ConfigurationError) -> CopyGoal? {
+    guard let wait else {
+      guard let timeout else { return nil }
+      throw ConfigurationError(given: "--timeout \(timeout)", problem: "nothing to wait for", remedy: "add --wait")
+    }
+    guard let goal = ["majority": CopyGoal.majority, "all": .all][wait] ?? Int(wait).map(CopyGoal.count) else {
+      throw ConfigurationError(given: "--wait \(wait)", problem: "not understood", remedy: "give majority, all or 3")
+    }
+    return goal
+  }
+
+  /// Sends the write, and returns the line to print.
+  private func send(_ write: Write, with client: ClusterClient) async throws -> String {
+    let (number, condition) = (write.number, write.condition)
+    guard let goal = write.goal else {
+      let stamp =
+        switch write.verb {
+        case .set: try await client.set(number, ifCurrent: condition)
+        case .add: try await client.add(number, ifCurrent: condition)
+        }
+      return options.line(stamp, stamp)
+    }
+    do throws(ClientError) {
+      let receipt =
+        switch write.verb {
+        case .set: try await client.set(number, ifCurrent: condition, waitFor: goal, timeout: write.time)
+        case .add: try await client.add(number, ifCurrent: condition, waitFor: goal, timeout: write.time)
+        }
+      return options.line(receipt.stamp, receipt)
+    } catch {
+      guard case .unconfirmed = error, write.needsVoters else { throw error }
+      error.report(asJSON: options.json)
+      throw ExitCode(3)
+    }
+  }
+
+  private func finish(_ write: Write, with client: ClusterClient, printing line: String?) throws {
+    do {
+      try keepSession(of: client)
+      if let line { try Terminal.answer(line) }
+    } catch  where write.needsVoters {
+      Terminal.complain("\(error)")
+      throw ExitCode(3)
+    }
+  }
+
+  private func keepSession(of client: ClusterClient) throws {
+    do {
+      try options.sessionFile?.merge(client.session)
+    } catch {
+      Terminal.complain("the value may be written, but the session does not know it")
+      throw error
+    }
+  }
+}

@@ -1,0 +1,38 @@
+// A directory that lasts as long as one command, for the disks of `unum local`.
+
+import SystemPackage
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#endif
+
+/// A new directory in `TMPDIR`, or else in `/tmp`, that only this user may enter.
+struct TemporaryDirectory: Sendable {
+  let path: FilePath
+
+  init() throws(OutputFailure) {
+    let parent = CurrentProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+    var name = Array(FilePath(parent).appending("unum-XXXXXX").string.utf8CString)
+    guard unsafe mkdtemp(&name) != nil else {
+      let error = Errno(rawValue: errno)
+      throw OutputFailure(output: "temporary directory \(parent) (TMPDIR)", error: error)
+    }
+    path = FilePath(String(decoding: name.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self))
+  }
+
+  /// Removes it with all that it holds, or says that it could not.
+  func remove() {
+    do {
+      try FileManager.default.removeItem(atPath: path.string)
+    } catch {
+      Terminal.complain("cannot remove \(path); remove it yourself")
+    }
+  }
+}
