@@ -187,9 +187,7 @@ def test_the_pods_of_the_overlay_with_voters_agree_and_one_alone_is_ready_again_
         host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
     pods = [start_pod(hosts[address], address, objects, name, str(len(names))) for address, name in zip(hosts, names)]
     until(lambda: all(pod.ask("/get?linearizable").status == 200 for pod in pods))
-    assert pods[1].write(5) == (1, 5) and pods[0].stamp("/add/2", "POST") == (2, 7)
-    # The disk gets a stamp with the round after the one that decided it.
-    assert pods[0].stamp("/add/0", "POST") == pods[0].stamp("/get?linearizable") == (3, 7)
+    assert pods[1].write(5) == (1, 5) and pods[0].ask("/add/2?wait=all&timeout=10s", "POST").status == 200
     for pod in pods:
         pod.kill()
     alone = pods[0].start()

@@ -278,15 +278,19 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", "ad", ids=["at a voter", "at a follower"])
 def test_a_write_that_is_under_way_when_the_majority_hangs_is_unknown_and_counts_once_at_most(cluster, name):
-    hanging = [cluster[other].process for other in "abc" if other != name]
-    for ask, unknown in (lambda: add(cluster[name]).problem, (504, "unknown")), (lambda: unum("add", 1, node=cluster[name])[0], UNKNOWN):
+    def is_unknown(ask, unknown, not_applied):
         before = read(cluster[name]).json["value"]
-        for process in hanging:
-            process.send_signal(signal.SIGSTOP)
-        assert ask() == unknown
-        for process in hanging:
-            process.send_signal(signal.SIGCONT)
-        assert read(cluster.settle()[name]).json["value"] - before in (0, 1)
+        for voter in "bc":
+            cluster[voter].process.send_signal(signal.SIGSTOP)
+        status = ask()
+        for voter in "bc":
+            cluster[voter].process.send_signal(signal.SIGCONT)
+        # On a busy machine the node may have declared them dead before the request comes.
+        assert (status, read(cluster.settle()[name]).json["value"] - before) in [(unknown, 0), (unknown, 1), (not_applied, 0)]
+        return status == unknown
+
+    until(lambda: is_unknown(lambda: add(cluster[name]).status, 504, 503))
+    until(lambda: is_unknown(lambda: unum("add", 1, node=cluster[name])[0], UNKNOWN, NOT_APPLIED))
 
 
 def test_all_nodes_are_killed_and_any_two_voters_have_every_write(cluster):
@@ -364,7 +368,7 @@ def forged(cluster, address, incarnation, body):
 def test_a_strangers_datagrams_change_nothing_even_in_a_voters_name(shared):
     before = add(shared["a"], 0).stamp
     term = struct.pack(">QB7x", FAR, 2)
-    state = struct.pack(">BQQq", 3, FAR, FAR, 666) + b"".join(struct.pack(">Q32x", holder) for holder in (1, 2, 3))
+    state = struct.pack(">BQQq", 3, FAR, FAR, 666) + b"".join(struct.pack(">QQ24x", holder, 1) for holder in (1, 2, 3))
     # Prepare, accept, vote and commit.
     bodies = [b"\1" + term, b"\2" + term + state, b"\3" + struct.pack(">Q", 3) + 2 * term + state, b"\4" + state]
     (voter,) = (member for member in shared["c"].ask("GET /members", JSON).json["members"] if member["name"] == "c")

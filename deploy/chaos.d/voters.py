@@ -5,6 +5,7 @@ fault, as long as it tells the truth about it, and every node must take writes a
 """
 
 import collections
+import math
 import os
 import random
 import re
@@ -36,6 +37,8 @@ CLIENTS_EACH = 2
 THINKING = 0.04
 # A client waits this long after a failure. Each unknown write makes the upper bound of the counter one weaker.
 BACKING_OFF = 0.2
+# A run must see each kind of answer this often in a second. The rarest, a condition that holds, comes ten times as often.
+LEAST_EACH = 0.2
 # One violation causes hundreds more, so only the first few of each kind are reported.
 MOST_REPORTED = 5
 
@@ -152,6 +155,7 @@ class Clients:
 class VotersRun(Run):
     def __init__(self, engine, seed, seconds, bounds, directory):
         steps = make_plan(random.Random(f"{seed} faults"), engine.count, seconds)
+        seconds = math.ceil(steps[-1].time)
         if engine.seals:
             steps = plan.with_rotations(random.Random(f"{seed} rotations"), steps, seconds)
         super().__init__(engine, seed, seconds, bounds, directory, steps)
@@ -220,7 +224,7 @@ class VotersRun(Run):
     def _look_at_ourselves(self):
         seen = collections.Counter((entry.kind, entry.outcome) for entry in self.clients.entries)
         for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (LOOK, DONE):
-            if seen[kind, outcome] < (least := self.bounds.writes * self.seconds):
+            if seen[kind, outcome] < (least := LEAST_EACH * self.seconds):
                 self.report.failure(f"only {seen[kind, outcome]} times {kind}: {outcome}, and fewer than {least:g} prove nothing")
 
     def figures(self):

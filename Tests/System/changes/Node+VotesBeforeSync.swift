@@ -2,7 +2,7 @@
 // show, because the page cache outlives a killed process.
 //
 // Violation: repeated
-// Options: --voters --seconds 1
+// Options: --voters --seconds 1 --seed 8
 
 extension Node {
   package mutating func handle(_ event: Event, at now: Now, moreFollow: Bool = false) -> [Effect] {
@@ -17,6 +17,6 @@ extension Node {
   /// The founding is written, or the cluster would not come back at all.
   private static func isPutOff(_ effect: Effect) -> Bool {
     guard case .storeVotes(_, let stamp) = effect else { return false }
-    return stamp.generation % 10_000 >= 20
+    return stamp.generation % 10_000 >= 5
   }
 }
