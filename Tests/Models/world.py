@@ -157,7 +157,7 @@ class Storm(World):
         heapq.heapify(self.queue)
         self.voters = list({voter.name: voter for voter in self.voters}.values())
         self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
-        self.patience, self.most_patience, self.timeout = World.patience, World.most_patience, World.timeout
+        del self.patience, self.most_patience, self.timeout, self.ticket_life  # Those of a quiet network hold again.
         self.run(self.now + 300)  # The last echo has come by then.
         for _ in range(2):  # The first may get a 504, from a voter that lost its seat without hearing of it.
             ops = [self.ask(process, "add") for process in self.voters + self.followers]

@@ -108,7 +108,9 @@ struct FuzzInput {
   }
 
   private mutating func body(near clock: UInt64) -> Message.Body {
-    switch Message.Kind.allCases[below(Message.Kind.allCases.count)] {
+    // The last kind has bytes of its own, so that it does not change what the others mean in the corpus.
+    let (choice, kinds) = (Int(byte()), Message.Kind.allCases.dropLast())
+    return switch choice < 240 ? kinds[choice % kinds.count] : .agreement {
     case .ping: .ping(target: address())
     case .ack: .ack
     case .misdirected: .misdirected
@@ -118,6 +120,7 @@ struct FuzzInput {
     case .nack: .nack
     case .gossip: .gossip
     case .directMail: .directMail
+    case .agreement: .agreement(agreement(near: clock))
     case .pull: .pull(after: flag() ? address() : nil, buckets: buckets())
     case .page: .page(more: flag())
     case .notice: .notice(flag() ? .taken : .unreachable)

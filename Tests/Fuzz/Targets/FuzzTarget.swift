@@ -12,6 +12,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case roundtrip
   /// A node, a history of events and its clocks.
   case node
+  /// The same for a node in a cluster with voters.
+  case voters
   /// Pages of members and queues of rumours.
   case pages
   /// Options, variables, hosts and addresses.
@@ -25,6 +27,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .decoder: try WireTarget.runDecoder(bytes)
     case .roundtrip: try WireTarget.runRoundTrip(bytes)
     case .node: try NodeTarget.run(bytes)
+    case .voters: try VotersTarget.run(bytes)
     case .pages: try PagesTarget.run(bytes)
     case .options: try OptionsTarget.run(bytes)
     case .seals: try SealsTarget.run(bytes)

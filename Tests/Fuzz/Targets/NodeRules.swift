@@ -57,7 +57,8 @@ struct NodeRules {
 
   private mutating func note(_ event: Event) {
     switch event {
-    case .setRequested(_, let request), .notified(_, _, _, let request), .copiesWanted(_, _, _, let request):
+    case .setRequested(_, let request), .operationRequested(_, let request), .notified(_, _, _, let request),
+      .copiesWanted(_, _, _, let request):
       unanswered.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered, .connectionEnded,
@@ -97,6 +98,7 @@ struct NodeRules {
     case .keepConnections(let members):
       try expect(members.count <= node.settings.sentinels, "monitors \(members.count) members")
     case .notify(.peer, _, _), .resolve, .readiness, .report, .store: break
+    case .storeVotes: throw BrokenRule("a node without voters stores votes")
     }
   }
 
@@ -140,7 +142,7 @@ extension Message.Kind {
   fileprivate var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true
-    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice: false
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .agreement: false
     }
   }
 }
@@ -153,7 +155,7 @@ extension Event {
     case .resolved(_, let addresses, _): addresses.count
     case .timePassed, .dropped, .setRequested, .notified, .connectionRefused, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved:
+      .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved, .operationRequested:
       0
     }
   }

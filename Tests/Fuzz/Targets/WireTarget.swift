@@ -28,6 +28,7 @@ enum WireTarget {
     case .pull(let after, let buckets):
       if let after { try checkAddress(after) }
       try expect([128, 64, 32, 16].contains(buckets.count), "\(buckets.count) buckets")
+    case .agreement(let message): try checkLimits(message)
     case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice: break
     }
     for record in message.rumours {
@@ -36,6 +37,31 @@ enum WireTarget {
       if let accuser = record.accuser { try checkAddress(accuser) }
       try expect(record.name.utf8.count <= Wire.maximumName, "a name of \(record.name.utf8.count) bytes")
     }
+  }
+
+  private static func checkLimits(_ message: AgreementMessage) throws(BrokenRule) {
+    switch message {
+    case .accept(_, let state), .commit(let state): try checkLimits(state)
+    case .vote(let record):
+      try expect(record.identity != Seat.vacant && record.accepted <= record.promised, "\(record) was decoded")
+      try checkLimits(record.state)
+    case .submit(let identity, let batch):
+      try expect(identity != Seat.vacant && batch.id != 0, "\(message) was decoded")
+      try checkLimits(batch.operations)
+    case .forward(let forward): try checkLimits(forward.operations)
+    case .prepare, .ticketWanted, .ticket, .verdict: break
+    }
+  }
+
+  /// A seat without a round would not be read back from the disk.
+  private static func checkLimits(_ state: AgreedState) throws(BrokenRule) {
+    try expect((state.round == 0 ? [0] : Electorate.sizes).contains(state.seats.count), "\(state) was decoded")
+    try expect(state.seats.allSatisfy { 0 < $0.round && $0.round <= state.round }, "\(state) was decoded")
+  }
+
+  /// More would never fit into a voter's batch.
+  private static func checkLimits(_ operations: [AgreedOperation]) throws(BrokenRule) {
+    try expect(Wire.size(of: operations) <= Wire.batchRoom, "\(operations.count) operations were decoded")
   }
 
   private static func checkAddress(_ address: Address) throws(BrokenRule) {
@@ -83,7 +109,7 @@ enum WireTarget {
       addresses.append(target)
       incarnations.append(incarnation)
     case .pull(let after, _): if let after { addresses.append(after) }
-    case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice: break
+    case .ack, .misdirected, .join, .nack, .gossip, .directMail, .page, .notice, .agreement: break
     }
     for record in message.rumours {
       addresses.append(record.address)

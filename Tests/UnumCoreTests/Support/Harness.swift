@@ -19,6 +19,8 @@ struct Harness {
     var clockError: Int64 = 0
     var starts: UInt64 = 0
     var seeds: [String]
+    /// What its disk has, if it votes. The disk takes no time.
+    var disk: (votes: VoterRecord, stamp: Stamp)?
   }
 
   /// Something that a node did, and when.
@@ -93,13 +95,18 @@ struct Harness {
     settings.sentinels = 0
     change(&settings)
     let wall = UInt64(max(Int64(Stage.wall) + time + clockError, 1))
+    let disk = hosts.first { $0.name == name }?.disk
     return Node(
       identity: Identity(address: Harness.address(name), name: name, httpPort: 8080), settings: settings,
       seed: Harness.address(name).low &* 7919 &+ starts, key: SecretKey(low: Harness.address(name).low, high: starts),
-      now: Now(monotonic: Instant(microseconds: time), wall: wall))
+      now: Now(monotonic: Instant(microseconds: time), wall: wall),
+      restored: Write(disk?.stamp ?? settings.voters?.initial ?? .initial),
+      votes: disk?.votes ?? VoterRecord(identity: Harness.address(name).low &+ starts << 32))
   }
 
   mutating func crash(_ name: String) { hosts[index(name)].isRunning = false }
+  mutating func wipe(_ name: String) { hosts[index(name)].disk = nil }
+  mutating func mount(_ disk: (votes: VoterRecord, stamp: Stamp)?, on name: String) { hosts[index(name)].disk = disk }
   mutating func pause(_ name: String) { hosts[index(name)].isPaused = true }
 
   /// Resumes a node: what waited in its socket comes before its timers.
@@ -133,6 +140,8 @@ struct Harness {
   }
 
   private mutating func handle(_ index: Int, _ event: Event) {
+    var isStoring = false
+    defer { if isStoring { handle(index, .stored) } }
     for effect in hosts[index].node.handle(event, at: now(index)) {
       log.append(Done(at: time, name: hosts[index].name, effect: effect))
       switch effect {
@@ -141,6 +150,7 @@ struct Harness {
       case .resolve(let seed):
         let address = Harness.address(hosts[index].seeds[seed])
         handle(index, .resolved(seed: seed, [address], failure: nil))
+      case .storeVotes(let votes, let stamp): (hosts[index].disk, isStoring) = ((votes, stamp), true)
       case .left: hosts[index].isRunning = false
       case .notify, .keepConnections, .dial, .publish, .retract, .answer, .readiness, .report, .store, .publishMembers,
         .confirmFresh:

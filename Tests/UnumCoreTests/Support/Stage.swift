@@ -65,13 +65,16 @@ struct Stage {
   var elsewhere: [Peer] = []
   /// Digests of peers that answer by themselves, if they differ from ours.
   var digests: [Address: UInt64] = [:]
+  /// Whether a voter's disk takes no time; otherwise the test says when it has synced.
+  var syncsAtOnce = true
   /// The node was busy without end, so the test asks nothing more of it, or each millisecond would take as long again.
   private var isStuck = false
   private var pending: [(at: Int64, message: Message, from: Address)] = []
 
   init(
     seed: UInt64 = 1, wall: UInt64 = Stage.wall, address: Address = Peer(0).address, name: String = "self",
-    lastSeen: [LastSeen] = [], restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }
+    lastSeen: [LastSeen] = [], restored: Stamp = .initial, votes: VoterRecord? = nil,
+    _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
     // Nobody plays the peers' kernels here; see `SentinelTests`.
@@ -81,7 +84,7 @@ struct Stage {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: Write(restored), lastSeen: lastSeen)
+      restored: Write(restored), lastSeen: lastSeen, votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
   }
@@ -108,6 +111,8 @@ struct Stage {
   var wallAtStart: UInt64
   var now: Now { Now(monotonic: Instant(microseconds: time), wall: wallAtStart &+ UInt64(time)) }
   var status: StatusSnapshot { node.status(at: now) }
+  /// The hash in the peers' datagrams. Voters are part of it.
+  var cluster: UInt64 { node.settings.voters == nil ? Stage.cluster : Hash.of(node.settings.clusterIdentity) }
   var own: Record { node.context.ownRecord }
 
   func member(_ peer: Peer) -> Member? { status.members.first { $0.address == peer.address } }
@@ -115,6 +120,7 @@ struct Stage {
   mutating func handle(_ event: Event) -> [Effect] {
     let effects = node.handle(event, at: now)
     for sent in effects.sent { answer(sent) }
+    if syncsAtOnce, !effects.storedVotes.isEmpty { return effects + handle(.stored) }
     return effects
   }
 
@@ -157,7 +163,7 @@ struct Stage {
       if let answer, pending[answer].at <= min(due, end) {
         time = max(time, pending[answer].at)
         let (_, message, from) = pending.remove(at: answer)
-        effects += handle(.received(Wire.encode(message, cluster: Stage.cluster), from: from))
+        effects += handle(.received(Wire.encode(message, cluster: cluster), from: from))
       } else if due <= end {
         time = due
         effects += handle(.timePassed)
@@ -214,7 +220,7 @@ struct Stage {
       rumours: rumours)
     message.sender.wantsIntroduction = wantsIntroduction
     message.paddedSize = padded
-    return handle(.received(Wire.encode(message, cluster: Stage.cluster), from: source ?? peer.address))
+    return handle(.received(Wire.encode(message, cluster: cluster), from: source ?? peer.address))
   }
 
   /// Makes peers members in the usual way: each joins the node and acks its verifying ping.
@@ -264,7 +270,8 @@ extension [Effect] {
   var sent: [Sent] {
     compactMap { effect in
       guard case .send(let bytes, let to) = effect, bytes.count > Wire.foreignAnswerSize else { return nil }
-      guard let message = try? Wire.decode(bytes, cluster: Stage.cluster) else {
+      let cluster = bytes[2..<Wire.headerSize].reduce(0 as UInt64) { $0 << 8 | UInt64($1) }
+      guard let message = try? Wire.decode(bytes, cluster: cluster) else {
         Issue.record("a node sent what no node accepts: \(bytes)")
         return nil
       }
@@ -278,6 +285,7 @@ extension [Effect] {
 
   var reports: [Report] { compactMap { if case .report(let report) = $0 { report } else { nil } } }
   var answers: [Answer] { compactMap { if case .answer(_, let answer) = $0 { answer } else { nil } } }
+  var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
 
   /// The records about a member, in all datagrams, in order.

@@ -114,6 +114,7 @@ struct Transcript {
     case .report(let report): return shown.contains("report") ? text(report) : nil
     case .resolve: return shown.contains("resolve") ? "resolves a seed" : nil
     case .store(let stamp, _): return shown.contains("store") ? "stores \(text(stamp))" : nil
+    case .storeVotes(let record, _): return shown.contains("store") ? "stores \(record.inWords)" : nil
     }
   }
 
@@ -141,6 +142,7 @@ struct Transcript {
     case .withoutMajority(let met, let needed): "has met \(met) of the \(needed) nodes that it waits for"
     case .sizeTooSmall(let size): "has more than \(size) members"
     case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
+    case .agreement(let news): "\(news)"
     case .storeFailed(let reason): "has a disk that failed: \(reason)"
     case .refuted(let status, let incarnation): "refutes \(status.rawValue), now #\(text(incarnation))"
     }
@@ -168,6 +170,7 @@ struct Transcript {
     case .page(let more): more ? "page and more" : "page"
     case .notice(let refused): "notice \(refused)"
     case .pull(let after, _): "pull\(after.map { " after \(name($0))" } ?? "")"
+    case .agreement(let message): message.inWords
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: body.kind.name
     }
   }
@@ -182,6 +185,8 @@ struct Transcript {
     case .accepted(let stamp): text(stamp)
     case .aboveCeiling: "above the ceiling"
     case .overloaded: "overloaded"
+    case .agreed(let outcome): outcome.inWords
+    case .notAgreed(let current): "not agreed: it is \(text(current))"
     case .notReady(let state): "not ready: \(state)"
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(text(receipt.stamp))"
     case .notStored: "not stored"

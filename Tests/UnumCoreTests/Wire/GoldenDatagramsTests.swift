@@ -35,6 +35,7 @@ import Testing
     ("gossip", message(.gossip, [records[0]])),
     ("pull", message(.pull(after: v4, buckets: (0..<16).map { $0 }))), ("page", message(.page(more: true), records)),
     ("notice", message(.notice(.taken))), ("direct_mail", message(.directMail)),
+    ("agreement", message(.agreement(.ticketWanted))),
   ]
 
   private static let golden: [(name: String, bytes: String)] = [
@@ -109,6 +110,11 @@ import Testing
       "direct_mail",
       "0200f13d9f0db8d079f7020c0101020304050607080000000000000011fffffffffffffffe414243444546474851"
         + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a000000880f45d4"
+    ),
+    (
+      "agreement",
+      "0200f13d9f0db8d079f7020d0101020304050607080000000000000011fffffffffffffffe414243444546474851"
+        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a00010600306570ac"
     ),
   ]
 

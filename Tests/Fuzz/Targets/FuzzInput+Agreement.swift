@@ -1,0 +1,83 @@
+// What the fuzzer makes voters say. The decoder takes all of it; most numbers are small, so that they meet again.
+
+@testable import UnumCore
+
+extension FuzzInput {
+  /// The identity of the disk that has held this seat from the start.
+  static func disk(_ seat: Int) -> UInt64 { 100 + UInt64(seat) }
+
+  /// - Parameter seats: how many voters there are. Now and then a message disagrees.
+  mutating func agreement(seats: Int = 3, near clock: UInt64) -> AgreementMessage {
+    switch below(9) {
+    case 0: return .prepare(term(near: clock))
+    case 1: return .accept(term(near: clock), state(seats: seats, near: clock))
+    case 2:
+      var record = VoterRecord(identity: FuzzInput.disk(below(8)))
+      record.promised = term(near: clock)
+      record.accepted = min(term(near: clock), record.promised)
+      record.state = flag() ? state(seats: seats, near: clock) : .blank
+      return .vote(record)
+    case 3: return .commit(state(seats: seats, near: clock))
+    case 4:
+      let batch = Batch(id: UInt64(byte()) + 1, after: count(near: clock), operations: operations(near: clock))
+      return .submit(identity: FuzzInput.disk(below(8)), batch)
+    case 5: return .ticketWanted
+    case 6: return .ticket(ticket())
+    case 7: return .forward(Forward(id: forwardID(), ticket: ticket(), operations: operations(near: clock)))
+    default: return .verdict(forwardID(), verdict(near: clock), ticket())
+    }
+  }
+
+  /// A round, or the counter of a term.
+  mutating func count(near clock: UInt64) -> UInt64 {
+    let choice = byte()
+    return choice < 224 ? UInt64(choice % 16) : number(near: clock)
+  }
+
+  private mutating func term(near clock: UInt64) -> Term {
+    Term(counter: count(near: clock), seat: below(6), random: UInt64(below(2)) << 8)
+  }
+
+  private mutating func state(seats: Int, near clock: UInt64) -> AgreedState {
+    let (round, size) = (max(count(near: clock), 1), byte() < 240 ? seats : Electorate.sizes[below(3)])
+    var state = AgreedState(
+      round: round, stamp: stamp(near: clock), seats: (0..<size).map { Seat(holder: FuzzInput.disk($0), round: 1) })
+    for _ in 0..<below(3) {
+      let holder = flag() ? Seat.vacant : FuzzInput.disk(below(8))
+      state.seats[below(size)] = Seat(holder: holder, round: round, batch: UInt64(byte()), before: stamp(near: clock))
+    }
+    return state
+  }
+
+  mutating func operation(near clock: UInt64) -> AgreedOperation {
+    let (bits, argument) = (byte(), flag() ? integer() : [1, -1, Int64.max, .min][below(4)])
+    let changes: [AgreedOperation.Change] = [.add(argument), .add(1), .set(argument), .read]
+    return AgreedOperation(changes[Int(bits & 3)], if: bits & 4 == 0 ? nil : stamp(near: clock))
+  }
+
+  /// Fourteen of the longest fill a batch.
+  mutating func operations(near clock: UInt64) -> [AgreedOperation] {
+    let (count, first) = (below(15), operation(near: clock))
+    return Array(repeating: first, count: count)
+  }
+
+  mutating func forwardID() -> ForwardID { ForwardID(process: UInt64(below(4)), number: UInt64(byte())) }
+
+  mutating func ticket() -> Ticket {
+    Ticket(
+      process: UInt64(byte()), expires: Instant(microseconds: flag() ? integer() : 0), problem: flag() ? problem() : nil
+    )
+  }
+
+  private mutating func problem() -> AgreementProblem {
+    AgreementProblem.allCases[below(AgreementProblem.allCases.count)]
+  }
+
+  mutating func verdict(near clock: UInt64) -> Verdict {
+    switch below(3) {
+    case 0: .applied(before: stamp(near: clock))
+    case 1: .notApplied(problem())
+    default: .unknown(problem())
+    }
+  }
+}

@@ -1,0 +1,167 @@
+// Operations from nodes that do not vote take effect once at most, whatever comes twice or late.
+
+import Testing
+
+@testable import UnumCore
+
+/// The voter's side.
+@Suite struct TicketDeskTests {
+  private func ticket(from booth: inout Booth) throws -> Ticket {
+    try #require(booth.hear(.ticketWanted, from: Booth.follower).tickets.first)
+  }
+
+  private func forward(_ number: UInt64, _ ticket: Ticket, process: UInt64 = 1, to booth: inout Booth) -> [Effect] {
+    let forward = Forward(id: ForwardID(process: process, number: number), ticket: ticket, operations: [.init(.add(1))])
+    return booth.hear(.forward(forward), from: Booth.follower)
+  }
+
+  /// Commits the batch that these effects submit, on top of this state.
+  @discardableResult
+  private func commit(_ effects: [Effect], on state: inout AgreedState, _ booth: inout Booth) throws -> [Effect] {
+    state = state.next(applying: try #require(effects.batches.first))
+    return booth.hear(.commit(state), from: 1)
+  }
+
+  @Test func `a batch is taken once, and its verdict is repeated until the ticket expires`() throws {
+    var (booth, state) = (Booth.seated(), Booth.state())
+    let ticket = try ticket(from: &booth)
+    let taken = forward(1, ticket, to: &booth)
+    #expect(forward(1, ticket, to: &booth).letters.isEmpty)
+    let committed = try commit(taken, on: &state, &booth)
+    #expect(committed.verdicts == [.applied(before: Booth.stamp)] && committed.batches.isEmpty)
+    // The follower shows the stamp before it answers its client.
+    #expect(committed.sent(.agreement).map(\.message.stamp) == [state.stamp])
+    booth.pass(3999)
+    let again = forward(1, ticket, to: &booth)
+    #expect(again.verdicts == committed.verdicts && again.batches.isEmpty)
+    booth.pass(1)
+    let expired = forward(1, ticket, to: &booth)
+    #expect(expired.verdicts == [.unknown(.timeout)] && expired.batches.isEmpty)
+  }
+
+  @Test func `a voter that has restarted takes no ticket of its last process, and does not say "not applied"`() throws {
+    var (booth, restarted) = (Booth.seated(seed: 1), Booth.seated(seed: 2))
+    let effects = forward(1, try ticket(from: &booth), to: &restarted)
+    #expect(effects.verdicts == [.unknown(.timeout)] && effects.batches.isEmpty)
+  }
+
+  @Test func `a ticket that would last longer than any of ours is refused`() throws {
+    var booth = Booth.seated()
+    var ticket = try ticket(from: &booth)
+    ticket.expires = .distantFuture
+    #expect(forward(1, ticket, to: &booth).verdicts == [.unknown(.timeout)])
+  }
+
+  @Test func `an earlier batch stays out until its own ticket expires, even if a later one's has`() throws {
+    var (booth, state) = (Booth.seated(), Booth.state())
+    let early = try ticket(from: &booth)
+    booth.pass(2000)
+    let late = try ticket(from: &booth)
+    try commit(forward(1, late, to: &booth), on: &state, &booth)
+    try commit(forward(2, early, to: &booth), on: &state, &booth)
+    booth.pass(3000)
+    #expect(forward(1, late, to: &booth).letters.isEmpty)
+    // Another follower, or this one after a restart, has its own numbers.
+    #expect(forward(1, late, process: 2, to: &booth).batches.count == 1)
+  }
+
+  @Test func `the verdict on an earlier batch is not kept for a later one`() throws {
+    var (booth, state) = (Booth.seated(), Booth.state())
+    let ticket = try ticket(from: &booth)
+    let first = forward(1, ticket, to: &booth)
+    _ = forward(2, ticket, to: &booth)
+    try commit(first, on: &state, &booth)
+    #expect(forward(2, ticket, to: &booth).verdicts.isEmpty)
+  }
+
+  @Test func `a batch that found no room is not taken when it comes again`() throws {
+    var (booth, state) = (Booth.seated { $0.maximumWaitingWrites = 1 }, Booth.state())
+    let (ticket, own) = (try ticket(from: &booth), booth.ask(.add(1)))
+    #expect(forward(1, ticket, to: &booth).verdicts == [.notApplied(.timeout)])
+    try commit(own, on: &state, &booth)
+    let again = forward(1, ticket, to: &booth)
+    #expect(again.verdicts == [.notApplied(.timeout)] && again.batches.isEmpty)
+  }
+
+  @Test func `a ticket says why it would be of no use`() throws {
+    var booth = Booth(.blank)
+    #expect(try ticket(from: &booth).problem == .notFounded)
+  }
+}
+
+/// The side of the node that does not vote.
+@Suite struct ForwarderTests {
+  private func ticket(_ process: UInt64, problem: AgreementProblem? = nil) -> Ticket {
+    Ticket(process: process, expires: Instant(microseconds: 1), problem: problem)
+  }
+
+  /// A follower that has sent this change to p1.
+  private func forwarding(_ change: AgreedOperation.Change = .add(1), seed: UInt64 = 1) throws -> (Booth, Forward) {
+    var booth = Booth(name: "follower", seed: seed)
+    #expect(booth.ask(change).letters.map(\.message) == [.ticketWanted, .ticketWanted, .ticketWanted])
+    let forward = try #require(booth.hear(.ticket(ticket(1)), from: 1).forwards.first)
+    return (booth, forward)
+  }
+
+  @Test func `a verdict answers the clients, and brings the ticket for those that wait`() throws {
+    var (booth, forward) = try forwarding()
+    #expect((booth.ask(.add(2)) + booth.ask(.read)).letters.isEmpty)
+    let effects = booth.hear(.verdict(forward.id, .applied(before: Booth.stamp), ticket(2)), from: 1)
+    #expect(effects.outcomes == [.done(Stamp(generation: 4, value: 46))])
+    let next = try #require(effects.forwards.first)
+    #expect(
+      next.id == ForwardID(process: forward.id.process, number: forward.id.number + 1) && next.ticket == ticket(2))
+    let refused = booth.hear(.verdict(next.id, .notApplied(.noSeat), ticket(3)), from: 1)
+    #expect(refused.outcomes == [.notApplied(.noSeat), .notApplied(.noSeat)])
+  }
+
+  @Test func `a batch keeps its first ticket and its voter, and is unknown at the deadline`() throws {
+    var (booth, forward) = try forwarding()
+    var effects: [Effect] = []
+    for _ in 0..<49 { effects += [1, 2].flatMap { booth.hear(.ticket(ticket(7)), from: $0) } + booth.pass(50) }
+    effects += booth.pass(49)
+    #expect(effects.letters.count > 5 && effects.letters.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
+    #expect(effects.answers.isEmpty && booth.pass(1).outcomes == [.unknown(.timeout)])
+    #expect(booth.pass(1000).letters.isEmpty)
+  }
+
+  @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
+    var (booth, _) = try forwarding()
+    booth.ask(.add(2))
+    #expect(booth.bury(Peer(1)).outcomes == [.unknown(.timeout)])
+    #expect(booth.hear(.ticket(ticket(2)), from: 2).forwards.map(\.operations) == [[.init(.add(2))]])
+  }
+
+  @Test func `a verdict counts only for its own batch and process, and from its own voter`() throws {
+    var (booth, forward) = try forwarding()
+    let (_, earlier) = try forwarding(seed: 2)
+    let verdict = { (id: ForwardID) in AgreementMessage.verdict(id, .notApplied(.timeout), ticket(2)) }
+    let ids = [earlier.id, ForwardID(process: forward.id.process, number: forward.id.number - 1)]
+    #expect(
+      (ids.flatMap { booth.hear(verdict($0), from: 1) } + booth.hear(verdict(forward.id), from: 2)).answers.isEmpty)
+    #expect(booth.hear(verdict(forward.id), from: 1).answers.count == 1)
+  }
+
+  @Test func `an operation that never got a ticket is not applied`() {
+    var booth = Booth(name: "follower")
+    booth.stage.join([Booth.follower])
+    let asked = booth.ask(.add(1)) + booth.hear(.ticket(ticket(1)), from: Booth.follower)
+    let effects = asked + booth.hear(.ticket(ticket(1, problem: .notFounded)), from: 1) + booth.pass(2500)
+    #expect(effects.forwards.isEmpty && effects.outcomes == [.notApplied(.notFounded)])
+  }
+
+  @Test func `an old ticket is not used, because its voter may have died since`() throws {
+    var (booth, forward) = try forwarding()
+    booth.hear(.verdict(forward.id, .applied(before: Booth.stamp), ticket(2)), from: 1)
+    booth.pass(21)
+    #expect(booth.ask(.add(1)).letters.map(\.message) == [.ticketWanted, .ticketWanted, .ticketWanted])
+  }
+
+  @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
+    var booth = Booth(name: "follower")
+    booth.pass(2000)
+    booth.ask(.add(1))
+    #expect(booth.hear(.ticket(ticket(1, problem: .disksLost)), from: 1).outcomes == [.notApplied(.disksLost)])
+    #expect(booth.ask(.add(1)).answers.isEmpty && booth.hear(.ticket(ticket(1)), from: 1).forwards.count == 1)
+  }
+}
