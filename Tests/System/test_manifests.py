@@ -187,12 +187,14 @@ def test_the_pods_of_the_overlay_with_voters_agree_and_one_alone_is_ready_again_
         host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
     pods = [start_pod(hosts[address], address, objects, name, str(len(names))) for address, name in zip(hosts, names)]
     until(lambda: all(pod.ask("/get?linearizable").status == 200 for pod in pods))
-    assert pods[1].write(5) == (1, 5) and pods[0].ask("/add/2?wait=all&timeout=10s", "POST").status == 200
+    assert pods[1].write(5) == (1, 5) and pods[0].stamp("/add/2", "POST") == (2, 7)
     for pod in pods:
         pod.kill()
     alone = pods[0].start()
     until(lambda: alone.ask(objects.container["readinessProbe"]["httpGet"]["path"]).status == 200)
-    assert (alone.value(), alone.ask("/add/1", "POST").status) == ("7", 503)
+    assert (alone.ask("/get").status, alone.ask("/add/1", "POST").status) == (200, 503)
+    pods[2].start()
+    until(lambda: alone.ask("/get?linearizable") == (200, "7"))
 
 
 @pytest.fixture

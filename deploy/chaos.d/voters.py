@@ -174,10 +174,10 @@ class VotersRun(Run):
             self.truth.change(node, UP, time.monotonic(), new_life=True)
         self.clients.start()
         try:
-            self._recover()
-            self._suffer()
-            self._heal()
-            self._recover()
+            if self._recover():
+                self._suffer()
+                self._heal()
+                self._recover()
         finally:
             self.clients.stop()
         self._judge()
