@@ -41,7 +41,7 @@ import UnumSimulation
     #expect(first["first_seed"] as? Int == 7)
     #expect((first["broken"] as? [Any])?.count == 0)
     let faults = try #require(first["faults"] as? [String: Int])
-    #expect(Set(faults.keys) == Set(FaultKind.allCases.map(\.rawValue)))
+    #expect(Set(faults.keys) == Set(FaultKind.plain.map(\.rawValue)))
     // There is output about every three seconds.
     #expect(try #require(faults["writes"]) >= 4)
     // Seeds 7 to 10 have 5, 6, 7 and 3 nodes, each for 8 s and the quiet time after.
@@ -138,7 +138,9 @@ import UnumSimulation
   @Test func `every option that trials cannot use is refused beside them`() async throws {
     let help = try await Running.run(["simulate", "--help"]).standardOutput
     let options = Set(help.matches(of: /--[a-z-]+/).map { String($0.output) })
-    let usable: Set = ["--trials", "--nodes", "--seconds", "--seed", "--json", "--trace", "--help", "--version"]
+    let usable: Set = [
+      "--trials", "--nodes", "--seconds", "--seed", "--json", "--trace", "--voters", "--help", "--version",
+    ]
     #expect(options.isSuperset(of: usable) && options.count > usable.count)
     for option in options.subtracting(usable) {
       let outcome = try await Running.run(["simulate", option, "1", "--trials", "2"])

@@ -25,6 +25,8 @@ struct Plant: Sendable {
   var isSealed: Bool
   /// Whether the hosts know how many they are.
   var hasSize: Bool
+  /// Who votes; nil without voters.
+  var roles: Roles?
   /// Whether no other rule finds the bug.
   var isFoundByNoOther: Bool
   /// Makes a fresh mutation for each run, because bugs have state.
@@ -60,6 +62,7 @@ struct Plant: Sendable {
     trial.settings.contactInterval = .milliseconds(500)
     trial.settings.maximumLocalHealth = 2
     trial.disks = disks
+    trial.roles = roles
     if isSealed { trial.keys = KeyRing([.first]) }
     if hasSize { trial.settings.size = Plant.hosts }
     if forgets { trial.settings.tombstoneLifetime = .seconds(5) }
@@ -69,7 +72,7 @@ struct Plant: Sendable {
   static let hosts = 4
   /// The host that has the bug.
   static let place = 2
-  static let all: [Plant] = ValuePlants.all + DiskPlants.all + DatagramPlants.all + MemberPlants.all
+  static let all: [Plant] = ValuePlants.all + DiskPlants.all + DatagramPlants.all + MemberPlants.all + VoterPlants.all
 }
 
 // MARK: What bugs are made with

@@ -62,7 +62,7 @@ import UnumSimulation
   }
 
   /// Every kind of fault except those that turn clocks, because the test turns them.
-  private static let kinds = FaultKind.allCases.filter { $0 != .clockJump && $0 != .restartInThePast }
+  private static let kinds = FaultKind.plain.filter { $0 != .clockJump && $0 != .restartInThePast }
 
   /// A trial in which each clock is set again and again, wrong by up to this many years.
   private func trial(seed: UInt64, years: Int64, isSetRight: Bool) -> Cluster {

@@ -27,7 +27,8 @@ struct Simulate: AsyncParsableCommand {
       that meets every kind of fault for --seconds. Trial 1 uses --seed, trial 2
       the next seed, and so on. Invariants are checked after every step, and in
       the end the cluster must agree again. The status is 1 when a trial broke a
-      rule; --trace shows what happened in it.
+      rule; --trace shows what happened in it. With --voters, each cluster has
+      1, 3 or 5 voters, and what its clients hear must be linearizable.
 
       Try it: unum simulate --nodes 50 --loss 5% --delay 1ms..20ms --kill 3
       """)

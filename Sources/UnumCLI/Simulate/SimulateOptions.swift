@@ -23,6 +23,7 @@ struct SimulateOptions: ParsableArguments {
   @Option(help: ArgumentHelp("Also draw the run into this file.", valueName: "file"), completion: .file())
   var svg: String?
   @Option(help: ArgumentHelp("Run this many trials with every kind of fault.", valueName: "count")) var trials: String?
+  @Flag(help: "With --trials: clusters with agreed writes.") var voters = false
   @Flag(help: "With --trials 1: print what happens in it.") var trace = false
 
   /// The defaults of a forecast, as they would be typed.
@@ -119,6 +120,10 @@ extension SimulateOptions {
       guard !trace else {
         throw ConfigurationError(given: "--trace", problem: "there is no trial to trace", remedy: "give --trials 1")
       }
+      guard !voters else {
+        throw ConfigurationError(
+          given: "--voters", problem: "only trials simulate voters", remedy: "give --trials too, such as --trials 100")
+      }
       return nil
     }
     let others = typed([
@@ -131,6 +136,7 @@ extension SimulateOptions {
         remedy: "leave out this option or --trials \(trials)")
     }
     var plan = TrialPlan()
+    plan.hasVoters = voters
     plan.count = try Quantity.count("--trials", trials, 1...Self.mostTrials)
     if let nodes { plan.nodes = try Quantity.count("--nodes", nodes, 2...Self.mostNodesOfTrial) }
     if let seconds { plan.faults = .seconds(try Quantity.count("--seconds", seconds, 1...Self.mostSeconds)) }

@@ -15,15 +15,21 @@ struct TrialPlan: Equatable, Sendable {
   /// If nil, the seed decides (`Sweep.hosts`).
   var nodes: Int?
   var faults: Duration = TrialPlan.usualFaults
+  var hasVoters = false
 
   /// This is long enough for most kinds of fault to overlap.
   static let usualFaults: Duration = .seconds(60)
 
-  func trial(_ number: Int) -> Trial { Sweep.trial(first + UInt64(number), hosts: nodes, faults: faults) }
+  func trial(_ number: Int) -> Trial {
+    let seed = first + UInt64(number)
+    return hasVoters
+      ? Sweep.trialWithVoters(seed, hosts: nodes, faults: faults) : Sweep.trial(seed, hosts: nodes, faults: faults)
+  }
 
   /// The command that runs one of them again, with everything that its outcome depends on.
   func replay(of seed: UInt64) -> String {
     var line = "unum simulate --trials 1 --seed \(seed)"
+    if hasVoters { line += " --voters" }
     if let nodes { line += " --nodes \(nodes)" }
     if faults != TrialPlan.usualFaults { line += " --seconds \(Int(faults.inSeconds))" }
     return line + " --trace"

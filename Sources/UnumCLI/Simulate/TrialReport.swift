@@ -16,7 +16,8 @@ struct TrialReport {
     let seeds = plan.count == 1 ? "seed \(plan.first)" : "seeds \(plan.first) to \(plan.first + UInt64(plan.count) - 1)"
     let nodes = plan.nodes.map(String.init) ?? "\(Sweep.sizes.lowerBound) to \(Sweep.sizes.upperBound)"
     let trials = plan.count == 1 ? "1 trial" : "\(plan.count) trials"
-    var lines = ["\(trials) of \(nodes) nodes, \(Quantity.text(plan.faults)) of faults, \(seeds)", ""]
+    let voters = plan.hasVoters ? " with voters" : ""
+    var lines = ["\(trials) of \(nodes) nodes\(voters), \(Quantity.text(plan.faults)) of faults, \(seeds)", ""]
     lines.append(row("Held", "\(sweep.trials - sweep.broken.count) of \(sweep.trials)"))
     if sweep.settling.count > 0 {
       lines.append(
@@ -26,6 +27,7 @@ struct TrialReport {
             + "\(Quantity.short(sweep.settling.percentile(99))) (99 %), "
             + "\(Quantity.short(sweep.settling.greatest)) (worst)"))
     }
+    if plan.hasVoters { lines += votingLines }
     if let slowness { lines.append(row("TOO SLOW", slowness)) }
     lines.append(
       row("Simulated", "\(Quantity.short(nodeHours)) node-hours, \(sweep.steps) steps, rules checked after each"))
@@ -41,8 +43,8 @@ struct TrialReport {
   }
 
   /// A description of how the trials exceeded their settling limits; nil if they did not. We know no limits for
-  /// clusters of a chosen size.
-  var slowness: String? { plan.nodes == nil ? sweep.slowness(after: plan.faults) : nil }
+  /// clusters of a chosen size, or with voters.
+  var slowness: String? { plan.nodes == nil && !plan.hasVoters ? sweep.slowness(after: plan.faults) : nil }
 
   /// How many broken trials to list. Further ones usually show the same bug again.
   private static let mostBroken = 10
@@ -50,9 +52,32 @@ struct TrialReport {
   private var nodeHours: Double { sweep.nodeTime.inSeconds / 3600 }
   private var speed: Double { sweep.time.inSeconds / max(elapsed.inSeconds, 0.000_001) }
 
+  /// How often each kind of fault set in, of those that these clusters can meet.
+  private var faults: [(name: String, count: Int)] {
+    zip(plan.hasVoters ? FaultKind.allCases : FaultKind.plain, sweep.faults).map { ($0.rawValue, $1) }
+  }
+
+  private var votingLines: [String] {
+    let tally = sweep.tally
+    return [
+      row(
+        "Operations",
+        "\(tally.done) done, \(tally.refused) refused, \(tally.notApplied) not applied, \(tally.unknown) unknown"),
+      row("Voters", "\(tally.takeovers) takeovers, \(tally.reseatings) seat changes, \(tally.lost) majorities lost"),
+    ]
+  }
+
+  private var votingObject: JSONObject {
+    let tally = sweep.tally
+    return [
+      "done": tally.done, "refused": tally.refused, "not_applied": tally.notApplied, "unknown": tally.unknown,
+      "takeovers": tally.takeovers, "seat_changes": tally.reseatings, "majorities_lost": tally.lost,
+    ]
+  }
+
   /// `12 loss, 3 crash, …` over several lines.
   private var faultLines: [String] {
-    let words = zip(FaultKind.allCases, sweep.faults).map { "\($1) \($0.rawValue)" }
+    let words = faults.map { "\($0.count) \($0.name)" }
     var lines: [String] = []
     var line = ""
     for word in words {
@@ -78,7 +103,7 @@ struct TrialReport {
         "replay": plan.replay(of: broken.seed),
       ]
     }
-    let faults = Dictionary(uniqueKeysWithValues: zip(FaultKind.allCases.map(\.rawValue), sweep.faults))
+    let faults = Dictionary(uniqueKeysWithValues: self.faults)
     let object: JSONObject = [
       "trials": sweep.trials, "first_seed": plan.first, "nodes": plan.nodes, "fault_seconds": plan.faults.inSeconds,
       "held": sweep.trials - sweep.broken.count, "broken": broken, "faults": faults, "node_hours": nodeHours.printable,
@@ -86,6 +111,7 @@ struct TrialReport {
       "settling_median_ms": settling(sweep.settling.median),
       "settling_99_ms": settling(sweep.settling.percentile(99)), "settling_worst_ms": settling(sweep.settling.greatest),
       "too_slow": slowness, "simulated_seconds": sweep.time.inSeconds, "seconds": elapsed.inSeconds,
+      "voters": plan.hasVoters ? votingObject : nil,
     ]
     return JSON.text(object)
   }

@@ -122,6 +122,39 @@ struct Adversary {
     return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source)
   }
 
+  // MARK: Agreement
+
+  /// A message that would count if a voter had sent it. It has that voter's address and incarnation, and fits what is on
+  /// its disk. Only the cookie is missing.
+  mutating func forgedVote(to host: Int, as voter: Int, knowing record: VoterRecord, _ targets: Targets) -> Datagram {
+    let claimed = generator.chance(0.8) ? targets.address(of: voter) : ownAddress()
+    let source = generator.chance(0.5) ? claimed : ownAddress()
+    let incarnation = max(1, targets.incarnations.highest(of: claimed))
+    let seat = targets.hosts[host].settings.voters?.seat(of: Host.name(voter)) ?? 0
+    let message = Message(
+      sender: Message.Sender(address: claimed, incarnation: incarnation, vouches: false), stamp: .initial,
+      digest: generator.next(), body: .agreement(agreement(from: seat, knowing: record)))
+    return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source)
+  }
+
+  private mutating func agreement(from seat: Int, knowing record: VoterRecord) -> AgreementMessage {
+    let term = Term(counter: record.promised.counter + 1, seat: seat, random: generator.next())
+    var next = record
+    next.promised = term
+    if !next.state.seats.isEmpty { next.state.round += 1 }
+    next.state.stamp.generation += 1
+    let operations = [AgreedOperation(.set(-1))]
+    let ticket = Ticket(process: generator.next(), expires: Instant(microseconds: 1))
+    let id = ForwardID(process: generator.next(), number: 1)
+    let messages: [AgreementMessage] = [
+      .prepare(term), .accept(term, next.state), .vote(next), .commit(next.state),
+      .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
+      .ticketWanted, .ticket(ticket), .forward(Forward(id: id, ticket: ticket, operations: operations)),
+      .verdict(id, .applied(before: next.state.stamp), ticket),
+    ]
+    return messages[generator.below(messages.count)]
+  }
+
   // MARK: Floods
 
   /// The time from one datagram of a flood to the next: at most twice the mean, or floods of several hosts would march

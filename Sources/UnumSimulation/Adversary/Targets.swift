@@ -15,7 +15,7 @@ struct Targets {
   func wall(of host: Int) -> UInt64 { hosts[host].clock.now(at: time).wall }
 
   /// The cluster of a host, as datagrams name it.
-  func cluster(of host: Int) -> UInt64 { Hash.of(hosts[host].settings.cluster) }
+  func cluster(of host: Int) -> UInt64 { Hash.of(hosts[host].settings.clusterIdentity) }
 
   /// Whether a host has this address now.
   func isHost(_ address: Address) -> Bool {

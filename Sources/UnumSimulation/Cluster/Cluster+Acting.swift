@@ -19,6 +19,7 @@ extension Cluster {
     invariants.ignored = ignored
     if configuration.isRecorded { replays = Replays() }
     for seeds in configuration.seeds { addHost(seeds: seeds, settings: configuration.settings) }
+    if let roles = configuration.roles { appoint(roles) }
     for host in configuration.disks { addDisk(to: host) }
     for (host, offset) in configuration.clockOffsets.enumerated() { perform(.turnClock(host, by: offset)) }
     for host in hosts.indices { hosts[host].keys = configuration.keys }
@@ -58,7 +59,7 @@ extension Cluster {
     let records = hosts.indices.map { host in
       Record(
         address: hosts[host].address, incarnation: hosts[host].clock.now(at: time).wall, state: .alive,
-        name: "n\(host)", httpPort: DefaultPort.http)
+        name: name(of: host), httpPort: DefaultPort.http)
     }
     guard let members = Membership(of: records) else { return }
     for number in 0..<count { perform(.start(number)) }
@@ -70,7 +71,7 @@ extension Cluster {
   }
 
   private func identity(of host: Int) -> Identity {
-    Identity(address: hosts[host].advertised ?? hosts[host].address, name: "n\(host)", httpPort: DefaultPort.http)
+    Identity(address: hosts[host].advertised ?? hosts[host].address, name: name(of: host), httpPort: DefaultPort.http)
   }
 
   private mutating func makeNode(on host: Int, restored: Write) -> Node {
@@ -78,7 +79,7 @@ extension Cluster {
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(
       identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
-      restored: restored)
+      restored: restored, votes: votes(on: host))
   }
 
   /// A client waits for copies, but for less than a second: after that, the node must not owe anybody an answer.
@@ -151,6 +152,11 @@ extension Cluster {
     case .noise(let host): transmit(adversary.noise(), to: host)
     case .lie(let host): transmit(adversary.lie(to: host, targets), to: host)
     case .forge(let host, let liar): forge(to: host, as: liar)
+    case .operate(let host, let change, let expectation): operate(change, if: expectation, on: host)
+    case .wipe(let host): addDisk(to: host)
+    case .rename(let host, let namesake): rename(host, as: namesake)
+    case .ambush(let next): ambush = next
+    case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
     }
   }
 
@@ -163,7 +169,7 @@ extension Cluster {
     case .breakDisk(let host): hosts[host].activity != .down && hosts[host].disk != nil
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
-      .notifyNearCeiling(let host, _, _):
+      .notifyNearCeiling(let host, _, _), .operate(let host, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
       hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered
@@ -175,8 +181,11 @@ extension Cluster {
       hosts[host].activity != .down && hosts[host].refusesHTTP != isRefusing
     case .proxy(let host, let isThere): hosts[host].isBehindProxy != isThere
     case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
+    case .wipe(let host): hosts[host].activity == .down && mayUnseat(host)
+    case .rename(let host, let namesake):
+      hosts[host].activity == .down && (namesake == host ? hosts[host].namesake != nil : mayUnseat(namesake))
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
-      .setIdleTimeout, .slowNames, .share:
+      .setIdleTimeout, .slowNames, .share, .ambush:
       true
     }
   }
@@ -188,7 +197,7 @@ extension Cluster {
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .refuseHTTP,
-      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge:
+      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .ambush, .forgeVote:
       false
     }
   }
@@ -215,11 +224,12 @@ extension Cluster {
     nodes[host] = makeNode(on: host, restored: restored)
     hosts[host].seal = hosts[host].keys.map { keys in
       let boot = BootID(high: UInt64(host), low: UInt64(hosts[host].process))
-      return Seal(keys, cluster: Hash.of(hosts[host].settings.cluster), boot: boot)
+      return Seal(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
     }
     replays?.processStarted(on: host)
     let isImpostor = hosts[host].advertised != nil
-    violation = violation ?? invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
+    let broken = invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
+    violation = violation ?? broken
     invariants.started(host, nodes[host], hosts[host].settings, isImpostor: isImpostor, at: time)
     rearm(host)
   }
@@ -270,7 +280,7 @@ extension Cluster {
 
   // MARK: The adversary
 
-  private var targets: Targets { Targets(hosts: hosts, incarnations: invariants.incarnations, time: time) }
+  var targets: Targets { Targets(hosts: hosts, incarnations: invariants.incarnations, time: time) }
 
   private mutating func forge(to host: Int, as liar: Int) {
     let cookie = nodes[liar].cookie(for: hosts[host].address)

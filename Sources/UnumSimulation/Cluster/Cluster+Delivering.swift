@@ -17,6 +17,9 @@ extension Cluster {
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)
     case .store(let stamp, let lineage): store(stamp, lineage, on: host)
+    case .storeVotes(let votes, let stamp):
+      store(stamp, .unknown, votes: votes, on: host)
+      springAmbush(on: host)
     case .left: end(host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
       let wasRunning = owner(of: address).map { hosts[$0].activity == .running } ?? false
@@ -203,7 +206,7 @@ extension Cluster {
   /// Gives a host an empty disk.
   package mutating func addDisk(to host: Int) {
     hosts[host].settings.hasDisk = true
-    hosts[host].disk = SimulatedDisk()
+    (hosts[host].disk, hosts[host].store) = (SimulatedDisk(), nil)
     invariants.note(synced: .initial, on: host)
   }
 
@@ -211,10 +214,13 @@ extension Cluster {
   /// is none.
   /// - Returns: nil if that fails; the process then ends.
   mutating func openStore(on host: Int) -> Write? {
-    guard let disk = hosts[host].disk else { return .initial }
+    let initial = Write(roles?.initial ?? .initial)
+    guard let disk = hosts[host].disk else { return initial }
     hosts[host].disk?.repair()
-    let cluster = Hash.of(hosts[host].settings.cluster)
-    var store = StoreFile(cluster: cluster, identityLow: UInt64(host), identityHigh: 0)
+    let cluster = Hash.of(hosts[host].settings.clusterIdentity)
+    // Only voters need to tell disks apart.
+    let identity = roles == nil ? UInt64(host) : diskGenerator.next()
+    var store = StoreFile(cluster: cluster, identityLow: identity, identityHigh: 0)
     var record = (offset: 0, slot: store.image)
     if let content = disk.content {
       guard let (found, _) = try? StoreFile.reading(mutation?.file(host, content) ?? content, cluster: cluster) else {
@@ -228,13 +234,21 @@ extension Cluster {
       guard ask(call, on: host) == nil else { return nil }
     }
     hosts[host].store = store
-    invariants.note(synced: store.last.stamp, on: host)
-    return Write(store.last.stamp, store.last.lineage)
+    noteSynced(store.last.stamp, on: host)
+    return roles != nil && store.last.stamp.generation == 0 ? initial : Write(store.last.stamp, store.last.lineage)
+  }
+
+  /// Tells the rules that the disk has the last record of the host's process.
+  private mutating func noteSynced(_ stamp: Stamp, on host: Int) {
+    invariants.note(synced: stamp, on: host)
+    guard let votes = votes(on: host) else { return }
+    let broken = invariants.check(synced: votes, on: host, at: time)
+    violation = violation ?? broken
   }
 
   /// The disk takes a while, and longer on a busy machine.
-  private mutating func store(_ stamp: Stamp, _ lineage: Lineage, on host: Int) {
-    guard let (offset, slot) = hosts[host].store?.next(stamp, lineage) else { return }
+  private mutating func store(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil, on host: Int) {
+    guard let (offset, slot) = hosts[host].store?.next(stamp, lineage, votes: votes) else { return }
     let failure = ask(.write(slot, at: offset), on: host)
     let most = hosts[host].lateness.microseconds + (diskGenerator.chance(0.01) ? 300_000 : 1000)
     let end = time + .microseconds(50 + diskGenerator.below(Int(most)))
@@ -248,7 +262,7 @@ extension Cluster {
   mutating func synced(_ stamp: Stamp, on host: Int, process: Int) {
     guard hosts[host].process == process, hosts[host].activity != .down else { return }
     if let failure = ask(.sync, on: host) { return bring(.storeFailed(failure), to: host, process: process) }
-    invariants.note(synced: stamp, on: host)
+    noteSynced(stamp, on: host)
     bring(.stored, to: host, process: process)
   }
 

@@ -27,6 +27,9 @@ package struct Cluster {
   var invariants = Invariants()
   /// What the hosts' processes saw; nil if it will not be replayed.
   var replays: Replays?
+  /// Who votes; nil without voters.
+  var roles: Roles?
+  var ambush: Ambush?
 
   /// The node of each host; if the host is down, the last one that ran.
   var nodes: [Node] = []

@@ -12,6 +12,8 @@ package struct ClusterConfiguration: Sendable {
   package var seeds: [[[Int]]]
   /// The hosts that have a disk.
   package var disks: [Int] = []
+  /// Who votes; nil without voters. They have disks too.
+  package var roles: Roles?
   /// How far the clock of each host is ahead; no entry means that it is right.
   package var clockOffsets: [Duration] = []
   /// The keys that all hosts seal with.

@@ -11,9 +11,15 @@ package enum QuiescenceCheck {
   package static func run(on cluster: inout Cluster) {
     guard cluster.violation == nil else { return }
     checkLosses(&cluster)
-    checkTraffic(&cluster)
+    // Voters that have lost their majority keep trying.
+    if cluster.roles == nil || VotingCheck.canDecide(cluster) { checkTraffic(&cluster) }
     let accusations = cluster.membershipLog.falseAlarms.suspicions
-    for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
+    if cluster.roles == nil {
+      for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
+    } else {
+      VotingCheck.run(on: &cluster)
+      if let host = cluster.running.last { checkMajority(on: host, &cluster) }
+    }
     if cluster.violation == nil, cluster.membershipLog.falseAlarms.suspicions > accusations {
       cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
     }

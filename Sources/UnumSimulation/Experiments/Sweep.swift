@@ -27,6 +27,7 @@ package struct Sweep: Sendable {
   package private(set) var settling = Distribution()
   /// Events that nodes handled, each followed by a check of the rules.
   package private(set) var steps = 0
+  package private(set) var tally = VotingTally()
   /// A hash of everything that happened in all trials, whatever order they ran in.
   package private(set) var hash: UInt64 = 0
 
@@ -35,7 +36,7 @@ package struct Sweep: Sendable {
   /// The trial of a seed: every kind of fault at its own rate, and as many hosts as the seed says, unless their number
   /// is given.
   package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
-    var trial = Trial(seed: seed, hosts: hosts ?? Sweep.hosts(of: seed), kinds: FaultKind.allCases, faults: faults)
+    var trial = Trial(seed: seed, hosts: hosts ?? Sweep.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
     trial.drawsRates = true
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
@@ -55,6 +56,30 @@ package struct Sweep: Sendable {
       (trial.settings.smallCluster, trial.settings.witnesses) = (2 + shape.below(3), 1 + shape.below(3))
       trial.settings.turnSpacing = .milliseconds(50)
     }
+    return trial
+  }
+
+  /// The same with one, three or five voters. Under all faults at once they rarely have a majority, and so rarely a
+  /// chance to go wrong; two trials in three leave out most of the faults that need no voters.
+  package static func trialWithVoters(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
+    var shape = Generator(seed: seed, for: "voters")
+    let wanted = shape.chance(0.05) ? 1 : shape.chance(0.65) ? 3 : 5
+    let drawn = wanted + (wanted == 1 ? 2 : 1) + shape.below(2)
+    let hosts = hosts ?? (seed.isMultiple(of: 64) ? Sweep.hosts(of: seed / 4) : drawn)
+    var trial = Sweep.trial(seed, hosts: hosts, faults: faults)
+    trial.isIntroduced = false
+    let share = [0.1, 0.3, 1][shape.below(3)]
+    trial.kinds = FaultKind.allCases.filter { shape.chance(share) || !FaultKind.plain.contains($0) }
+    var order = Array(0..<hosts)
+    shape.shuffle(&order)
+    let voters = Electorate.sizes.last { $0 <= min(wanted, hosts) } ?? 1
+    var roles = Roles(voters: Array(order.prefix(voters)), hosts: hosts)
+    if shape.chance(0.3) { roles.initial = Stamp(generation: 1 << UInt64(shape.below(50)), value: 7) }
+    roles.sparesMajority = shape.chance(0.8)
+    trial.roles = roles
+    if shape.chance(0.2) { trial.grace = .zero }
+    // Short deadlines pass in the middle of a round, and long ones outlast a voter's seat.
+    trial.settings.agreementTimeout = .milliseconds([100, 2000, 2000, 10_000][shape.below(4)])
     return trial
   }
 
@@ -103,6 +128,7 @@ package struct Sweep: Sendable {
   package mutating func count(_ trial: Trial, _ outcome: Trial.Outcome) {
     trials += 1
     steps += outcome.trace.steps
+    tally.add(outcome.tally)
     hash &+= Hash.mix(outcome.trace.hash)
     let elapsed = Duration.microseconds(outcome.time.microseconds)
     time += elapsed
@@ -118,6 +144,7 @@ package struct Sweep: Sendable {
   package mutating func add(_ other: Sweep) {
     trials += other.trials
     steps += other.steps
+    tally.add(other.tally)
     hash &+= other.hash
     time += other.time
     nodeTime += other.nodeTime

@@ -14,6 +14,10 @@ package struct Trial: Sendable {
   package var drawsRates = false
   /// The hosts that have a disk.
   package var disks: [Int] = []
+  /// Who votes; nil without voters.
+  package var roles: Roles?
+  /// How long the cluster has to come up before the first fault.
+  package var grace = Duration.seconds(3)
   /// The keys that the hosts seal with, until they rotate.
   package var keys: KeyRing<SimulatedKey>?
   /// How many of the first hosts have no seeds; the seeds of the others name them.
@@ -51,6 +55,7 @@ package struct Trial: Sendable {
     package var time: Instant
     /// How often each kind of fault set in.
     package var faults: [(kind: FaultKind, episodes: Int)]
+    package var tally: VotingTally
   }
 
   /// Runs the trial.
@@ -62,19 +67,20 @@ package struct Trial: Sendable {
     telling: Trace.Telling? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
   ) -> Outcome {
     var cluster = Cluster(configuration, telling: telling, mutation: mutation, ignoring: ignored)
-    let start = cluster.time + .seconds(3)
+    let start = cluster.time + grace
     if isIntroduced { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
     let schedule = Schedule(
       seed: seed, hosts: staying, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
-      isWantedInTheEnd: isWantedInTheEnd)
+      roles: roles, isWantedInTheEnd: isWantedInTheEnd)
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
     cluster.run(until: schedule.end + .microseconds(1))
     let settling = settle(&cluster, after: schedule)
     QuiescenceCheck.run(on: &cluster)
     ReplayCheck.run(on: &cluster)
     return Outcome(
-      violation: cluster.violation, settling: settling, trace: cluster.trace, membershipLog: cluster.membershipLog,
-      time: cluster.time, faults: schedule.counts)
+      violation: cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time), settling: settling,
+      trace: cluster.trace, membershipLog: cluster.membershipLog,
+      time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster))
   }
 
   /// Waits until the cluster has come together and the last echo of the faults is over.
@@ -101,6 +107,7 @@ extension Trial {
     var configuration = ClusterConfiguration(seed: seed, seeds: (0..<hosts).map { seeds(of: $0) })
     configuration.settings = settings
     configuration.disks = disks
+    configuration.roles = roles
     configuration.keys = keys
     configuration.clockOffsets = clockOffsets
     configuration.isRecorded = true

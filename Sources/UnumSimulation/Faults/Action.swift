@@ -83,4 +83,41 @@ package enum Action: Equatable, Sendable {
   case lie(Int)
   /// The same with a lie that seems to come from another host's address.
   case forge(Int, as: Int)
+
+  // Only with voters.
+
+  /// A client asks for an operation.
+  case operate(Int, AgreedOperation.Change, if: Expectation?)
+  /// The host gets an empty disk; for a voter that is down.
+  case wipe(Int)
+  /// The host's next process has an empty disk and this host's name, which may be its own again; for a host that is
+  /// down.
+  case rename(Int, as: Int)
+  /// This waits for the voters from now on; nil calls it off.
+  case ambush(Ambush?)
+  /// The adversary sends the host a message about agreement, as this voter might.
+  case forgeVote(Int, as: Int)
+}
+
+/// The condition of a client's operation.
+package enum Expectation: Equatable, Sendable {
+  /// The stamp that its node shows.
+  case shown
+  /// The last stamp that was committed.
+  case committed
+  /// The generation that its node shows, with a value that nobody writes.
+  case wrongValue
+}
+
+/// A power cut that comes when a voter stores a vote.
+package struct Ambush: Equatable, Sendable {
+  /// How many votes it lets pass.
+  var votes: Int
+  /// How long after the write it strikes, which may be before the sync or after it.
+  var delay: Duration
+  var outage: Duration
+  /// Whether all voters lose their power, or only this one.
+  var hitsAll: Bool
+  /// Whether this one loses its disk too.
+  var wipes: Bool
 }

@@ -13,12 +13,17 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.
   case writes, notifies, highNotifies, copies
+  // Only with voters.
+  case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes
+
+  /// The kinds that a cluster without voters can meet.
+  package static let plain = Array(allCases.prefix { $0 != .operations })
 
   /// Whether this kind ends processes, which then start again, or makes them start over.
   var endsProcesses: Bool {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,
-      .upgrade, .brokenDisk, .fullDisk, .renumbering:
+      .upgrade, .brokenDisk, .fullDisk, .renumbering, .turmoil, .powerCut, .wipedDisk, .duplicateName:
       true
     default: false
     }

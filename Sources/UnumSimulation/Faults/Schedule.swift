@@ -1,7 +1,8 @@
 // A schedule of faults, drawn from a seed before the run begins.
 //
 // Each kind of fault draws its own times, targets and strengths from its own generator, so that leaving out one kind
-// keeps all the others where they were. That is how we narrow down the cause of a failure.
+// keeps all the others where they were. That is how we narrow down the cause of a failure. With voters, some
+// clients come with a fault, and move when it is left out.
 
 package import UnumCore
 
@@ -22,17 +23,21 @@ package struct Schedule: Sendable {
   ///   - duration: until all have ended.
   ///   - drawsRates: whether the seed also says how often each kind comes: from half as often as usual to four times.
   ///     Seeds from before there were rates do without.
+  ///   - roles: who votes; nil without voters.
   ///   - isWantedInTheEnd: whether this host must run after all faults. Others may stay away for ever.
   package init(
     seed: UInt64, hosts: Int, kinds: [FaultKind], start: Instant, duration: Duration, drawsRates: Bool = false,
-    isWantedInTheEnd: (Int) -> Bool = { _ in true }
+    roles: Roles? = nil, isWantedInTheEnd: (Int) -> Bool = { _ in true }
   ) {
     end = start + duration
     for kind in kinds {
       var episodes = Episodes(of: kind, seed: seed, hosts: hosts, from: start, to: end, drawsRate: drawsRates)
-      Schedule.plan(kind, &episodes)
+      Schedule.plan(kind, roles, &episodes)
       planned += episodes.planned
       counts.append((kind, episodes.count))
+    }
+    if roles != nil {
+      addClients(Episodes(of: .operations, seed: ~seed, hosts: hosts, from: start, to: end, drawsRate: false))
     }
     var generator = Generator(seed: seed, for: "end")
     for host in 0..<hosts {
@@ -42,7 +47,7 @@ package struct Schedule: Sendable {
     }
   }
 
-  private static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
+  private static func plan(_ kind: FaultKind, _ roles: Roles?, _ episodes: inout Episodes) {
     switch kind {
     case .loss, .burstLoss, .slowNetwork, .heavyTail, .duplication, .reordering, .corruption, .truncation, .replay:
       NetworkFaults.plan(kind, &episodes)
@@ -56,6 +61,35 @@ package struct Schedule: Sendable {
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
       OutsideFaults.plan(kind, &episodes)
+    case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes:
+      guard let roles else { preconditionFailure("\(kind) needs voters") }
+      VoterFaults.plan(kind, roles, &episodes)
+    }
+  }
+
+  /// Sends clients to the voters just before faults, and gives each set a value of its own (see `ClientHistory`).
+  private mutating func addClients(_ episodes: Episodes) {
+    var episodes = episodes
+    for (time, action) in planned {
+      switch action {
+      case .crash(let host), .vanish(let host), .pause(let host), .leave(let host), .breakDisk(let host):
+        episodes.addBurst(around: time, on: episodes.generator.chance(0.5) ? host : nil)
+      case .impair: episodes.addBurst(around: time)
+      default: break
+      }
+    }
+    planned += episodes.planned
+    var value: Int64 = 0
+    func next() -> Int64 {
+      value += ClientHistory.spacing
+      return value
+    }
+    for (index, (_, action)) in planned.enumerated() {
+      switch action {
+      case .set(let host, _): planned[index].action = .set(host, next())
+      case .operate(let host, .set, let condition): planned[index].action = .operate(host, .set(next()), if: condition)
+      default: break
+      }
     }
   }
 

@@ -24,6 +24,8 @@ package struct Host: Sendable {
   package internal(set) var seeds: [[Int]]
   /// The address that its next process advertises, if it is not its own.
   var advertised: Address?
+  /// The voter whose name its next process has, if it is not its own.
+  var namesake: Int?
   /// Its process advertises an address that the host no longer has.
   var isRenumbered = false
   /// The settings that its next process starts with.
@@ -67,6 +69,9 @@ package struct Host: Sendable {
     self.seeds = seeds
     self.settings = settings
   }
+
+  /// The name of the host with this number.
+  static func name(_ host: Int) -> String { "n\(host)" }
 
   /// The address in this slot: 10.0.0.1 and up.
   package static func address(inSlot slot: Int) -> Address {

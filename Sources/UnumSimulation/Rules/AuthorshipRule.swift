@@ -15,7 +15,7 @@ struct AuthorshipRule {
   /// How many probes have failed since the last datagram arrived. The second one began and ended in silence.
   private var failuresInSilence = 0
 
-  init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.cluster) }
+  init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.clusterIdentity) }
 
   mutating func check(_ step: Step, _ node: Node, _ accusations: inout Accusations, _ findings: inout Findings) {
     if case .received = step.event { failuresInSilence = 0 }

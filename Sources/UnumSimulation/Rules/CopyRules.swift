@@ -26,7 +26,7 @@ struct CopyRules {
   private var turn = 0
 
   init(_ settings: Settings = Settings(), life: Int = 0, isImpostor: Bool = false) {
-    cluster = Hash.of(settings.cluster)
+    cluster = Hash.of(settings.clusterIdentity)
     self.life = life
     self.isImpostor = isImpostor
   }

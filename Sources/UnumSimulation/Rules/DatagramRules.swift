@@ -64,7 +64,8 @@ struct DatagramRules {
   private static func isAnswer(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .ping, .join, .notice: false
-    case .ack, .misdirected, .pingRequest, .indirectAck, .nack, .gossip, .directMail, .pull, .page, nil: true
+    case .ack, .misdirected, .pingRequest, .indirectAck, .nack, .gossip, .directMail, .pull, .page, .agreement, nil:
+      true
     }
   }
 
@@ -73,7 +74,7 @@ struct DatagramRules {
   private static func isLarge(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .gossip, .directMail, .pull, .page: true
-    case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .notice, nil: false
+    case .ping, .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .notice, .agreement, nil: false
     }
   }
 }

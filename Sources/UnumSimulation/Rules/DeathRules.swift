@@ -20,8 +20,10 @@ struct DeathRules {
   private var suspects: [Suspect] = []
   /// Members whose ports refused this process at its last attempt.
   private var refused: Set<Address> = []
+  private let cluster: UInt64
 
   init(_ settings: Settings = Settings()) {
+    cluster = Hash.of(settings.clusterIdentity)
     (pingsBeforeDeath, smallCluster) = (settings.pingsBeforeDeath, settings.smallCluster)
   }
 
@@ -42,7 +44,7 @@ struct DeathRules {
           let index = suspects.firstIndex(where: { $0.address == address })
         else { continue }
         suspects[index].pings += 1
-        if let message = try? Wire.decode(bytes, cluster: DeathRules.cluster) {
+        if let message = try? Wire.decode(bytes, cluster: cluster) {
           suspects[index].nonces.append((message.nonce, step.time))
         }
       case .report(.memberChanged(_, let address, let from, let to, let reason)):
@@ -73,7 +75,7 @@ struct DeathRules {
   /// In a large cluster one ping is enough, once another member has declared the death. The datagram that says so may end
   /// a suspicion or begin one, so we look before and after the step's effects.
   private mutating func noteVerdicts(in event: Event) {
-    guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: DeathRules.cluster)
+    guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: cluster)
     else { return }
     for record in message.rumours where record.state == .dead {
       if let index = suspects.firstIndex(where: { $0.address == record.address }) { suspects[index].isDeclared = true }
@@ -85,14 +87,11 @@ struct DeathRules {
   private mutating func noteAnswer(_ bytes: [UInt8], at now: Instant) {
     guard let peek = Peek(bytes), peek.kind == .ack,
       let index = suspects.firstIndex(where: { $0.address == peek.sender }),
-      let message = try? Wire.decode(bytes, cluster: DeathRules.cluster),
+      let message = try? Wire.decode(bytes, cluster: cluster),
       let ping = suspects[index].nonces.firstIndex(where: { $0.nonce == message.nonce })
     else { return }
     // A node forgets its requests after five seconds. An answer around that time may or may not count.
     let isInTime = now - suspects[index].nonces.remove(at: ping).at < .seconds(4)
     if isInTime { suspects[index].pings = 0 }
   }
-
-  /// Simulated clusters have the usual name.
-  private static let cluster = Hash.of(Settings().cluster)
 }

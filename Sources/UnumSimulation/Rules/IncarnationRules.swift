@@ -12,7 +12,7 @@ struct IncarnationRules {
   private let tombstoneLifetime: Duration
 
   init(_ settings: Settings = Settings()) {
-    cluster = Hash.of(settings.cluster)
+    cluster = Hash.of(settings.clusterIdentity)
     tombstoneLifetime = settings.tombstoneLifetime
   }
 

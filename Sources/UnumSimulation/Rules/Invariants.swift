@@ -17,6 +17,9 @@ struct Invariants {
     /// Whether the process advertises another's address. It may say what it likes about itself only if the address is
     /// its own.
     var isImpostor = false
+    var isVoter = false
+    /// How many voters there are, if a majority of copies means one of them: in a cluster without a size.
+    var countedVoters: Int?
     var answers = AnswerRules()
     var stamps: StampRules
     var vouching = VouchingRule()
@@ -33,6 +36,8 @@ struct Invariants {
 
   /// Rules that are left out, to see whether another one finds the same bug.
   var ignored: Set<Violation.Rule> = []
+  /// Nil without voters.
+  var voting: VotingRules?
   private(set) var history = WriteHistory()
   private(set) var incarnations = Incarnations()
   private var accusations = Accusations()
@@ -54,12 +59,14 @@ struct Invariants {
   /// A new process begins with nothing.
   mutating func started(_ host: Int, _ node: Node, _ settings: Settings, isImpostor: Bool, at time: Instant) {
     processes[host] = Process(
-      settings: settings, isImpostor: isImpostor, stamps: StampRules(node.stamp),
+      settings: settings, isImpostor: isImpostor, isVoter: node.votes != nil,
+      countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
       vouching: VouchingRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       authorship: AuthorshipRule(settings),
       copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor))
+    if let initial = settings.voters?.initial { history.mayHold(initial) }
     reach.started(host, at: time)
     load.started(host, at: time)
     receipts.started(host, with: node.stamp, stored: disks[host].synced)
@@ -73,10 +80,20 @@ struct Invariants {
     receipts.note(synced: stamp, on: host)
   }
 
+  /// Checks the votes that a host's disk has now.
+  mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> Violation? {
+    var findings = Findings(ignoring: ignored)
+    voting?.note(synced: votes, &findings)
+    if voting?.ledger.isCommitted(votes.state.stamp) == true { history.mayHold(votes.state.stamp) }
+    receipts.note(accepted: votes.state.stamp, on: host)
+    return violation(findings, host, at: time)
+  }
+
   /// Checks what a new process of a host begins with.
-  func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
+  mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
     disks[host].checkStart(stamp, &findings)
+    voting?.started(host, with: stamp, &findings)
     return violation(findings, host, at: time)
   }
 
@@ -124,10 +141,12 @@ struct Invariants {
     var findings = Findings(ignoring: ignored)
     noteOwnIncarnation(of: node, host)
     let (held, released) = (published(host), processes[host].settings.released)
-    disks[host].check(step, &findings)
+    voting?.check(step, &findings)
+    // What a voter shows is on a majority of disks, which need not include its own.
+    if !processes[host].isVoter { disks[host].check(step, &findings) }
     processes[host].answers.check(step, held: held, &history, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
-    receipts.check(step, history, hosts: members, &findings)
+    receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)
     processes[host].vouching.check(step, &findings)
     processes[host].datagrams.check(step, &findings)
     processes[host].reached.check(step, &findings)
@@ -141,6 +160,13 @@ struct Invariants {
     reach.check(step, node, now, &findings)
     load.check(step, &findings)
     return violation(findings, host, at: step.time)
+  }
+
+  /// The rules about all that clients heard from the voters. No single host is to blame.
+  func checkHistory(at time: Instant) -> Violation? {
+    var findings = Findings(ignoring: ignored)
+    voting?.checkHistory(&findings)
+    return violation(findings, 0, at: time)
   }
 
   /// The rules about what a node shows to people.

@@ -38,7 +38,7 @@ extension Message.Kind {
   var isRequest: Bool {
     switch self {
     case .ping, .join, .pingRequest, .pull: true
-    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice: false
+    case .ack, .misdirected, .indirectAck, .nack, .gossip, .directMail, .page, .notice, .agreement: false
     }
   }
 }

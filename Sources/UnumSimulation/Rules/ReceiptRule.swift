@@ -19,6 +19,8 @@ struct ReceiptRule: Sendable {
   private var processes: [Process] = []
   /// The process that each host has now.
   private var current: [Int: Int] = [:]
+  /// The greatest stamp that each voter's disk has accepted. Its process need not know that it was committed.
+  private var accepted: [Int: Stamp] = [:]
   /// The open requests for a majority.
   private var majorities: Set<RequestID> = []
 
@@ -30,6 +32,8 @@ struct ReceiptRule: Sendable {
   mutating func note(synced stamp: Stamp, on host: Int) {
     if let process = current[host] { processes[process].stored = max(processes[process].stored ?? stamp, stamp) }
   }
+
+  mutating func note(accepted stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
 
   /// - Parameter hosts: how many the cluster really has.
   mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout Findings) {
@@ -61,7 +65,8 @@ struct ReceiptRule: Sendable {
   }
 
   private func check(_ receipt: Receipt, _ holders: [Process], _ findings: inout Findings) {
-    let stored = holders.count { $0.stored.map { $0 >= receipt.stamp } ?? false }
+    let shown = holders.count { $0.stored.map { $0 >= receipt.stamp } ?? false }
+    let stored = max(shown, accepted.values.count { $0 >= receipt.stamp })
     guard receipt.copies > holders.count || receipt.onDisk > stored else { return }
     findings.broken(
       .receiptsAreTrue,

@@ -9,13 +9,15 @@ struct TrafficRule {
   private var sent = 0
   /// Received datagrams that call for an answer.
   private var requests = 0
+  /// Datagrams about agreement, and the events that may cause some.
+  private var agreeing = (sent: 0, causes: 0)
   /// When a client last began to wait for copies, which it does for less than a second.
   private var awaited: Instant?
 
   init(_ settings: Settings = Settings()) { self.settings = settings }
 
   mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
-    if step.time - since >= .seconds(1) { (since, sent, requests) = (step.time, 0, 0) }
+    if step.time - since >= .seconds(1) { (since, sent, requests, agreeing) = (step.time, 0, 0, (0, 0)) }
     if case .received(let bytes, let source) = step.event, let datagram = Peek(bytes),
       datagram.kind?.isRequest == true || Host.slot(of: source) == nil
     {
@@ -23,12 +25,30 @@ struct TrafficRule {
     }
     if case .copiesWanted = step.event { awaited = step.time }
     for effect in step.effects { if case .send = effect { sent += 1 } }
+    if settings.voters != nil { checkAgreement(step, &findings) }
     // A ping-req allows a ping, a nack and an answer; a newcomer's join allows an ack and three pings; and whatever a
     // stranger sends, we may ask who it is.
     let forCopies = awaited.map { step.time - $0 < .seconds(2) } ?? false ? TrafficRule.forCopies : 0
-    guard sent > limit(members: members) + 4 * requests + forCopies else { return }
+    guard sent - agreeing.sent > limit(members: members) + 4 * requests + forCopies else { return }
     findings.broken(.trafficIsBounded, "\(sent) datagrams in a second, \(requests) requests")
   }
+
+  /// Rounds come as fast as clients ask, so agreement has a limit of its own.
+  private mutating func checkAgreement(_ step: Step, _ findings: inout Findings) {
+    switch step.event {
+    case .operationRequested, .setRequested, .stored: agreeing.causes += 1
+    case .received(let bytes, _) where Peek(bytes)?.kind == .agreement: agreeing.causes += 1
+    default: break
+    }
+    for case .send(let bytes, _) in step.effects where Peek(bytes)?.kind == .agreement { agreeing.sent += 1 }
+    guard agreeing.sent > TrafficRule.forResends + TrafficRule.forRound * agreeing.causes else { return }
+    findings.broken(.trafficIsBounded, "\(agreeing.sent) datagrams about agreement in a second")
+  }
+
+  /// A commit and the next proposal, to five voters and a namesake.
+  private static let forRound = 12
+  /// Some fifty tries a second, to each of them.
+  private static let forResends = 300
 
   /// One second's worth of pings, plus their burst (`CopyWaits`).
   private static let forCopies = 656

@@ -78,6 +78,26 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// No node says twice that it is ready, or leaves without being asked.
     case lifeIsOrdered
 
+    // With voters, at any time.
+
+    /// No node publishes, sends or answers a stamp before enough disks have synced it.
+    case onlyCommittedIsShown
+    /// No disk goes back on a promise or a vote.
+    case votesAreKept
+    /// A term has one proposer and one state for each round, and no commit contradicts another.
+    case decisionsAreFinal
+    /// Nothing follows the founding before all voters have it. Then a round vacates or fills one seat at most, on top
+    /// of a commit of its own term.
+    case seatsChangeSafely
+    /// A stranger's message about agreement changes nothing, and gets no vote in answer.
+    case strangersHaveNoVote
+    /// Each operation is answered within its timeout, not counting the time in which its process was stopped.
+    case answeredInTime
+    /// One order of all operations explains all answers and commits, and agrees with the order in time.
+    case historyIsLinearizable
+    /// Such an order needs no operation of which a client heard that it was not applied.
+    case notAppliedIsTrue
+
     // After the faults, within a bound.
 
     /// Every node is ready.
@@ -108,6 +128,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case stormsEnd
     /// Any node accepts a write, and the write stays.
     case writable
+    /// If enough seated disks have survived, operations succeed on every node, and all show the last commit.
+    case agreementResumes
     /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.
     case majorityIsReached
     /// Every node learns that every other holds what it holds.

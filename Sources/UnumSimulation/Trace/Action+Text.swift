@@ -54,6 +54,23 @@ extension Action {
     case .noise(let host): "the adversary sends n\(host) random bytes"
     case .lie(let host): "the adversary sends n\(host) a well-formed lie"
     case .forge(let host, let liar): "the adversary sends n\(host) a lie from n\(liar)'s address"
+    case .operate(let host, let change, let expectation):
+      "a client asks n\(host) to \(AgreedOperation(change).inWords)" + (expectation.map { " if \($0.inWords)" } ?? "")
+    case .wipe(let host): "n\(host)'s disk is wiped"
+    case .rename(let host, let namesake): "n\(host) will run as n\(namesake), with an empty disk"
+    case .ambush(let ambush?): "a power cut waits for \(ambush.votes + 1) more votes"
+    case .ambush(nil): "no power cut waits"
+    case .forgeVote(let host, let voter): "the adversary sends n\(host) what the voter n\(voter) might say"
+    }
+  }
+}
+
+extension Expectation {
+  fileprivate var inWords: String {
+    switch self {
+    case .shown: "the stamp is the one that it shows"
+    case .committed: "the stamp is the last committed one"
+    case .wrongValue: "the value is -1"
     }
   }
 }

@@ -8,7 +8,7 @@ extension Effect {
     switch self {
     case .send, .notify, .resolve, .dial: true
     case .keepConnections, .publish, .retract, .answer, .readiness, .report, .left, .store, .publishMembers,
-      .confirmFresh:
+      .confirmFresh, .storeVotes:
       false
     }
   }
@@ -18,7 +18,7 @@ extension Effect {
     switch self {
     // A name that does not resolve is reported when that begins.
     case .send, .notify, .keepConnections, .dial, .resolve, .store, .readiness, .publishMembers, .confirmFresh,
-      .report(.summary),
+      .storeVotes, .report(.summary),
       .report(.seedUnresolved):
       return false
     case .publish(let stamp): return !step.effects.contains { $0.isChange(to: stamp) }

@@ -95,11 +95,16 @@ package struct Trace: Sendable {
       case .overloaded: hash = Hash.mix(hash ^ 2)
       case .notReady: hash = Hash.mix(hash ^ 3)
       case .notStored: hash = Hash.mix(hash ^ 4)
+      case .notAgreed(let stamp): add(stamp)
+      case .agreed(let outcome): add(outcome)
       case .copied(let receipt):
         add(receipt.stamp)
         hash = Hash.mix(hash ^ UInt64(receipt.copies))
       }
     case .store(let stamp, _): add(stamp)
+    case .storeVotes(let votes, let stamp):
+      add(stamp)
+      add(votes.state.stamp)
     case .readiness(let state): hash ^= Hash.of(String(describing: state))
     case .resolve(let seed): hash = Hash.mix(hash ^ UInt64(seed))
     case .left(let confirmed): hash = Hash.mix(hash ^ UInt64(confirmed))
@@ -110,6 +115,14 @@ package struct Trace: Sendable {
       hash = Hash.mix(hash ^ address.high ^ Hash.mix(address.low ^ UInt64(address.port) << 48))
       hash = Hash.mix(hash ^ Trace.code(of: from) << 8 ^ Trace.code(of: to) ^ Trace.code(of: reason) << 16)
     case .report(let report): hash ^= Hash.of(String(describing: report))
+    }
+  }
+
+  private mutating func add(_ outcome: AgreedOutcome) {
+    switch outcome {
+    case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
+    case .notApplied(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue))
+    case .unknown(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue) << 8)
     }
   }
 

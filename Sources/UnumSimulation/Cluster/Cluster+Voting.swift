@@ -1,0 +1,87 @@
+// What is done only to a cluster with voters: operations, wiped disks, stolen names, ambushes and forged votes.
+
+internal import UnumCore
+
+extension Cluster {
+  /// Makes this a cluster with voters, before any process starts.
+  mutating func appoint(_ roles: Roles) {
+    self.roles = roles
+    for host in hosts.indices { hosts[host].settings.voters = roles.electorate }
+    invariants.voting = VotingRules(initial: roles.initial, hosts: hosts.count, hosts[0].settings)
+    for host in roles.voters { addDisk(to: host) }
+  }
+
+  /// The identity of a host's disk, if it has votes on it.
+  func votingDisk(of host: Int) -> UInt64? { votes(on: host)?.identity }
+
+  /// The votes in the file of a host's process; nil if it does not vote.
+  func votes(on host: Int) -> VoterRecord? {
+    guard hosts[host].settings.voters?.seat(of: name(of: host)) != nil else { return nil }
+    return hosts[host].store?.last.votes
+  }
+
+  /// The name of a host's process.
+  func name(of host: Int) -> String { Host.name(hosts[host].namesake ?? host) }
+
+  mutating func operate(_ change: AgreedOperation.Change, if expectation: Expectation?, on host: Int) {
+    let condition = expectation.map { expectation in
+      switch expectation {
+      case .shown: stamp(of: host)
+      case .committed: invariants.voting?.ledger.stamp ?? .initial
+      case .wrongValue: Stamp(generation: stamp(of: host).generation, value: -1)
+      }
+    }
+    handle(.operationRequested(AgreedOperation(change, if: condition), nextRequest()), on: host)
+  }
+
+  /// Whether this voter may lose its seat (see `Roles`).
+  func mayUnseat(_ voter: Int) -> Bool {
+    guard let roles, roles.voters.dropFirst().contains(voter) else { return false }
+    guard roles.sparesMajority else { return true }
+    guard let state = invariants.voting?.ledger.last else { return false }
+    let safe = roles.voters.filter { other in other != voter && !hosts.contains { $0.namesake == other } }
+    return Ledger.isQuorum(safe.compactMap(votingDisk), of: state)
+  }
+
+  mutating func rename(_ host: Int, as namesake: Int) {
+    hosts[host].namesake = namesake == host ? nil : namesake
+    addDisk(to: host)
+  }
+
+  /// A voter has begun to store a vote, which an ambush may be waiting for.
+  mutating func springAmbush(on host: Int) {
+    ambush?.votes -= 1
+    guard let sprung = ambush, sprung.votes < 0 else { return }
+    ambush = nil
+    for victim in sprung.hitsAll ? roles?.voters ?? [] : [host] where hosts[victim].activity != .down {
+      schedule(.crash(victim), at: time + sprung.delay)
+      if sprung.wipes, victim == host { schedule(.wipe(victim), at: time + sprung.delay) }
+      schedule(.start(victim), at: time + sprung.delay + sprung.outage)
+    }
+  }
+
+  /// Hands a node a stranger's message about agreement. Its timers run first, so the message is to blame for whatever
+  /// follows.
+  mutating func forgeVote(to host: Int, as voter: Int) {
+    guard let record = votes(on: voter) else { return }
+    handle(.timePassed, on: host)
+    guard hosts[host].activity == .running else { return }
+    let before = (nodes[host].votes, nodes[host].agreement)
+    let forgery = adversary.forgedVote(to: host, as: voter, knowing: record, targets)
+    let effects = handle(.received(forgery.bytes, from: forgery.source), on: host, moreFollow: true)
+    if effects.contains(where: \.takesPartInAgreement) || before != (nodes[host].votes, nodes[host].agreement) {
+      breaks(.strangersHaveNoVote, host, "acts on a message about agreement from \(forgery.source), without a cookie")
+    }
+    if hosts[host].activity == .running { handle(.timePassed, on: host) }
+  }
+}
+
+extension Effect {
+  fileprivate var takesPartInAgreement: Bool {
+    switch self {
+    case .storeVotes, .publish, .answer: true
+    case .send(let bytes, _): Peek(bytes)?.kind == .agreement
+    default: false
+    }
+  }
+}

@@ -1,0 +1,84 @@
+// After the faults, voters must serve again, unless too many of their disks are gone. Then the history is judged.
+
+internal import UnumCore
+
+/// What the clients and voters of some trials went through. It shows whether the trials were worth running.
+package struct VotingTally: Equatable, Sendable {
+  /// Operations, by their outcome. A failed condition and an overflow are refusals; no answer counts as unknown.
+  package private(set) var done = 0
+  package private(set) var refused = 0
+  package private(set) var notApplied = 0
+  package private(set) var unknown = 0
+  /// How often the proposer changed, and how often a seat was vacated or filled.
+  package private(set) var takeovers = 0
+  package private(set) var reseatings = 0
+  /// Clusters that had too few seated disks in the end.
+  package private(set) var lost = 0
+
+  init() {}
+
+  init(of cluster: borrowing Cluster) {
+    guard let voting = cluster.invariants.voting else { return }
+    (takeovers, reseatings) = (voting.ledger.takeovers, voting.ledger.reseatings)
+    lost = VotingCheck.canDecide(cluster) ? 0 : 1
+    // The others stand for commits.
+    for entry in voting.history.entries where entry.start > 0 {
+      switch entry.outcome {
+      case .done: done += 1
+      case .conditionFailed, .overflow: refused += 1
+      case .notApplied: notApplied += 1
+      case .unknown, nil: unknown += 1
+      }
+    }
+  }
+
+  mutating func add(_ other: VotingTally) {
+    done += other.done
+    refused += other.refused
+    notApplied += other.notApplied
+    unknown += other.unknown
+    takeovers += other.takeovers
+    reseatings += other.reseatings
+    lost += other.lost
+  }
+}
+
+/// The rules of voters in a cluster that has come together.
+enum VotingCheck {
+  /// Whether the running voters have enough seated disks.
+  static func canDecide(_ cluster: borrowing Cluster) -> Bool {
+    guard let voters = cluster.roles?.voters else { return false }
+    let disks = cluster.running.compactMap { cluster.votingDisk(of: $0) }
+    return cluster.invariants.voting?.ledger.canDecide(with: disks, seats: voters.count) ?? false
+  }
+
+  /// Adds on every node, and checks that all show the result.
+  static func run(on cluster: inout Cluster) {
+    // The first may fail: a voter may have lost its seat without hearing of it, and a ticket may be for a dead process.
+    for host in cluster.running { _ = add(on: host, &cluster) }
+    for host in cluster.running {
+      let outcome = add(on: host, &cluster)
+      if case .done = outcome { continue }
+      guard canDecide(cluster) else { return }
+      cluster.breaks(.agreementResumes, host, "an add on a quiet network fails: \(outcome?.inWords ?? "no answer")")
+    }
+    cluster.run(for: .milliseconds(400))
+    guard let decided = cluster.invariants.voting?.ledger.stamp else { return }
+    for host in cluster.running where cluster.stamp(of: host) != decided {
+      cluster.breaks(.agreementResumes, host, "shows \(cluster.stamp(of: host)), and the disks have decided \(decided)")
+    }
+  }
+
+  /// Waits for the answer, or until it is overdue.
+  private static func add(on host: Int, _ cluster: inout Cluster) -> AgreedOutcome? {
+    guard cluster.violation == nil, let entry = cluster.invariants.voting?.history.entries.count else { return nil }
+    cluster.perform(.operate(host, .add(1), if: nil))
+    guard canDecide(cluster) else { return nil }
+    let end = cluster.time + cluster.hosts[host].settings.agreementTimeout * 2 + .seconds(2)
+    // `run` moves the time to its end, so we take short steps.
+    while cluster.violation == nil, cluster.time < end, cluster.invariants.owesAnswer(host) {
+      cluster.run(for: .milliseconds(5))
+    }
+    return cluster.invariants.voting?.history.entries.dropFirst(entry).first?.outcome
+  }
+}

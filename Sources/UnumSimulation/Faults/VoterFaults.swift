@@ -1,0 +1,142 @@
+// What happens only to clusters with voters: their clients, lost disks, stolen names, and faults in quick succession.
+//
+// A round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. Left to
+// chance they would nearly always meet idle voters. So clients come just before faults, power cuts wait for a vote, and
+// turmoil brings a fault every few rounds.
+
+internal import UnumCore
+
+/// Plans faults and load for voters.
+enum VoterFaults {
+  static func plan(_ kind: FaultKind, _ roles: Roles, _ episodes: inout Episodes) {
+    switch kind {
+    case .operations:
+      episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
+        for _ in 0...episodes.generator.below(3) { episodes.addBurst(around: begin) }
+      }
+    case .turmoil: episodes.plan(every: 3, lasting: 1) { $0.addTurmoil(roles, from: $1, to: $2) }
+    case .powerCut:
+      // The first votes are those of the founding.
+      if episodes.generator.chance(0.7) {
+        episodes.addAmbush(roles, wiping: 0.6, from: Instant(microseconds: 0), to: episodes.end)
+      }
+      episodes.plan(every: 3, lasting: 1) { episodes, begin, end in
+        episodes.addAmbush(roles, from: begin, to: end)
+        episodes.addBurst(around: begin)
+      }
+    case .wipedDisk: episodes.plan(every: 6, lasting: 1) { $0.addWipe(of: $0.pick(roles.voters), from: $1, to: $2) }
+    case .duplicateName: episodes.plan(every: 5, lasting: 4) { $0.addTwin(roles, from: $1, to: $2) }
+    case .forgedVotes:
+      episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
+        episodes.addBurst(around: begin)
+        for _ in 0..<4 {
+          let host = episodes.generator.below(episodes.hosts)
+          episodes.add(.forgeVote(host, as: episodes.pick(roles.voters)), at: begin)
+        }
+      }
+    default: preconditionFailure("\(kind) needs no voters")
+    }
+  }
+}
+
+extension Episodes {
+  fileprivate mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[generator.below(choices.count)] }
+
+  /// A time up to this long after another.
+  private mutating func time(within span: Duration, of time: Instant) -> Instant {
+    time + .microseconds(generator.below(Int(span.microseconds)))
+  }
+
+  // MARK: Clients
+
+  /// A few clients at one host, within two rounds of this time. Now and then they are more than a batch holds.
+  mutating func addBurst(around time: Instant, on host: Int? = nil) {
+    let host = host ?? generator.below(hosts)
+    for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
+      let change: AgreedOperation.Change =
+        generator.chance(0.02) ? .add(.max) : pick([.read, .set(0), .add(1), .add(1)])
+      let condition: Expectation? = generator.chance(0.25) ? pick([.shown, .shown, .committed, .wrongValue]) : nil
+      let start = self.time(within: .milliseconds(4), of: time - .milliseconds(3))
+      add(.operate(host, change, if: condition), at: min(start, end))
+    }
+  }
+
+  // MARK: Faults
+
+  fileprivate mutating func addAmbush(_ roles: Roles, wiping: Double = 0.1, from begin: Instant, to end: Instant) {
+    let ambush = Ambush(
+      votes: generator.below(3 * roles.voters.count), delay: .microseconds(generator.below(1500)),
+      outage: .microseconds(generator.below(pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
+      wipes: generator.chance(wiping))
+    add(.ambush(ambush), at: begin)
+    add(.ambush(nil), at: end)
+  }
+
+  fileprivate mutating func addWipe(of host: Int, from begin: Instant, to end: Instant) {
+    add(.crash(host), at: begin)
+    add(.wipe(host), at: begin)
+    add(.start(host), at: end)
+  }
+
+  /// A host that does not vote runs under a voter's name for a while. Often the voter is cut off meanwhile, with
+  /// operations on their way, so that it loses its seat without hearing of it.
+  fileprivate mutating func addTwin(_ roles: Roles, from begin: Instant, to end: Instant) {
+    guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
+    let (host, voter) = (pick(roles.followers), pick(Array(roles.voters.dropFirst())))
+    for (name, time) in [(voter, begin), (host, end)] {
+      add(.crash(host), at: time)
+      add(.rename(host, as: name), at: time)
+      add(.start(host), at: time)
+    }
+    guard generator.chance(0.6) else { return }
+    let others = (0..<hosts).filter { $0 != voter }
+    // Its last batch gets out, and the commit does not get back.
+    add(.operate(voter, .set(0), if: nil), at: begin - .microseconds(20))
+    addCut(Impairment.partition([[voter], others]), from: begin, to: end)
+  }
+
+  private mutating func addCut(_ impairments: [Impairment], from begin: Instant, to end: Instant) {
+    let id = nextID()
+    add(.impair(id, impairments), at: begin)
+    add(.end(id), at: end)
+  }
+
+  /// Clients that never rest, a network that repeats and overtakes, and one short fault after another.
+  fileprivate mutating func addTurmoil(_ roles: Roles, from begin: Instant, to end: Instant) {
+    var conditions = Conditions.none
+    (conditions.loss, conditions.duplication) = (pick([0, 0.05, 0.3]), pick([0, 0.1, 0.3]))
+    (conditions.reordering, conditions.reorderDelay) = (pick([0, 0.05, 0.3]), .milliseconds(pick([5, 50, 500])))
+    let (id, pace) = (nextID(), Duration.milliseconds(pick([60, 200, 600])))
+    add(.worsen(id, conditions), at: begin)
+    add(.end(id), at: end)
+    var next = begin
+    while next < end {
+      addBurst(around: next)
+      next = time(within: .milliseconds(100), of: next)
+    }
+    next = time(within: pace, of: begin)
+    while next < end {
+      addBlow(roles, from: next, to: min(time(within: pace, of: next), end))
+      next = time(within: pace, of: next)
+    }
+  }
+
+  private mutating func addBlow(_ roles: Roles, from begin: Instant, to end: Instant) {
+    let voter = pick(roles.voters)
+    let others = (0..<hosts).filter { $0 != voter }
+    switch generator.below(10) {
+    case 0, 1: addCut(Impairment.partition([[voter], others]), from: begin, to: end)
+    case 2: addCut([Impairment(from: others, to: [voter])], from: begin, to: end)
+    case 3: addCut([Impairment(from: [voter], to: others.filter { _ in generator.chance(0.7) })], from: begin, to: end)
+    case 4:
+      add(.pause(voter), at: begin)
+      add(.resume(voter), at: end)
+    case 5: addWipe(of: voter, from: begin, to: end)
+    case 6: addTwin(roles, from: begin, to: end)
+    case 7: addAmbush(roles, from: begin, to: end)
+    default:
+      add(.crash(voter), at: begin)
+      add(.start(voter), at: generator.chance(0.5) ? begin : end)
+    }
+  }
+}

@@ -1,0 +1,191 @@
+// What clients asked of the voters and what they heard, and whether one order of all operations explains it.
+//
+// In general that takes a search through all orders. Here one sweep is exact, because each write raises the generation
+// by one, so answers say where in the order they belong. What remains is to find, for each generation that no answer
+// claims, an operation with an unknown outcome that could have written it. Clients make that easy:
+//
+// - They add 1, or so much that it always overflows.
+// - Each sets a multiple of `spacing` that nobody else sets. So a value says which set it comes from, and how many adds
+//   have followed.
+// - A condition is a stamp that the history has as an answer, or one that can never be.
+
+package import UnumCore
+
+/// The operations of all clients.
+package struct ClientHistory: Sendable {
+  /// One operation. Its times only order events, and no two are equal.
+  package struct Entry: Sendable {
+    package var operation: AgreedOperation
+    package var start: Int
+    package var end: Int
+    /// Nil without an answer, which is the same as an unknown outcome.
+    package var outcome: AgreedOutcome?
+
+    package init(_ operation: AgreedOperation, start: Int, end: Int = .max, outcome: AgreedOutcome? = nil) {
+      self.operation = operation
+      self.start = start
+      self.end = end
+      self.outcome = outcome
+    }
+
+    /// The stamp in its answer.
+    package var stamp: Stamp? {
+      switch outcome {
+      case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): stamp
+      case .notApplied, .unknown, nil: nil
+      }
+    }
+
+    /// Whether it may take effect at any time after its start, or never.
+    package var isOpen: Bool {
+      switch outcome {
+      case .unknown, nil: true
+      case .done, .conditionFailed, .overflow, .notApplied: false
+      }
+    }
+
+    fileprivate var hasWritten: Bool { if case .done = outcome { operation.change != .read } else { false } }
+  }
+
+  /// More than the adds of any trial.
+  package static let spacing: Int64 = 1_000_000
+
+  /// Its value is above 0 and far below `spacing`.
+  package let initial: Stamp
+  package var entries: [Entry] = []
+
+  package init(initial: Stamp) { self.initial = initial }
+
+  /// Why no order explains the answers; nil if the history is linearizable.
+  package var flaw: String? {
+    var sweep = HistorySweep(initial: initial)
+    do throws(HistorySweep.Flaw) {
+      try sweep.run(entries)
+      return nil
+    } catch {
+      return error.words
+    }
+  }
+
+  /// The same history if nobody had been promised that an operation was not applied.
+  var withoutPromises: ClientHistory {
+    var history = self
+    for index in entries.indices {
+      if case .notApplied = entries[index].outcome { history.entries[index].outcome = nil }
+    }
+    return history
+  }
+}
+
+/// One pass through a history, in the order of time.
+private struct HistorySweep {
+  struct Flaw: Error { var words: String }
+
+  /// The values that answers show or imply, by generation.
+  private var values: [UInt64: Int64]
+  /// The generations that answered writes made.
+  private var written: Set<UInt64> = []
+  /// The values of the sets that somebody saw. Such a set cannot stand in for a write that nobody saw.
+  private var seenSets: Set<Int64> = []
+  /// The highest generation in any answer so far.
+  private var floor: UInt64
+  /// Open writes that have started and explain no generation yet: those that fit only one, and how many fit any.
+  private var choosy: [AgreedOperation] = []
+  private var spareAdds = 0
+  private var spareSets = 0
+  private let initial: Stamp
+
+  init(initial: Stamp) {
+    self.initial = initial
+    values = [initial.generation: initial.value]
+    floor = initial.generation
+  }
+
+  mutating func run(_ entries: [ClientHistory.Entry]) throws(Flaw) {
+    var events: [(time: Int, entry: Int, isEnd: Bool)] = []
+    for (index, entry) in entries.enumerated() {
+      events.append((entry.start, index, false))
+      guard let stamp = entry.stamp else { continue }
+      events.append((entry.end, index, true))
+      try learn(stamp)
+      if entry.hasWritten, !written.insert(stamp.generation).inserted { throw Flaw(words: "two writes made \(stamp)") }
+    }
+    var floors = [UInt64](repeating: 0, count: entries.count)
+    for (_, index, isEnd) in events.sorted(by: { $0.time < $1.time }) {
+      if isEnd {
+        try finish(entries[index], notBefore: floors[index])
+      } else {
+        floors[index] = floor
+        if entries[index].isOpen { offer(entries[index].operation) }
+      }
+    }
+  }
+
+  /// Notes a stamp, and those before it back to the last set.
+  private mutating func learn(_ seen: Stamp) throws(Flaw) {
+    guard seen.generation >= initial.generation, seen.value > 0 else { throw Flaw(words: "nobody wrote \(seen)") }
+    var stamp = seen
+    while values[stamp.generation] == nil {
+      values[stamp.generation] = stamp.value
+      if stamp.value.isMultiple(of: ClientHistory.spacing) {
+        guard seenSets.insert(stamp.value).inserted else { throw Flaw(words: "\(stamp.value) was set twice") }
+        return
+      }
+      stamp = Stamp(generation: stamp.generation - 1, value: stamp.value - 1)
+    }
+    guard values[stamp.generation] != stamp.value else { return }
+    throw Flaw(words: "\(seen) cannot follow \(known(stamp.generation))")
+  }
+
+  /// The stamp of a generation, with a value that fits nothing if nobody saw it.
+  private func known(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: values[generation] ?? .min) }
+
+  private mutating func offer(_ operation: AgreedOperation) {
+    switch operation.change {
+    case .add(1) where operation.condition == nil: spareAdds += 1
+    case .set(let value) where operation.condition == nil && !seenSets.contains(value): spareSets += 1
+    case .add(1), .set: choosy.append(operation)
+    case .add, .read: break
+    }
+  }
+
+  private mutating func finish(_ entry: ClientHistory.Entry, notBefore least: UInt64) throws(Flaw) {
+    guard let stamp = entry.stamp else { return }
+    let step: UInt64 = entry.hasWritten ? 1 : 0
+    guard stamp.generation >= least + step else {
+      throw Flaw(words: "\(entry.operation.inWords) began after \(known(least)), and was answered with \(stamp)")
+    }
+    var before = known(stamp.generation - step)
+    guard entry.operation.apply(to: &before) == entry.outcome else {
+      throw Flaw(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+    }
+    // Somebody has written each generation up to this one by now.
+    while floor < stamp.generation {
+      floor += 1
+      guard written.contains(floor) || explain(floor) else {
+        throw Flaw(words: "no operation can have written generation \(floor), which led to \(stamp)")
+      }
+    }
+  }
+
+  /// Uses up an open write for this generation: the one that is of least use later.
+  private mutating func explain(_ generation: UInt64) -> Bool {
+    let value = values[generation]
+    if let index = choosy.firstIndex(where: { fits($0, generation) }) {
+      choosy.remove(at: index)
+    } else if value == nil, spareSets > 0 {
+      spareSets -= 1
+    } else if value?.isMultiple(of: ClientHistory.spacing) != true, spareAdds > 0 {
+      spareAdds -= 1
+    } else {
+      return false
+    }
+    return true
+  }
+
+  private func fits(_ operation: AgreedOperation, _ generation: UInt64) -> Bool {
+    var stamp = known(generation - 1)
+    guard case .done = operation.apply(to: &stamp) else { return false }
+    return values[generation].map { $0 == stamp.value } ?? !seenSets.contains(stamp.value)
+  }
+}

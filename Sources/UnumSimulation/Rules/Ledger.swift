@@ -1,0 +1,118 @@
+// What the voters have decided: the truth with which we compare what nodes show and answer.
+//
+// It asks no node. A state is committed when the disks of a majority of its own seats have synced it in one term, or
+// all of them if it is the founding. That may be long before any node knows, and it stays true when a disk is wiped.
+
+internal import UnumCore
+
+/// Every vote that a disk has synced, and the rules about them.
+struct Ledger {
+  private struct Ballot: Hashable {
+    var term: Term
+    var round: UInt64
+
+    func hash(into hasher: inout Hasher) { hasher.combine(term.proposer ^ round) }
+  }
+
+  private struct Proposal {
+    var state: AgreedState
+    /// The disks that have synced it.
+    var disks: [UInt64] = []
+    var isCommitted = false
+  }
+
+  private var proposals: [Ballot: Proposal] = [:]
+  /// Who holds the seats in the proposals of each round.
+  private var seatings: [UInt64: Set<[UInt64]>] = [:]
+  /// What each disk has, by its identity.
+  private var records: [UInt64: VoterRecord] = [:]
+  private var stamps: Set<Stamp>
+  /// The committed state of the highest round; nil before the founding.
+  private(set) var last: AgreedState?
+  /// The greatest committed stamp.
+  private(set) var stamp: Stamp
+  private var lastTerm: Term?
+  /// How often a commit came from another term than the one before, and how often it changed who holds a seat.
+  private(set) var takeovers = 0
+  private(set) var reseatings = 0
+
+  init(initial: Stamp) { (stamps, stamp) = ([initial], initial) }
+
+  func isCommitted(_ stamp: Stamp) -> Bool { stamps.contains(stamp) }
+
+  /// Whether these disks are enough for the newest state that any of them has.
+  func canDecide(with disks: [UInt64], seats: Int) -> Bool {
+    let newest = disks.compactMap { records[$0] }.max { ($0.accepted, $0.state.round) < ($1.accepted, $1.state.round) }
+    guard let state = newest?.state, state.round > 0 else { return disks.count == seats }
+    return Ledger.isQuorum(disks, of: state)
+  }
+
+  static func isQuorum(_ disks: [UInt64], of state: AgreedState) -> Bool {
+    let count = state.seats.count { disks.contains($0.holder) }
+    return state.round == 1 ? count == state.seats.count : 2 * count > state.seats.count
+  }
+
+  /// A disk has this record for certain.
+  /// - Returns: whether that commits its stamp for the first time.
+  mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
+    if let old = records.updateValue(record, forKey: record.identity),
+      record.promised < old.promised || (record.accepted, record.state.round) < (old.accepted, old.state.round)
+    {
+      findings.broken(.votesAreKept, "goes back on a promise or a vote, from round \(old.state.round)")
+    }
+    guard record.state.round > 0 else { return false }
+    let ballot = Ballot(term: record.accepted, round: record.state.round)
+    if proposals[ballot] == nil { checkSeats(of: record.state, in: ballot, &findings) }
+    var proposal = proposals[ballot] ?? Proposal(state: record.state)
+    if proposal.state != record.state {
+      findings.broken(.decisionsAreFinal, "one term has two proposals for round \(ballot.round)")
+    }
+    if !proposal.disks.contains(record.identity) { proposal.disks.append(record.identity) }
+    if !proposal.isCommitted, Ledger.isQuorum(proposal.disks, of: proposal.state) {
+      proposal.isCommitted = true
+      commit(proposal.state, in: ballot.term, &findings)
+    }
+    proposals[ballot] = proposal
+    return proposal.isCommitted && stamps.insert(proposal.state.stamp).inserted
+  }
+
+  /// A slow disk may complete a quorum long after a later term has built on that state.
+  private mutating func commit(_ state: AgreedState, in term: Term, _ findings: inout Findings) {
+    let (old, oldTerm) = (last ?? state, lastTerm ?? term)
+    let isLater = state.round > old.round
+    let fits = isLater ? state.stamp >= old.stamp && term >= oldTerm : state.stamp <= old.stamp && term <= oldTerm
+    if state.round == old.round ? state != old : !fits {
+      findings.broken(
+        .decisionsAreFinal, "round \(state.round) decides \(state.stamp) after round \(old.round) with \(old.stamp)")
+    }
+    guard isLater || last == nil else { return }
+    if term != oldTerm { takeovers += 1 }
+    if state.holders != old.holders { reseatings += 1 }
+    (last, lastTerm, stamp) = (state, term, state.stamp)
+  }
+
+  /// Any quorum of a state must meet any quorum of the next. Schedules that break this and also lose a write are too
+  /// rare to wait for, so we check the cause.
+  private mutating func checkSeats(of state: AgreedState, in ballot: Ballot, _ findings: inout Findings) {
+    seatings[state.round, default: []].insert(state.holders)
+    guard state.round > 1 else { return }
+    if last == nil { findings.broken(.seatsChangeSafely, "round \(state.round) begins before the founding is decided") }
+    guard let before = proposals[Ballot(term: ballot.term, round: state.round - 1)] else {
+      if seatings[state.round - 1]?.contains(state.holders) != true {
+        findings.broken(.seatsChangeSafely, "round \(state.round) changes a seat, and is the first of its term")
+      }
+      return
+    }
+    let changes = zip(before.state.holders, state.holders).filter { $0 != $1 }
+    if changes.count > 1 || changes.contains(where: { $0 != Seat.vacant && $1 != Seat.vacant })
+      || !changes.isEmpty && !before.isCommitted
+    {
+      findings.broken(.seatsChangeSafely, "round \(state.round) changes the seats too fast")
+    }
+  }
+}
+
+extension AgreedState {
+  /// The disk in each seat.
+  fileprivate var holders: [UInt64] { seats.map(\.holder) }
+}

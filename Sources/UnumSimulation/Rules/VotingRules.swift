@@ -1,0 +1,132 @@
+// The promises of a cluster with voters: nobody sees what was not committed, clients are answered in time, and one
+// order explains all their answers.
+//
+// Each commit enters the clients' history as a read that ends at that moment. So a write that no client ever saw needs
+// an explanation too, and a read must not be behind the disks.
+
+internal import UnumCore
+
+/// The rules about agreed writes, for the whole cluster.
+struct VotingRules {
+  /// A request that its process has not answered yet.
+  private struct Waiting {
+    var request: RequestID
+    var entry: Int
+    var deadline: Instant
+  }
+
+  private(set) var ledger: Ledger
+  private(set) var history: ClientHistory
+  /// By host, oldest first.
+  private var waiting: [[Waiting]]
+  /// Counts starts, answers and commits. Virtual time would not order those of one microsecond.
+  private var clock = 0
+  /// The process of each host, and the one that began each term, by the `clock` of its start.
+  private var processes: [Int]
+  private var authors: [[UInt64]: Int] = [:]
+  private let cluster: UInt64
+  /// How long an answer may take.
+  private let limit: Duration
+
+  init(initial: Stamp, hosts: Int, _ settings: Settings) {
+    // Nodes that do not vote wait a quarter longer. A timer may be late by just less than a stall, and clocks drift.
+    limit = (settings.agreementTimeout * 5 / 4 + settings.stallThreshold) * 1.01
+    (processes, cluster) = (Array(repeating: 0, count: hosts), Hash.of(settings.clusterIdentity))
+    ledger = Ledger(initial: initial)
+    history = ClientHistory(initial: initial)
+    waiting = Array(repeating: [], count: hosts)
+  }
+
+  /// A process starts. The clients of the one before never get an answer.
+  mutating func started(_ host: Int, with stamp: Stamp, _ findings: inout Findings) {
+    (waiting[host], processes[host]) = ([], tick())
+    if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
+  }
+
+  mutating func note(synced record: VoterRecord, _ findings: inout Findings) {
+    guard ledger.note(synced: record, &findings) else { return }
+    let end = tick()
+    history.entries.append(.init(AgreedOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
+  }
+
+  mutating func check(_ step: Step, _ findings: inout Findings) {
+    checkTime(step, &findings)
+    switch step.event {
+    case .setRequested(let value, let request): begin(AgreedOperation(.set(value)), request, step)
+    case .operationRequested(let operation, let request): begin(operation, request, step)
+    default: break
+    }
+    for effect in step.effects {
+      switch effect {
+      case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
+      case .send(let bytes, _): if let stamp = Peek(bytes)?.stamp, stamp != step.stamp { checkShown(stamp, &findings) }
+      case .storeVotes(let votes, _) where votes.promised > votes.accepted: checkTerms(in: step, &findings)
+      case .answer(let request, let answer): end(request, with: answer, step, &findings)
+      default: break
+      }
+    }
+  }
+
+  /// Checks the whole history. Once is enough, at the end: no later event can make up for a flaw.
+  func checkHistory(_ findings: inout Findings) {
+    guard let flaw = history.flaw else { return }
+    findings.broken(history.withoutPromises.flaw == nil ? .notAppliedIsTrue : .historyIsLinearizable, flaw)
+  }
+
+  private func checkShown(_ stamp: Stamp, _ findings: inout Findings) {
+    guard !ledger.isCommitted(stamp) else { return }
+    findings.broken(.onlyCommittedIsShown, "shows \(stamp), and the disks have decided \(ledger.stamp)")
+  }
+
+  /// Two processes with one term rarely get as far as two proposals for one round, so we check the cause. Decoding is
+  /// slow, so we look only at steps that store a promise, as a proposer does when it begins.
+  private mutating func checkTerms(in step: Step, _ findings: inout Findings) {
+    for case .send(let bytes, _) in step.effects {
+      guard case .agreement(.prepare(let term))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
+      let author = authors.updateValue(processes[step.host], forKey: [term.counter, term.proposer])
+      if author ?? processes[step.host] != processes[step.host] {
+        findings.broken(.decisionsAreFinal, "begins term \(term.counter), which another process began before")
+      }
+    }
+  }
+
+  /// A process is not to blame for the time in which it did not run.
+  private mutating func checkTime(_ step: Step, _ findings: inout Findings) {
+    guard !waiting[step.host].isEmpty else { return }
+    for case .report(.stalled(let stall)) in step.effects {
+      for index in waiting[step.host].indices {
+        waiting[step.host][index].deadline = waiting[step.host][index].deadline + stall * 1.01
+      }
+    }
+    let late = step.time - waiting[step.host][0].deadline
+    if late > .zero { findings.broken(.answeredInTime, "an answer is \(late.inWords) late") }
+  }
+
+  private mutating func begin(_ operation: AgreedOperation, _ request: RequestID, _ step: Step) {
+    waiting[step.host].append(Waiting(request: request, entry: history.entries.count, deadline: step.time + limit))
+    history.entries.append(.init(operation, start: tick()))
+  }
+
+  private mutating func end(_ request: RequestID, with answer: Answer, _ step: Step, _ findings: inout Findings) {
+    guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
+    let entry = waiting[step.host].remove(at: index).entry
+    history.entries[entry].end = tick()
+    switch answer {
+    case .agreed(let outcome): history.entries[entry].outcome = outcome
+    // These promise the same, whatever the reason.
+    case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
+    case .accepted, .aboveCeiling, .copied, .notStored, .notAgreed:
+      findings.broken(.answersAreTrue, "an operation is answered with \(answer)")
+    }
+    guard let stamp = history.entries[entry].stamp else { return }
+    if stamp > ledger.stamp {
+      findings.broken(.onlyCommittedIsShown, "answers \(stamp), and the disks have decided \(ledger.stamp)")
+    }
+    if stamp > step.stamp { findings.broken(.answersAreTrue, "answers \(stamp), and still shows \(step.stamp)") }
+  }
+
+  private mutating func tick() -> Int {
+    clock += 1
+    return clock
+  }
+}

@@ -1,0 +1,80 @@
+// The sweep that judges histories has a dumb twin, which tries every order.
+
+import Testing
+import UnumCore
+import UnumSimulation
+
+extension ClientHistory {
+  /// Whether some order explains all answers. Any operations will do, but only a few.
+  fileprivate var hasOrder: Bool {
+    func extend(_ left: [Entry], from stamp: Stamp) -> Bool {
+      guard let firstEnd = left.filter({ !$0.isOpen }).map(\.end).min() else { return true }
+      return left.indices.contains { index in
+        var (rest, next) = (left, stamp)
+        let entry = rest.remove(at: index)
+        let outcome = entry.operation.apply(to: &next)
+        // An open operation that changes nothing may as well never happen.
+        let fits = entry.isOpen ? next != stamp : outcome == entry.outcome
+        return entry.start < firstEnd && fits && extend(rest, from: next)
+      }
+    }
+    return extend(entries.filter { $0.isOpen || $0.stamp != nil }, from: initial)
+  }
+
+  /// A correct history, in which some writes are then lost or made twice, and some answers falsified.
+  fileprivate static func random(using generator: inout Generator) -> ClientHistory {
+    var history = ClientHistory(initial: Stamp(generation: UInt64(generator.below(3)), value: 42))
+    var (stamp, stamps) = (history.initial, [history.initial])
+    for number in 0...generator.below(7) {
+      let set = AgreedOperation.Change.set(Int64(number + 1) * spacing)
+      let changes = [.read, .read, set, set, .add(1), .add(1), .add(1), .add(.max)]
+      var operation = AgreedOperation(changes[generator.below(changes.count)])
+      let near = stamps[max(0, stamps.count - 1 - generator.below(3))]
+      if generator.chance(0.3) {
+        operation.condition = near
+        // The client saw it somewhere, at some time.
+        history.entries.append(Entry(AgreedOperation(.read), start: -9_000, end: 99_000 + number, outcome: .done(near)))
+      } else if generator.chance(0.05) {
+        operation.condition = Stamp(generation: stamp.generation, value: -1)
+      }
+      var next = stamp
+      var outcome = operation.apply(to: &next)
+      if generator.chance(0.05) { _ = operation.apply(to: &next) }
+      if generator.chance(0.9) { stamp = next }
+      stamps.append(next)
+      if generator.chance(0.05) { outcome = generator.chance(0.5) ? .done(near) : .conditionFailed(near) }
+      if generator.chance(0.4) { outcome = generator.chance(0.85) ? .unknown(.timeout) : .notApplied(.timeout) }
+      // The last two digits keep all times apart.
+      let start = 100 * (10 * number - generator.below(25) + (generator.chance(0.05) ? 30 : 0)) + number
+      let end = max(start, 1000 * number + number) + 100 * generator.below(25) + 50
+      history.entries.append(Entry(operation, start: start, end: end, outcome: outcome))
+    }
+    return history
+  }
+}
+
+@Suite(.simulationThreads) struct ClientHistoryTests {
+  @Test func `the sweep and a search through all orders agree on small histories`() throws {
+    var generator = Generator(seed: 1)
+    var wrong = 0
+    for _ in 0..<20_000 {
+      let history = ClientHistory.random(using: &generator)
+      let flaw = history.flaw
+      try #require((flaw == nil) == history.hasOrder, "\(flaw ?? "no flaw"): \(history)")
+      if flaw != nil { wrong += 1 }
+    }
+    #expect((4_000...16_000).contains(wrong), "both verdicts must be common")
+  }
+
+  @Test func `a write with an unknown outcome explains one generation, and not two`() {
+    var history = ClientHistory(initial: .initial)
+    history.entries = [
+      .init(AgreedOperation(.add(1)), start: 1, end: 2, outcome: .unknown(.timeout)),
+      .init(AgreedOperation(.read), start: 3, end: 4, outcome: .done(.initial)),
+      .init(AgreedOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 1, value: 43))),
+    ]
+    #expect(history.flaw == nil)
+    history.entries[2].outcome = .done(Stamp(generation: 2, value: 44))
+    #expect(history.flaw?.hasPrefix("no operation can have written generation 2") == true)
+  }
+}

@@ -1,0 +1,104 @@
+// Planted bugs in agreed writes, one for each rule about voters.
+
+import UnumCore
+import UnumSimulation
+
+enum VoterPlants {
+  static let all: [Plant] = [
+    plant("a stamp is sent when it is accepted", .onlyCommittedIsShown) { bug in
+      bug.effects = { _, _, effects in
+        effects + effects.compactMap { $0.votes.map { .notify(.peer(0), max($0.state.stamp, .initial), .unknown) } }
+      }
+    },
+    plant("a promise is stored only with a vote", .votesAreKept) { bug in
+      bug.plant(votes: { if $0.promised > $0.accepted { $0.promised = .zero } })
+    },
+    plant("one voter stores no receipts", .decisionsAreFinal) { bug in
+      bug.plant(votes: { for seat in $0.state.seats.indices { $0.state.seats[seat].batch = 0 } })
+    },
+    plant("a seat is handed over in one round", .seatsChangeSafely) { bug in
+      bug.effects = { _, _, effects in
+        effects.storing { votes in if votes.state.round == 5 { votes.state.seats[0].holder = 2 } }
+      }
+    },
+    plant("a voter believes an address without its cookie", .strangersHaveNoVote, under: [.forgedVotes]) { bug in
+      var cookies: [Address: UInt64] = [:]
+      bug.plant(hearing: { event in
+        guard case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster)
+        else { return event }
+        if message.sender.cookie != 0 { cookies[message.sender.address] = message.sender.cookie }
+        guard message.sender.cookie == 0, let cookie = cookies[message.sender.address] else { return event }
+        message.sender.cookie = cookie
+        return .received(Wire.encode(message, cluster: cluster), from: source)
+      })
+    },
+    plant("operations wait too long", .answeredInTime, under: [.operations, .outage]) { bug in
+      bug.plant(setting: { $0.agreementTimeout *= 2 })
+    },
+    plant("a read is answered with the first stamp", .historyIsLinearizable) { bug in
+      var reads: Set<RequestID> = []
+      bug.plant { event, effects in
+        if case .operationRequested(AgreedOperation(.read), let request) = event { reads.insert(request) }
+        return effects.answering { reads.contains($0) ? .done(.initial) : $1 }
+      }
+    },
+    plant("an unknown outcome is reported as not applied", .notAppliedIsTrue, under: [.turmoil]) { bug in
+      bug.effects = { _, _, effects in
+        effects.answering { _, outcome in if case .unknown(let why) = outcome { .notApplied(why) } else { outcome } }
+      }
+    },
+    plant("a node that does not vote never gets an answer", .agreementResumes) { bug in
+      bug.plant(
+        on: 3,
+        hearing: { if case .received(let bytes, _) = $0, Peek(bytes)?.kind == .agreement { .timePassed } else { $0 } })
+    },
+  ]
+
+  /// The last host does not vote.
+  private static let roles = Roles(voters: [0, 1, 2], hosts: Plant.hosts)
+
+  private static let cluster = {
+    var settings = Settings()
+    settings.voters = roles.electorate
+    return Hash.of(settings.clusterIdentity)
+  }()
+
+  private static func plant(
+    _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.operations],
+    _ plant: @escaping @Sendable (inout Mutation) -> Void
+  ) -> Plant {
+    var bug = Plant(name, rule, under: kinds, onlyIt: true, plant)
+    bug.roles = roles
+    return bug
+  }
+}
+
+extension Effect {
+  fileprivate var votes: VoterRecord? { if case .storeVotes(let votes, _) = self { votes } else { nil } }
+}
+
+extension [Effect] {
+  /// The same with other votes for the disk.
+  fileprivate func storing(_ change: (inout VoterRecord) -> Void) -> [Effect] {
+    map { effect in
+      guard case .storeVotes(var votes, let stamp) = effect else { return effect }
+      change(&votes)
+      return .storeVotes(votes, stamp)
+    }
+  }
+
+  /// The same with other outcomes for clients.
+  fileprivate func answering(_ change: (RequestID, AgreedOutcome) -> AgreedOutcome) -> [Effect] {
+    map { effect in
+      guard case .answer(let request, .agreed(let outcome)) = effect else { return effect }
+      return .answer(request, .agreed(change(request, outcome)))
+    }
+  }
+}
+
+extension Mutation {
+  /// Changes the votes that one host stores.
+  fileprivate mutating func plant(votes change: @escaping (inout VoterRecord) -> Void) {
+    plant { _, effects in effects.storing(change) }
+  }
+}

@@ -1,0 +1,36 @@
+// Seeded runs with voters. `SEED=n` repeats one and prints it.
+
+import Testing
+import UnumCore
+import UnumSimulation
+
+@Suite(.simulationThreads) struct VoterTrialTests {
+  @Test func `voters keep their promises through ten seconds of everything, and have a hard time`() async {
+    let trials = (replayed.map { [$0] } ?? Array(1...24)).map { Sweep.trialWithVoters($0, faults: .seconds(10)) }
+    let sweeps = await Parallel.map(trials) { trial in
+      var sweep = Sweep()
+      sweep.run(trial)
+      return sweep
+    }
+    for (trial, sweep) in zip(trials, sweeps) where !sweep.broken.isEmpty || replayed != nil { expectHolds(trial) }
+    guard replayed == nil else { return }
+    var all = Sweep()
+    for sweep in sweeps { all.add(sweep) }
+    let tally = all.tally
+    #expect(tally.done > 1000 && tally.refused > 100 && tally.notApplied > 100 && tally.unknown > 100, "\(tally)")
+    #expect(tally.takeovers > 50 && tally.reseatings > 20 && tally.lost < 8, "\(tally)")
+  }
+
+  @Test func `seeds give one, three and five voters, other nodes beside them, and other first stamps`() {
+    let roles = (1...100).compactMap { Sweep.trialWithVoters($0).roles }
+    #expect(Set(roles.map(\.voters.count)) == [1, 3, 5])
+    #expect(roles.allSatisfy { !$0.followers.isEmpty })
+    #expect(Set(roles.map { $0.initial.generation > 0 }) == [true, false])
+    #expect((1...20).allSatisfy { Sweep.trialWithVoters($0, hosts: 2).roles?.voters.count == 1 })
+  }
+
+  /// A voter sent each round to a member that it had only been told about.
+  @Test func `an address that has never answered gets no rounds, whatever its name`() {
+    expectHolds(Sweep.trialWithVoters(86, faults: .seconds(10)))
+  }
+}
