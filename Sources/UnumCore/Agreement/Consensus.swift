@@ -21,6 +21,9 @@ struct Consensus: Equatable, Sendable {
   /// Until then, voters that we have not met are no reason to fail early.
   private let settledAt: Instant
   private var dueAt: Instant
+  /// The voters that we only presume and have pinged lately, and when to forget that.
+  private var greeted: [Address] = []
+  private var greetAgainAt = Instant(microseconds: 0)
 
   init(_ voters: Electorate, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
     (roster, settledAt, dueAt) = (Roster(voters), context.time + context.settings.agreementTimeout, context.time)
@@ -87,6 +90,8 @@ struct Consensus: Equatable, Sendable {
       mail.send(.ticket(ticket), toNode: incoming.sender)
     case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &mail)
     case (_, nil): return outbox.counters.drop(.notMember)
+    // The roster does not count it as a namesake, so it would take the seat from a voter that runs.
+    case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return outbox.counters.drop(.stamp) }
       voter?.receive(message, from: seat, at: context.time, using: &generator, into: &mail, &outbox)
@@ -175,7 +180,7 @@ struct Consensus: Equatable, Sendable {
       for (message, recipient) in due.letters {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
-            outbox.send(Outgoing(body: .agreement(message), destination: address))
+            send(message, to: address, context, into: &outbox)
             continue
           }
           voter?.receive(message, from: seat, at: context.time, using: &generator, into: &mail, &outbox)
@@ -183,6 +188,24 @@ struct Consensus: Equatable, Sendable {
       }
     }
   }
+
+  /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
+  /// could give a third party a voter's name, and have every round sent there.
+  private mutating func send(
+    _ message: AgreementMessage, to address: Address, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard let index = context.members.index(of: address) else { return }
+    if context.members[index].isReached {
+      return outbox.send(Outgoing(body: .agreement(message), destination: address))
+    }
+    if greetAgainAt <= context.time { (greeted, greetAgainAt) = ([], context.time + Consensus.greetingInterval) }
+    guard context.members[index].isPresumed, !greeted.contains(address) else { return }
+    greeted.append(address)
+    outbox.ask(.ping(target: address), address, for: .suspicion)
+  }
+
+  /// Eight tries within a client's deadline, and 500 bytes a second at most.
+  private static let greetingInterval: Duration = .milliseconds(250)
 
   private func addresses(of recipient: Mail.Recipient) -> [Address] {
     switch recipient {
