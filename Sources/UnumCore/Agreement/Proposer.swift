@@ -126,6 +126,10 @@ struct Proposer: Equatable, Sendable {
         new.seats[index] = Seat(holder: identity, round: new.round, batch: batch.id, before: new.stamp)
         for operation in batch.operations { _ = operation.apply(to: &new.stamp) }
       } else if mayReseat, !roster.isDuplicated(index), !new.seats.contains(where: { $0.holder == identity }) {
+        // A state with fewer holders than its quorum could never be committed, nor replaced.
+        guard seat.holder == Seat.vacant || new.seats.count(where: { $0.holder != Seat.vacant }) > new.quorum else {
+          continue
+        }
         new.seats[index] = Seat(holder: seat.holder == Seat.vacant ? identity : Seat.vacant, round: new.round)
         mayReseat = false
       }
