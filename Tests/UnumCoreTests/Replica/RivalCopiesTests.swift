@@ -21,28 +21,28 @@ import Testing
   func `a member that holds a greater rival is no copy, until it takes our later write`(durability: Durability) {
     var stage = Self.waiting()
     stage.write(1)
-    #expect(stage.hear(Self.rival, durability).outcomes == [])
+    #expect(stage.hear(Self.rival, durability).results == [])
     var late = stage
-    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
-    #expect(stage.hear(Self.ours.next(5), durability).outcomes == [.copied])
+    #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
+    #expect(stage.hear(Self.ours.next(5), durability).results == [.copied])
   }
 
   @Test(arguments: [0, 1, 8]) func `a client learns at once that a rival took its write's place`(later: Int) {
     var stage = Self.waiting()
     let effects = stage.hear(Self.rival.followed(by: later))
-    #expect(effects.outcomes == [.overwritten] && effects.receipts.map(\.copies) == [0])
+    #expect(effects.results == [.overwritten] && effects.receipts.map(\.copies) == [0])
   }
 
   @Test func `another member's write on top of ours is a copy`() {
     var stage = Self.waiting()
-    #expect(stage.hear(Self.ours.followed(by: 8)).outcomes == [.copied])
+    #expect(stage.hear(Self.ours.followed(by: 8)).results == [.copied])
   }
 
   @Test(arguments: [Self.ours, Self.rival])
   func `a client learns at once if no lineage can tell what became of its write`(base: Write) {
     var stage = Self.waiting()
     let effects = stage.hear(base.followed(by: 9))
-    #expect(effects.outcomes == [.unknown] && effects.receipts.map(\.copies) == [0])
+    #expect(effects.results == [.unknown] && effects.receipts.map(\.copies) == [0])
   }
 
   @Test(arguments: [(Self.ours, Receipt.Outcome.copied), (Self.rival, .overwritten)], [1, 8])
@@ -51,11 +51,11 @@ import Testing
   ) {
     var stage = Self.waiting()
     let write = fate.base.followed(by: later)
-    #expect(stage.handle(.notified(write.stamp, by: "it", RequestID(1))).outcomes == [])
-    #expect(stage.pass(.milliseconds(50)).outcomes == [])
+    #expect(stage.handle(.notified(write.stamp, by: "it", RequestID(1))).results == [])
+    #expect(stage.pass(.milliseconds(50)).results == [])
     var late = stage
-    #expect(late.pass(.milliseconds(50)).outcomes == [.unknown])
-    #expect(stage.hear(write).outcomes == [fate.outcome])
+    #expect(late.pass(.milliseconds(50)).results == [.unknown])
+    #expect(stage.hear(write).results == [fate.outcome])
   }
 
   @Test(arguments: [false, true], [3_000, 2 * Ancestry.reach + 1_000])
@@ -65,12 +65,12 @@ import Testing
     for _ in 0..<later / 1_000 {
       shown = stage.node.replica.register.latest
       stage.write(1_000)
-      #expect(stage.pass(.milliseconds(1)).outcomes == [])
+      #expect(stage.pass(.milliseconds(1)).results == [])
     }
     var late = stage
-    #expect(late.pass(.milliseconds(100)).outcomes == [.tooFewCopies])
+    #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
     let effects = stage.hear(shown, hasDisk ? .stored : .inMemory)
-    #expect(effects.outcomes == [.copied] && effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
+    #expect(effects.results == [.copied] && effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
   }
 
   @Test func `our own disk is no copy while it holds a greater rival`() {
@@ -79,8 +79,8 @@ import Testing
     stage.hear(Self.rival)
     _ = stage.handle(.stored)
     stage.hear(Self.ours.next(5))
-    #expect(stage.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).outcomes == [])
-    #expect((stage.handle(.stored) + stage.pass(.milliseconds(100))).outcomes == [.copied])
+    #expect(stage.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).results == [])
+    #expect((stage.handle(.stored) + stage.pass(.milliseconds(100))).results == [.copied])
   }
 
   /// What a node with a disk says while it stores the second write, when the disk has the first.
@@ -107,7 +107,7 @@ import Testing
     (message.sender.address, message.sender.incarnation) = (peer.sender.address, peer.sender.incarnation)
     message.sender.cookie = peer.sender.cookie
     let effects = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
-    #expect(effects.outcomes == (base == Self.ours ? [.copied] : []))
+    #expect(effects.results == (base == Self.ours ? [.copied] : []))
   }
 }
 
@@ -120,7 +120,7 @@ extension [Effect] {
   fileprivate var receipts: [Receipt] {
     answers.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } }
   }
-  fileprivate var outcomes: [Receipt.Outcome] { receipts.map(\.outcome) }
+  fileprivate var results: [Receipt.Outcome] { receipts.map(\.outcome) }
 }
 
 extension Stage {
