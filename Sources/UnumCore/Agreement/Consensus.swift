@@ -89,16 +89,22 @@ struct Consensus: Equatable, Sendable {
       guard let ticket = voter?.desk.ticket(problem(shown: shown), context) else { return }
       mail.send(.ticket(ticket), toNode: incoming.sender)
     case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &mail)
-    case (_, nil): return outbox.counters.drop(.notMember)
+    case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
     // The roster does not count it as a namesake, so it would take the seat from a voter that runs.
     case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
-      guard isPlausible(message, from: seat, context) else { return outbox.counters.drop(.stamp) }
+      guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
       voter?.receive(message, from: seat, at: context.time, using: &generator, into: &mail, &outbox)
       forwarder?.receive(message, from: incoming.sender, at: context.time, into: &mail)
     }
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     dueAt = context.time
+  }
+
+  /// We may list the sender under the name of an earlier process at its address.
+  private func refuse(_ incoming: Incoming, as reason: DropReason, into outbox: inout Outbox) {
+    outbox.counters.drop(reason)
+    outbox.tell(.doubt(incoming.sender, by: incoming.sender))
   }
 
   private mutating func take(_ forward: Forward, from node: Address, _ context: Context, into mail: inout Mail) {
@@ -164,7 +170,9 @@ struct Consensus: Equatable, Sendable {
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
     reports.advance(problem(shown: shown), roster, at: now, into: &outbox)
-    dueAt = min(reports.deadline, voter?.deadline(roster, shown: shown, now: now) ?? forwarder?.deadline ?? now)
+    roster.questionNamesakes(context, into: &outbox)
+    dueAt = min(
+      reports.deadline, roster.askAt, voter?.deadline(roster, shown: shown, now: now) ?? forwarder?.deadline ?? now)
   }
 
   // MARK: Mail

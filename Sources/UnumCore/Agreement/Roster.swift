@@ -7,6 +7,8 @@ struct Roster: Equatable, Sendable {
   /// For each seat. Our own address is among them if we vote, also while we leave.
   private(set) var addresses: [[Address]]
   private var changes: Int?
+  /// When to ask namesakes who they are.
+  private(set) var askAt = Instant.distantFuture
 
   init(_ voters: Electorate) { (self.voters, addresses) = (voters, voters.names.map { _ in [] }) }
 
@@ -31,6 +33,20 @@ struct Roster: Equatable, Sendable {
     }
   }
 
+  /// A process that starts at another's address may stay listed under the old name, if we hear of it first from a member
+  /// that has not asked it yet. That would keep a voter from its seat for ever, so we ask again.
+  mutating func questionNamesakes(_ context: Context, into outbox: inout Outbox) {
+    guard addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
+    askAt = min(askAt, context.time + Roster.askInterval)
+    guard askAt <= context.time else { return }
+    askAt = context.time + Roster.askInterval
+    for address in duplicated.flatMap({ addresses[$0] }) where address != context.ourselves {
+      outbox.tell(.doubt(address, by: nil))
+    }
+  }
+
+  /// Sooner than a duplicate is reported. If it is real, all nodes keep asking, so this is no shorter.
+  private static let askInterval: Duration = .seconds(2)
   /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one
   /// name, a round must not go to all of it.
   private static let mostNamesakes = 4
