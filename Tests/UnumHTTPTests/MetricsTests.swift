@@ -7,7 +7,7 @@ import Unum
 @testable import UnumHTTP
 
 /// Parses Prometheus' text format 0.0.4 literally, and refuses what its description does not allow.
-private struct MetricsPage {
+struct MetricsPage {
   struct Line: Equatable {
     var name: String
     var labels: [String: String]
