@@ -19,7 +19,9 @@ struct TemporaryDirectory: Sendable {
 
   init() throws(OutputFailure) {
     let parent = CurrentProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
-    var name = Array(FilePath(parent).appending("unum-XXXXXX").string.utf8CString)
+    // The system replaces these six letters.
+    let template = "unum-" + String(repeating: "X", count: 6)
+    var name = Array(FilePath(parent).appending(template).string.utf8CString)
     guard unsafe mkdtemp(&name) != nil else {
       let error = Errno(rawValue: errno)
       throw OutputFailure(output: "temporary directory \(parent) (TMPDIR)", error: error)

@@ -21,9 +21,6 @@ struct Consensus: Equatable, Sendable {
   /// Until then, voters that we have not met are no reason to fail early.
   private let settledAt: Instant
   private var dueAt: Instant
-  /// The voters that we only presume and have pinged lately, and when to forget that.
-  private var greeted: [Address] = []
-  private var greetAgainAt = Instant(microseconds: 0)
 
   init(_ voters: Electorate, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
     (roster, settledAt, dueAt) = (Roster(voters), context.time + context.settings.agreementTimeout, context.time)
@@ -188,7 +185,7 @@ struct Consensus: Equatable, Sendable {
       for (message, recipient) in due.letters {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
-            send(message, to: address, context, into: &outbox)
+            roster.send(message, to: address, context, into: &outbox)
             continue
           }
           voter?.receive(message, from: seat, at: context.time, using: &generator, into: &mail, &outbox)
@@ -196,24 +193,6 @@ struct Consensus: Equatable, Sendable {
       }
     }
   }
-
-  /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
-  /// could give a third party a voter's name, and have every round sent there.
-  private mutating func send(
-    _ message: AgreementMessage, to address: Address, _ context: Context, into outbox: inout Outbox
-  ) {
-    guard let index = context.members.index(of: address) else { return }
-    if context.members[index].isReached {
-      return outbox.send(Outgoing(body: .agreement(message), destination: address))
-    }
-    if greetAgainAt <= context.time { (greeted, greetAgainAt) = ([], context.time + Consensus.greetingInterval) }
-    guard context.members[index].isPresumed, !greeted.contains(address) else { return }
-    greeted.append(address)
-    outbox.ask(.ping(target: address), address, for: .suspicion)
-  }
-
-  /// Eight tries within a client's deadline, and 500 bytes a second at most.
-  private static let greetingInterval: Duration = .milliseconds(250)
 
   private func addresses(of recipient: Mail.Recipient) -> [Address] {
     switch recipient {

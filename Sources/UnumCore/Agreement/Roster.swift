@@ -9,6 +9,9 @@ struct Roster: Equatable, Sendable {
   private var changes: Int?
   /// When to ask namesakes who they are.
   private(set) var askAt = Instant.distantFuture
+  /// The voters that we only presume and have pinged lately, and when to forget that.
+  private var greeted: [Address] = []
+  private var greetAgainAt = Instant(microseconds: 0)
 
   init(_ voters: Electorate) { (self.voters, addresses) = (voters, voters.names.map { _ in [] }) }
 
@@ -45,6 +48,23 @@ struct Roster: Equatable, Sendable {
     }
   }
 
+  /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
+  /// could give a third party a voter's name, and have every round sent there.
+  mutating func send(
+    _ message: AgreementMessage, to address: Address, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard let index = context.members.index(of: address) else { return }
+    if context.members[index].isReached {
+      return outbox.send(Outgoing(body: .agreement(message), destination: address))
+    }
+    if greetAgainAt <= context.time { (greeted, greetAgainAt) = ([], context.time + Roster.greetingInterval) }
+    guard context.members[index].isPresumed, !greeted.contains(address) else { return }
+    greeted.append(address)
+    outbox.ask(.ping(target: address), address, for: .suspicion)
+  }
+
+  /// Eight tries within a client's deadline, and 500 bytes a second at most.
+  private static let greetingInterval: Duration = .milliseconds(250)
   /// Sooner than a duplicate is reported. If it is real, all nodes keep asking, so this is no shorter.
   private static let askInterval: Duration = .seconds(2)
   /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one

@@ -113,9 +113,7 @@ extension Cluster {
     switch action {
     case .start(let host): start(host)
     case .crash(let host): end(host)
-    case .vanish(let host):
-      hosts[host].isGone = true
-      end(host)
+    case .vanish(let host): vanish(host)
     case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
     case .move(let host): move(host)
     case .renumber(let host): renumber(host)
@@ -125,12 +123,9 @@ extension Cluster {
     case .leave(let host): leave(host)
     case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
     case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
-    case .notify(let host, let ahead, let value):
-      let stamp = Stamp(generation: nodes[host].stamp.generation + ahead, value: value)
-      handle(.notified(stamp, by: "outside", nextRequest()), on: host)
-    case .notifyNearCeiling(let host, let below, let value):
-      let stamp = Stamp(generation: generation(below, belowTheCeilingOf: host), value: value)
-      handle(.notified(stamp, by: "outside", nextRequest()), on: host)
+    case .notify(let host, let ahead, let value): notify(host, of: value, in: nodes[host].stamp.generation + ahead)
+    case .notifyNearCeiling(let host, let gap, let value):
+      notify(host, of: value, in: generation(gap, belowTheCeilingOf: host))
     case .turnClock(let host, let duration): hosts[host].clock.turn(by: duration)
     case .drift(let host, let drift): hosts[host].clock.set(drift: drift)
     case .slow(let host, let duration): hosts[host].lateness = duration
@@ -158,6 +153,15 @@ extension Cluster {
     case .ambush(let next): ambush = next
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
     }
+  }
+
+  private mutating func vanish(_ host: Int) {
+    hosts[host].isGone = true
+    end(host)
+  }
+
+  private mutating func notify(_ host: Int, of value: Int64, in generation: UInt64) {
+    handle(.notified(Stamp(generation: generation, value: value), by: "outside", nextRequest()), on: host)
   }
 
   /// If an action makes no sense when its time comes, such as a crash of a host that is down, it is skipped.
