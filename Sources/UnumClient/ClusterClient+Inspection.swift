@@ -206,7 +206,7 @@ public struct MemberList: Decodable, Equatable, Sendable {
     public let httpPort: UInt16?
     /// What the node believes about it.
     public let status: Status
-    /// Its part in agreement; nil if the cluster has no voters.
+    /// Its part in agreement; nil if the cluster has no voters, and in events.
     public let role: Role?
     /// The name of the key that it seals its datagrams with.
     public let key: String?

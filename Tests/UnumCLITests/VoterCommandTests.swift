@@ -62,7 +62,7 @@ import Testing
   @Test(arguments: [
     ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag or --json"),
     ("--name a --voters a,b,c", "--data"), ("local --voters a,b,c", "give 1, 3 or 5"),
-    ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", "--voters 3,1: "),
+    ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", "more than once"),
     ("local --nodes 2 --voters 3", "more voters than nodes"),
   ])
   func `a wrong command is one line that says what to do`(line: String, words: String) async throws {
@@ -79,7 +79,7 @@ import Testing
     try await eventually("the founding") { try await run("get --linearizable \(follower)").status == 0 }
     #expect(try await run("add 1 \(follower)").standardOutput == "43\n")
     let members = try await run("members \(follower)").standardOutput.split(separator: "\n")
-    #expect(members.filter { $0.contains(" follower ") }.map { $0.prefix(5) } == ["node4"], "\(members)")
+    #expect(members.filter { $0.hasSuffix(" follower") }.map { $0.prefix(5) } == ["node4"], "\(members)")
     #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).count == 1)
     local.send(SIGINT)
     #expect(try await local.outcome().status == 0)

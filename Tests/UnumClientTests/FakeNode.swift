@@ -45,6 +45,8 @@ final class FakeNode: Sendable {
   static let httpClient = {
     var configuration = HTTPClient.Configuration(redirectConfiguration: .follow(max: 5, allowCycles: false))
     configuration.connectionPool.retryConnectionEstablishment = false
+    // On a busy machine the default of 10 s would skip a node that a test wants asked.
+    configuration.timeout.connect = .seconds(90)
     return HTTPClient(eventLoopGroup: loop, configuration: configuration)
   }()
 

@@ -21,7 +21,7 @@ struct ClusterPicture: Sendable {
   private var figures = Figures()
   private var stamp: Stamp?
   private var members: [MemberList.Member] = []
-  /// Only with voters. Events do not say when the proposer changes, so these two come from the last answer alone.
+  /// Only with voters. Events say nothing about them, so these two come from the last answer alone.
   private var agreement: MemberList.Agreement?
   private var roles: [String: MemberList.Member.Role] = [:]
   /// The log's last lines, newest first.

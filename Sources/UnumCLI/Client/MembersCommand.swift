@@ -31,9 +31,7 @@ struct MembersCommand: AsyncParsableCommand {
         wasAnswered = true
         for try await event in events {
           guard let member = event.member else { continue }
-          let words = [
-            member.name.map { ForeignText.name($0) }, member.address, member.status.rawValue, member.role?.rawValue,
-          ]
+          let words = [member.name.map { ForeignText.name($0) }, member.address, member.status.rawValue]
           guard try Terminal.answer(options.json ? event.data : words.compactMap(\.self).joined(separator: " ")) else {
             return
           }

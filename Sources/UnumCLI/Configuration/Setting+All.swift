@@ -46,7 +46,7 @@ extension Setting {
     ) { $0.node.voters = $1.voters },
     Setting(
       "initial", .integer, variable: "INITIAL_VALUE", default: "\(Stamp.initial.value)",
-      help: "The first value, the same on all nodes; with voters also generation.value."
+      help: "The value that all nodes start with; with voters also generation.value."
     ) { configuration, given in
       // Settings are applied in the order of this list, so the voters are known by now.
       let stamp = try given.initial(hasVoters: !configuration.node.voters.isEmpty)

@@ -7,13 +7,13 @@
 
 enum RepeatedOption {
   /// - Parameter arguments: a command line that ArgumentParser has accepted, without the program's name.
-  static func refuseAny(in arguments: some Sequence<String>) throws(ConfigurationError) {
+  static func refuseAny(in arguments: some Collection<String>) throws(ConfigurationError) {
+    // The `--voters` of `local` is a number.
+    let lists = arguments.first == "local" ? [] : Setting.all.filter(\.isList).map(\.flag)
     var seen: Set<Substring> = []
     for word in arguments.prefix(while: { $0 != "--" && !WatchCommand.beginsCommand($0) }) where word.hasPrefix("--") {
       let option = word.prefix { $0 != "=" }
-      guard !seen.insert(option).inserted, !Setting.all.contains(where: { $0.isList && $0.flag == option }) else {
-        continue
-      }
+      guard !seen.insert(option).inserted, !lists.contains(String(option)) else { continue }
       // The values are left out, because one of them may be a secret.
       throw ConfigurationError(given: String(option), problem: "given more than once", remedy: "give it only once")
     }

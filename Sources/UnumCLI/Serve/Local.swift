@@ -23,9 +23,8 @@ struct Local: AsyncParsableCommand {
   private static let limits = 1...100
 
   @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = 5
-  // A list, because `serve` may repeat this option, so nobody else refuses a second one.
   @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
-  var voters: [String] = []
+  var voters: String?
   @Option(
     help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
   var httpPort: Int = 8081
@@ -66,8 +65,8 @@ struct Local: AsyncParsableCommand {
 
   /// How many nodes vote; 0 without the option.
   private func voterCount() throws(ConfigurationError) -> Int {
-    guard !voters.isEmpty else { return 0 }
-    let given = Given(voters.joined(separator: ","), from: .flag("--voters"), mayBeSecret: false)
+    guard let voters else { return 0 }
+    let given = Given(voters, from: .flag("--voters"), mayBeSecret: false)
     guard let count = Int(given.text), Electorate.sizes.contains(count) else {
       throw given.error("not a possible number of voters", remedy: "give 1, 3 or 5; unum local names the nodes itself")
     }
