@@ -208,8 +208,8 @@ SCHEMATHESIS = """
 [checks]
 not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
 [[operations]]
-include-path-regex = "^/set"
-parameters = { "query.wait" = "majority" }
+include-path-regex = "^/(set|add)"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
 [[operations]]
 include-path = "/get"
 parameters = { "query.after" = "0.42", "query.wait" = "10ms" }
@@ -227,7 +227,9 @@ parameters = { "query.format" = "json" }
     "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
 ], ids=["most", "notify"])
 def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
-    url = start("--cluster", "local", "--size", "1").writable().url
+    # Only with voters is all valid that the description allows, and only without them is a notify.
+    voters = ["--name", "a", "--voters", "a", "--data", str(tmp_path / "a")] if choice.startswith("--exclude") else []
+    url = start("--cluster", "local", "--size", "1", *voters).writable().url
     (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS)
     run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,
          *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split()], cwd=tmp_path)

@@ -8,11 +8,15 @@ import Testing
 import UnumCore
 
 @Suite(.ownThreads) struct ForeignSeedTests {
+  private static let otherCluster =
+    "belongs to a cluster with another name (CLUSTER_NAME), other voters (VOTERS), or voters with another initial "
+    + "stamp (INITIAL_VALUE)"
+
   @Test func `a node with a mistyped cluster name is not ready and takes no write, and says why`() async throws {
     let seed = try await RunningNode("holds-the-value")
     #expect(try await seed.get("/set/7") == "7")
     let node = try await RunningNode("mistyped", join: [seed.gossip], cluster: "program test")
-    let reason = "seed \(seed.gossip) belongs to a cluster with another name (CLUSTER_NAME)"
+    let reason = "seed \(seed.gossip) \(Self.otherCluster)"
     try await expectWaiting(node, reason)
     #expect(try await seed.members().keys.sorted() == ["holds-the-value"])
     #expect(try await seed.get("/get") == "7")
@@ -26,7 +30,7 @@ import UnumCore
     #expect(try await seed.get("/set/7") == "7")
     let port = try #require(seed.gossip.split(separator: ":").last)
     let node = try await RunningNode("renamed", join: ["127.0.0.2:\(port)"], cluster: "renamed")
-    try await expectWaiting(node, "seed 127.0.0.2:\(port) belongs to a cluster with another name (CLUSTER_NAME)")
+    try await expectWaiting(node, "seed 127.0.0.2:\(port) \(Self.otherCluster)")
   }
 
   @Test func `a node whose seed speaks another version is not ready, until a member tells it the value`() async throws {
