@@ -10,7 +10,7 @@ enum VoterPlants {
         effects + effects.compactMap { $0.votes.map { .notify(.peer(0), max($0.state.stamp, .initial), .unknown) } }
       }
     },
-    plant("a promise is stored only with a vote", .votesAreKept) { bug in
+    plant("a promise is stored only with a vote", .votesAreKept, under: [.operations, .powerCut]) { bug in
       bug.plant(votes: { if $0.promised > $0.accepted { $0.promised = .zero } })
     },
     plant("one voter stores no receipts", .decisionsAreFinal) { bug in
@@ -21,13 +21,15 @@ enum VoterPlants {
         effects.storing { votes in if votes.state.round == 5 { votes.state.seats[0].holder = 2 } }
       }
     },
-    plant("a voter believes an address without its cookie", .strangersHaveNoVote, under: [.forgedVotes]) { bug in
+    plant("a voter makes promises without looking at the cookie", .strangersHaveNoVote, under: [.forgedVotes]) { bug in
       var cookies: [Address: UInt64] = [:]
       bug.plant(hearing: { event in
         guard case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster)
         else { return event }
         if message.sender.cookie != 0 { cookies[message.sender.address] = message.sender.cookie }
-        guard message.sender.cookie == 0, let cookie = cookies[message.sender.address] else { return event }
+        guard case .agreement(.prepare) = message.body, message.sender.cookie == 0,
+          let cookie = cookies[message.sender.address]
+        else { return event }
         message.sender.cookie = cookie
         return .received(Wire.encode(message, cluster: cluster), from: source)
       })
@@ -47,10 +49,10 @@ enum VoterPlants {
         effects.answering { _, outcome in if case .unknown(let why) = outcome { .notApplied(why) } else { outcome } }
       }
     },
-    plant("a node that does not vote never gets an answer", .agreementResumes) { bug in
-      bug.plant(
-        on: 3,
-        hearing: { if case .received(let bytes, _) = $0, Peek(bytes)?.kind == .agreement { .timePassed } else { $0 } })
+    plant("a node that does not vote forwards nothing", .agreementResumes) { bug in
+      bug.plant(on: 3) { _, effects in
+        effects.filter { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind != .agreement } else { true } }
+      }
     },
   ]
 

@@ -29,6 +29,16 @@ import UnumSimulation
     #expect((1...20).allSatisfy { Sweep.trialWithVoters($0, hosts: 2).roles?.voters.count == 1 })
   }
 
+  /// A node got its own name back, and a voter kept listing it as its namesake, which kept that voter from its seat.
+  @Test func `a duplicate name that was corrected is forgotten`() {
+    expectHolds(Sweep.trialWithVoters(529, faults: .seconds(10)))
+  }
+
+  /// Each batch expired before its voter's patience ended, and the next began the wait anew.
+  @Test func `a voter takes over although its batches expire first`() {
+    expectHolds(Sweep.trialWithVoters(304, faults: .seconds(10)))
+  }
+
   /// A voter sent each round to a member that it had only been told about.
   @Test func `an address that has never answered gets no rounds, whatever its name`() {
     expectHolds(Sweep.trialWithVoters(86, faults: .seconds(10)))

@@ -101,7 +101,8 @@ package enum QuiescenceCheck {
     let running = cluster.running
     let period = running.map { cluster.hosts[$0].settings.period }.max() ?? .zero
     let health = running.map { cluster.status(of: $0).localHealth }.max() ?? 0
-    let end = cluster.time + period * 2 * running.count * (1 + health)
+    // Voters finish their writes sooner, when nodes may still be unwell and far from the end of their lists.
+    let end = cluster.time + period * (cluster.roles == nil ? 2 : 4) * running.count * (1 + health)
     while cluster.violation == nil {
       var unaware: (host: Int, member: Member)?
       for host in running {

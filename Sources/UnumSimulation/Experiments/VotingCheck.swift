@@ -54,20 +54,31 @@ enum VotingCheck {
 
   /// Adds on every node, and checks that all show the result.
   static func run(on cluster: inout Cluster) {
-    // The first may fail: a voter may have lost its seat without hearing of it, and a ticket may be for a dead process.
-    for host in cluster.running { _ = add(on: host, &cluster) }
+    let end = cluster.time + recovery
     for host in cluster.running {
-      let outcome = add(on: host, &cluster)
-      if case .done = outcome { continue }
-      guard canDecide(cluster) else { return }
-      cluster.breaks(.agreementResumes, host, "an add on a quiet network fails: \(outcome?.inWords ?? "no answer")")
+      var (outcome, tries) = (add(on: host, &cluster), 1)
+      while cluster.violation == nil, canDecide(cluster) {
+        if case .done = outcome { break }
+        if cluster.time >= end, tries >= leastTries {
+          let why = outcome?.inWords ?? "no answer"
+          return cluster.breaks(.agreementResumes, host, "an add on a quiet network fails: \(why)")
+        }
+        cluster.run(for: .milliseconds(100))
+        (outcome, tries) = (add(on: host, &cluster), tries + 1)
+      }
     }
+    guard canDecide(cluster) else { return }
     cluster.run(for: .milliseconds(400))
     guard let decided = cluster.invariants.voting?.ledger.stamp else { return }
     for host in cluster.running where cluster.stamp(of: host) != decided {
       cluster.breaks(.agreementResumes, host, "shows \(cluster.stamp(of: host)), and the disks have decided \(decided)")
     }
   }
+
+  /// Time to find out that a duplicate name is gone, and for a takeover and a new seat at the longest patience.
+  private static let recovery: Duration = .seconds(5)
+  /// Even then, a slow sync may outlast a short timeout.
+  private static let leastTries = 4
 
   /// Waits for the answer, or until it is overdue.
   private static func add(on host: Int, _ cluster: inout Cluster) -> AgreedOutcome? {

@@ -48,7 +48,8 @@ struct AnswerRules {
       history.mayHold(Stamp(generation: held.generation + 1, value: value))
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request), .operationRequested(_, let request): outstanding.append((request, nil))
-    case .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered,
+    case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused,
+      .notifyDelivered,
       .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed, .moved:
       break
     }

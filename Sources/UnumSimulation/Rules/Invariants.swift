@@ -85,7 +85,8 @@ struct Invariants {
     var findings = Findings(ignoring: ignored)
     voting?.note(synced: votes, &findings)
     if voting?.ledger.isCommitted(votes.state.stamp) == true { history.mayHold(votes.state.stamp) }
-    receipts.note(accepted: votes.state.stamp, on: host)
+    // A blank disk stands for the first stamp.
+    if let initial = voting?.history.initial { receipts.note(accepted: max(votes.state.stamp, initial), on: host) }
     return violation(findings, host, at: time)
   }
 
