@@ -44,6 +44,7 @@ struct Roster: Equatable, Sendable {
     guard askAt <= context.time else { return }
     askAt = context.time + Roster.askInterval
     for address in duplicated.flatMap({ addresses[$0] }) where address != context.ourselves {
+      guard let index = context.members.index(of: address), context.members[index].isReached else { continue }
       outbox.tell(.doubt(address, by: nil))
     }
   }
