@@ -50,7 +50,7 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
         + "\(current.text) if you still want to write."
     case .overflow(let current):
       "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.inWords)."
-    case .notApplied(let reason): "Nothing was done, because \(reason). Try again, or ask another node."
+    case .notApplied(let reason): "Nothing was done, because \(reason). Sending it again is safe, to any node."
     case .notAgreed(let current):
       "Nothing was merged, because this cluster takes only values that its voters have agreed on; this node holds "
         + "\(current.inWords). Write the value instead."

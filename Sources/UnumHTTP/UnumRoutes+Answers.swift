@@ -54,11 +54,16 @@ extension UnumRoutes {
 
   /// Brings this node as far as the client wants it. With voters nobody may supply a stamp, so a node that is behind
   /// asks them; it shows their answer by the time that it has it. Their order puts any write after all that was seen.
-  private func catchUp(for call: Call) async throws(Refusal) {
+  /// - Returns: the voters' answer, if they were asked.
+  @discardableResult
+  private func catchUp(for call: Call) async throws(Refusal) -> Stamp? {
     let (seen, isLinearizable) = (try call.stamp("seen"), try call.isLinearizable())
-    guard node.hasVoters || isLinearizable else { return try await mergeSeen(call) }
-    guard isLinearizable || !call.route.isWrite && seen.map({ $0 > node.current }) == true else { return }
-    _ = try await node.perform(AgreedOperation(.read), by: nil).mapError(Refusal.init).get()
+    guard node.hasVoters || isLinearizable else {
+      try await mergeSeen(call)
+      return nil
+    }
+    guard isLinearizable || !call.route.isWrite && seen.map({ $0 > node.current }) == true else { return nil }
+    return try await node.perform(AgreedOperation(.read), by: nil).mapError(Refusal.init).get()
   }
 
   /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
@@ -102,7 +107,7 @@ extension UnumRoutes {
     guard after != nil || wait == nil else {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
-    try await catchUp(for: call)
+    let agreed = try await catchUp(for: call)
     let tags = call.request.headers[.ifNoneMatch]
     if let after { return try await poll(call, after: after, for: wait ?? .zero) }
     if let known = tags.flatMap({ Stamp(text: $0) }),
@@ -110,7 +115,7 @@ extension UnumRoutes {
     {
       return try await poll(call, after: known, for: time)
     }
-    let stamp = node.current
+    let stamp = agreed ?? node.current
     // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
     let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
       $0 == "*" || Stamp(text: String($0)) == stamp

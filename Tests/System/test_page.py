@@ -228,7 +228,7 @@ parameters = { "query.format" = "json" }
 ], ids=["most", "notify"])
 def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
     # Only with voters is all valid that the description allows, and only without them is a notify.
-    voters = ["--name", "a", "--voters", "a", "--data", str(tmp_path / "a")] if choice.startswith("--exclude") else []
+    voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if choice.startswith("--exclude") else []
     url = start("--cluster", "local", "--size", "1", *voters).writable().url
     (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS)
     run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,

@@ -223,9 +223,10 @@ def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat(cluster):
 
 def test_nothing_is_written_until_all_voters_have_met(start, tmp_path):
     cluster = Cluster(start, tmp_path, "abd")
-    for node in cluster.values():
-        assert "missing: c" in await_problem(node, "not_founded").text
-        assert add(node).status == 503
+    # Each refusal takes two seconds, so we ask all at once.
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        assert all("missing: c" in answer.text for answer in pool.map(lambda node: await_problem(node, "not_founded"), cluster.values()))
+        assert {answer.status for answer in pool.map(add, cluster.values())} == {503}
     cluster.start("c")
     assert add(cluster.settle()["d"]).stamp == "1.43"
 
@@ -293,6 +294,18 @@ def test_a_write_that_is_under_way_when_the_majority_hangs_is_unknown_and_counts
     until(lambda: is_unknown(lambda: unum("add", 1, node=cluster[name])[0], UNKNOWN, NOT_APPLIED))
 
 
+@pytest.mark.slow
+def test_clients_of_a_follower_see_no_error_while_the_voters_are_restarted_in_turn(cluster):
+    answers = []
+    with meanwhile(*[lambda: answers.append(add(cluster["d"]).status)] * 4):
+        for name in "abc":
+            cluster[name].process.terminate()
+            cluster[name].process.wait()
+            cluster.start(name)
+            cluster.settle()
+    assert (set(answers), read(cluster["d"]).json["value"]) == ({200}, 42 + len(answers))
+
+
 def test_all_nodes_are_killed_and_any_two_voters_have_every_write(cluster):
     for value, (writer, survivors) in enumerate([("a", "bc"), ("b", "ac")], 43):
         assert add(cluster[writer]).json["value"] == value
@@ -310,6 +323,13 @@ def test_each_voter_in_turn_is_replaced_by_one_with_an_empty_disk(cluster):
     # The newest disk counts as a vote.
     cluster.kill("a")
     assert add(cluster["c"]).stamp == "4.46"
+
+
+def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):
+    cluster.kill("bc")
+    options = "--cluster", cluster.name, "--voters", "a,b,c", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0"
+    status, _, complaint = unum("--name", "c", "--data", cluster.directory / "b.data", *options)
+    assert status == WRONG_DISK and "holds the votes of b, and this node is c" in complaint
 
 
 def test_after_a_lost_majority_of_disks_only_the_procedure_helps_and_it_can_change_the_list(cluster):

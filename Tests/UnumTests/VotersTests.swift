@@ -186,7 +186,8 @@ import UnumCore
     arguments: [
       (["a", "b"], 0, "voters: 2 names"), (["a", "b", "a"], 0, "voters: a is named twice"),
       (["b", "", "c"], 0, "voters: name number 2 is blank"), (["3"], 0, "voters: 3 is a number"),
-      (["b,c,d"], 0, "has a comma"), (["b", " c", "d"], 0, "a space at one end"), (["b\n"], 0, "voters: has control"),
+      (["b,c,d"], 0, "has a comma"), (["b c d"], 0, "a space"), (["b:7946"], 0, "a colon"),
+      (["b\n"], 0, "voters: has control"),
       (["a"], 0, "dataDirectory: a is a voter"),
       ([], 7, "voters: only a cluster with voters can begin at generation 7"),
       (["b"], 1_000_000_000_000_001, "initial: generation 1000000000000001 is too high"),

@@ -51,6 +51,7 @@ extension Agent {
     if let written = disk?.written { shown.change(.value) { $0.stamp = written.stamp } }
     var bound: Datagrams?
     do {
+      if let disk { try configuration.checkOwner(of: disk) }
       let datagrams = try await bind(configuration.bind, on: loop)
       bound = datagrams
       if let failure = await datagrams.sendToItself() {
@@ -160,6 +161,7 @@ extension Agent {
   func stop() async {
     await turnUnready(for: .zero)
     let workers = bindings.withLockedValue { $0.workers }
+    if workers != nil, configuration.votes { await drain() }
     if workers != nil { await announceLeaving() }
     let waiting = core.withLockedValue { core in
       core.isOver = true
@@ -178,6 +180,14 @@ extension Agent {
     log.writeHeldBack()
     stopped.open()
     if workers != nil { log.logger.info("Stopped") }
+  }
+
+  /// Sends other nodes to other voters, and finishes what they have forwarded. Once we have left, nobody would tell us
+  /// what became of it.
+  private func drain() async {
+    handle(.drainRequested)
+    // A ticket's way out, its batch's way back, and a round: enough across a continent.
+    try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
   }
 
   /// Lets the node say goodbye. The node itself bounds the time; this timer is a backstop in case it fails to.

@@ -59,6 +59,17 @@ package struct AgentConfiguration: Sendable {
     }
   }
 
+  /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote.
+  func checkOwner(of disk: Disk) throws(StartError) {
+    guard votes, let names = settings.voters?.names,
+      let (owner, _) = zip(names, disk.votes.state.seats).first(where: { $1.holder == disk.votes.identity }),
+      owner != name
+    else { return }
+    throw StartError(
+      .data, "\(disk.path) holds the votes of \(ForeignText.name(owner)), and this node is \(ForeignText.name(name))",
+      remedy: "give it its own directory, or an empty one,", with: [.dataDirectory])
+  }
+
   /// The voters and the stamp that they begin with; nil without voters.
   private static func electorate(_ given: UnumNode.Configuration) throws(StartError) -> Electorate? {
     let (names, generation) = (given.voters, given.initialGeneration)
@@ -82,10 +93,8 @@ package struct AgentConfiguration: Sendable {
     for (index, name) in names.enumerated() {
       if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
       let shown = ForeignText.name(try label(name, .voters))
-      // Such a name is a list that was split wrongly, and no node would have it.
-      if name.contains(",") || name.first == " " || name.last == " " {
-        return "\(shown) has a comma, or a space at one end"
-      }
+      // That is a list that was split wrongly, or an address, and no node would have it as its name.
+      if name.contains(where: ", :".contains) { return "\(shown) has a comma, a space or a colon" }
       if names[..<index].contains(name) { return "\(shown) is named twice" }
     }
     if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }

@@ -149,8 +149,9 @@ extension StartError {
     case .otherCluster where hasVoters:
       StartError(
         .data, "\(path) belongs to a cluster with another name, other voters or another initial stamp",
-        remedy: "to change those, stop the writers, note the greatest ETag, and start all nodes on empty directories "
-          + "with that as their initial stamp; otherwise give the old ones", with: [.cluster, .voters, .initial])
+        remedy: "if only this node had them wrong, empty its directory; to change them, stop the writers, note the "
+          + "greatest ETag, and start all nodes on empty directories with that as their initial stamp; otherwise give "
+          + "the old ones", with: [.cluster, .voters, .initial])
     case .otherCluster:
       StartError(
         .data, "\(path) belongs to a cluster with another name, or to one with voters",

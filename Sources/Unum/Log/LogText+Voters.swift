@@ -12,7 +12,7 @@ extension AgreementProblem {
       case .noMajority: "no majority of the voters is active"
       case .notFounded: "the voters have not all met yet, which they must do once"
       case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
-      case .disksLost: "too many voters have lost their disks"
+      case .disksLost: "too many voters have lost their disks, which no waiting mends"
       case .timeout: "the voters did not answer in time"
       }
     return missing.isEmpty ? words : "\(words) (missing: \(LogText.list(missing)))"
@@ -44,6 +44,11 @@ extension LogText {
         problem == .notFounded || problem == .noSeat ? .warning : .error,
         "Voters: writes and linearizable reads fail, because \(problem.inWords(missing: missing)); \(problem.remedy)")
     case .recovered: LogLine(.notice, "Voters: writes and linearizable reads work now")
+    case .strayStamp(let shown, let agreed):
+      LogLine(
+        .error,
+        "Voters: /get shows \(shown.text), but the voters hold \(agreed.text), so they have begun anew on empty disks "
+          + "or a member lies; \(AgreementProblem.disksLost.remedy)")
     case .duplicateName(let name, let addresses):
       LogLine(
         .error,

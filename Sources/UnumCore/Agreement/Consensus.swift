@@ -140,6 +140,8 @@ struct Consensus: Equatable, Sendable {
     dueAt = context.time
   }
 
+  mutating func drain() { voter?.desk.isClosing = true }
+
   mutating func storeFailed() { voter?.acceptor.storeFailed() }
 
   mutating func stampChanged(at now: Instant) { dueAt = now }

@@ -56,8 +56,11 @@ struct Forwarder: Equatable, Sendable {
   mutating func advance(_ roster: Roster, _ context: Context, into mail: inout Mail) {
     let now = context.time
     orders.expire(at: now, because: problem(roster) ?? .timeout, mayBeApplied: true, into: &mail)
-    // Later orders need not wait for a voter that is gone.
-    if let voter, !orders.isInFlight || !context.isActive(voter) { endBatch(.unknown(.timeout), into: &mail) }
+    // Later orders need not wait for a voter that is gone, and reads may go to another.
+    if let voter, !orders.isInFlight || !context.isActive(voter) {
+      if batch?.operations.allSatisfy({ $0.change == .read }) == true { orders.retryBatch() }
+      endBatch(.unknown(.timeout), into: &mail)
+    }
     guard batch != nil || orders.isWaiting else { return (sendAt, complaint) = (.distantFuture, nil) }
     if sendAt == .distantFuture { (sendAt, resends) = (now, Forwarder.usualResends) }
     if batch == nil, let offer, now <= offer.until, context.isActive(offer.voter) {
@@ -95,11 +98,15 @@ struct TicketDesk: Equatable, Sendable {
 
   private let process: UInt64
   private var entries: [Entry] = []
+  /// Whether the voter is about to leave. It honours the tickets that it has given, and gives no more.
+  var isClosing = false
 
   init(process: UInt64) { self.process = process }
 
   func ticket(_ problem: AgreementProblem?, _ context: Context) -> Ticket {
-    Ticket(process: process, expires: context.time + TicketDesk.lifetime(context.settings), problem: problem)
+    Ticket(
+      process: process, expires: context.time + TicketDesk.lifetime(context.settings),
+      problem: isClosing ? problem ?? .timeout : problem)
   }
 
   mutating func admit(_ forward: Forward, _ context: Context) -> Ruling {

@@ -27,11 +27,13 @@ struct Submitter: Equatable, Sendable {
   /// Begins a batch with the orders that wait. Even an empty one takes a round, or claims our seat.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
     batch = Batch(id: generator.next() | 1, after: isSeated ? round : 0, operations: orders.beginBatch())
+    let pending = takeOverAt
     proposerChanged(at: now, using: &generator)
+    takeOverAt = min(takeOverAt, pending)
   }
 
   mutating func proposerChanged(at now: Instant, using generator: inout Generator) {
-    guard batch != nil else { return }
+    guard batch != nil else { return takeOverAt = .distantFuture }
     // Up to half as much again, so that two voters seldom take over together.
     let jitter = Duration.microseconds(generator.below(Int(patience.microseconds / 2)))
     (since, sendAt, takeOverAt) = (now, now, now + patience + jitter)
@@ -52,11 +54,12 @@ struct Submitter: Equatable, Sendable {
   }
 
   /// A commit in which our seat has moved decides the batch.
-  mutating func learn(_ state: AgreedState, at now: Instant, into mail: inout Mail) {
-    guard state.round > round else { return }
+  /// - Returns: whether the batch was applied.
+  mutating func learn(_ state: AgreedState, at now: Instant, into mail: inout Mail) -> Bool {
+    guard state.round > round else { return false }
     let receipt = state.seats[seat]
     (round, isSeated) = (state.round, receipt.holder == identity)
-    guard let batch, isSeated, receipt.round > batch.after else { return }
+    guard let batch, isSeated, receipt.round > batch.after else { return false }
     if receipt.batch == batch.id {
       orders.endBatch(.applied(before: receipt.before), into: &mail)
     } else if receipt.batch != 0 || batch.after == 0 {
@@ -69,13 +72,18 @@ struct Submitter: Equatable, Sendable {
     let taken = batch.after == 0 ? .zero : now - since
     patience = min(max(taken * 4, Submitter.leastPatience), Submitter.mostPatience)
     dropBatch()
+    return receipt.batch == batch.id
   }
 
   /// Gives up on orders whose time is over, and on a batch that nobody waits for, unless it is still of use.
   mutating func expire(at now: Instant, because problem: AgreementProblem, keepsEmpty: Bool, into mail: inout Mail) {
     orders.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &mail)
     guard let batch, !orders.isInFlight, !batch.operations.isEmpty || !keepsEmpty else { return }
+    // Our patience keeps running. Under load, orders have little time left when their turn comes, and if each batch began
+    // the wait anew, we would never take over.
+    let pending = takeOverAt
     dropBatch()
+    if keepsEmpty { takeOverAt = pending }
   }
 
   private mutating func dropBatch() { (batch, sendAt, takeOverAt) = (nil, .distantFuture, .distantFuture) }

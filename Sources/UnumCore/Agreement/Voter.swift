@@ -13,9 +13,12 @@ struct Voter: Equatable, Sendable {
   private var inquireAt: Instant
   /// Whether our last attempt to propose showed that no quorum can come.
   private var areDisksLost = false
+  /// What the node showed when our last batch began, and whether we have said that no round has led to such a stamp.
+  private var shownBefore: Stamp
+  private var hasReportedStray = false
 
   init(seat: Int, _ record: VoterRecord, shown: Stamp, at now: Instant, using generator: inout Generator) {
-    (self.seat, highest, inquireAt) = (seat, record.promised, now)
+    (self.seat, highest, inquireAt, shownBefore) = (seat, record.promised, now, shown)
     acceptor = Acceptor(record, shown: shown)
     submitter = Submitter(seat: seat, identity: record.identity, at: now)
     desk = TicketDesk(process: generator.next())
@@ -55,12 +58,20 @@ struct Voter: Equatable, Sendable {
     case .commit(let state):
       outbox.tell(.agreed(state.stamp, isOurs: sender == seat))
       let (round, wasSeated) = (submitter.round, submitter.isSeated)
-      submitter.learn(state, at: now, into: &mail)
+      if submitter.learn(state, at: now, into: &mail) { checkShown(against: state.stamp, into: &outbox) }
       if submitter.round > round { areDisksLost = false }
       if submitter.isSeated, !wasSeated { outbox.report(.agreement(.seated)) }
     case .submit(let identity, let batch): proposer?.submitted(batch, by: identity, in: sender)
     case .ticketWanted, .ticket, .forward, .verdict: break
     }
+  }
+
+  /// The round of our batch came after all that we showed before, if these voters wrote that. We only report it: refusing
+  /// to write would let any member stop the cluster with one datagram.
+  private mutating func checkShown(against agreed: Stamp, into outbox: inout Outbox) {
+    guard shownBefore > agreed, !hasReportedStray else { return }
+    hasReportedStray = true
+    outbox.report(.agreement(.strayStamp(shownBefore, agreed: agreed)))
   }
 
   private mutating func see(_ term: Term, at now: Instant, using generator: inout Generator) {
@@ -93,7 +104,7 @@ struct Voter: Equatable, Sendable {
     let hasWork = submitter.orders.isWaiting && roster.hasMajority
     if submitter.isIdle, hasWork || roundWantedAt(roster, shown: shown, now: now) <= now {
       submitter.beginBatch(at: now, using: &generator)
-      inquireAt = now + Voter.inquiryDelay
+      (inquireAt, shownBefore) = (now + Voter.inquiryDelay, shown)
     }
     if submitter.losesPatience(isProposing: proposer != nil, at: now) {
       see(Term(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)

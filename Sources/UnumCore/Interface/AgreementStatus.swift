@@ -53,4 +53,7 @@ package enum AgreementReport: Equatable, Sendable {
   case recovered
   /// For some seconds, the active members at these addresses have had one voter's name.
   case duplicateName(String, [Address])
+  /// Members gossip a stamp that is ahead of what the voters hold: all voters lost their disks and began anew before they
+  /// heard of it, or a member lies. Reported once.
+  case strayStamp(Stamp, agreed: Stamp)
 }

@@ -24,6 +24,7 @@ extension Event {
     case .stored: "its disk has the stamp"
     case .storeFailed(let reason): "its disk failed: \(reason)"
     case .moved(let identity): "its address is now \(identity.address)"
+    case .drainRequested: "it is about to leave"
     case .leaveRequested: "it is asked to leave"
     }
   }

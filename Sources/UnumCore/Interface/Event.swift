@@ -42,6 +42,8 @@ package enum Event: Equatable, Sendable {
   /// The address that this node advertised no longer leads to it, and this one does. It starts over as a new member
   /// there, and keeps its stamp.
   case moved(to: Identity)
+  /// This node will soon be asked to leave. If it votes, other nodes should forward their operations elsewhere.
+  case drainRequested
   /// This node is asked to leave: announce it, then report `Effect.left`.
   case leaveRequested
 }

@@ -128,6 +128,7 @@ package struct Node: Equatable, Sendable {
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
     case .portAnswered(let member, let isOpen): detector.portAnswered(at: member, isOpen: isOpen, context)
     case .moved(let identity): if presence.canMove(to: identity.address, context) { move(to: identity) }
+    case .drainRequested: consensus?.drain()
     case .leaveRequested: if !presence.isLeaving { leave() }
     }
   }

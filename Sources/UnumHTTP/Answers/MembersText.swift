@@ -75,6 +75,8 @@ extension AgreementStatus {
   /// What a member does. One that is gone proposes nothing, even if it was the last to do so.
   func role(of member: Member) -> String {
     guard voters.contains(member.name) else { return "follower" }
+    // A term names a seat, and not which of two namesakes began it.
+    guard !duplicated.contains(member.name) else { return "voter" }
     return member.name == proposer && [.alive, .suspect].contains(member.status) ? "proposer" : "voter"
   }
 }

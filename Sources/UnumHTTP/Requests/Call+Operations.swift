@@ -9,10 +9,10 @@ extension Call {
   func write(hasVoters: Bool) async throws(Refusal) -> AgreedOperation {
     let fields = request.headers
     // A client that sends this believes that it may try again, and would add twice.
-    guard !fields.contains(.idempotencyKey) else {
+    guard !hasVoters || !fields.contains(.idempotencyKey) else {
       throw Refusal(
         .badRequest, "idempotency_key",
-        "Nothing was written: a node remembers no Idempotency-Key, so leave it out. With voters, If-Match with the "
+        "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
           + "ETag that you read makes a write safe to repeat.")
     }
     guard !fields.contains(.ifNoneMatch) else {

@@ -63,7 +63,7 @@ struct NodeRules {
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .dropped, .resolved, .connectionRefused, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .copiesUnwanted, .stored, .storeFailed, .moved:
+      .copiesUnwanted, .stored, .storeFailed, .moved, .drainRequested:
       break
     }
   }
@@ -155,7 +155,8 @@ extension Event {
     case .resolved(_, let addresses, _): addresses.count
     case .timePassed, .dropped, .setRequested, .notified, .connectionRefused, .notifyDelivered, .connectionEnded,
       .portAnswered,
-      .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved, .operationRequested:
+      .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved,
+      .operationRequested:
       0
     }
   }

@@ -83,6 +83,14 @@ import Testing
     #expect(again.verdicts == [.notApplied(.timeout)] && again.batches.isEmpty)
   }
 
+  @Test func `a voter that is about to leave honours its tickets, and gives no more`() throws {
+    var (booth, state) = (Booth.seated(), Booth.state())
+    let given = try ticket(from: &booth)
+    _ = booth.stage.handle(.drainRequested)
+    #expect(try commit(forward(1, given, to: &booth), on: &state, &booth).verdicts == [.applied(before: Booth.stamp)])
+    #expect(try ticket(from: &booth).problem != nil && booth.status?.problem == nil)
+  }
+
   @Test func `a ticket says why it would be of no use`() throws {
     var booth = Booth(.blank)
     #expect(try ticket(from: &booth).problem == .notFounded)
@@ -130,6 +138,12 @@ import Testing
     booth.ask(.add(2))
     #expect(booth.bury(Peer(1)).outcomes == [.unknown(.timeout)])
     #expect(booth.hear(.ticket(ticket(2)), from: 2).forwards.map(\.operations) == [[.init(.add(2))]])
+  }
+
+  @Test func `reads go to another voter when theirs is gone`() throws {
+    var (booth, _) = try forwarding(.read)
+    #expect(booth.bury(Peer(1)).outcomes.isEmpty)
+    #expect(booth.hear(.ticket(ticket(2)), from: 2).forwards.map(\.operations) == [[.init(.read)]])
   }
 
   @Test func `a verdict counts only for its own batch and process, and from its own voter`() throws {

@@ -66,6 +66,22 @@ import Testing
     #expect(effects.outcomes == [.unknown(.noSeat)] && (effects + booth.pass(100)).batches.isEmpty)
   }
 
+  @Test func `a gossiped stamp that no round has led to is reported once, and writes go on`() throws {
+    var (booth, state) = (Booth.seated(), state)
+    let stray = Stamp(generation: 500, value: 1)
+    var reports: [[AgreementReport]] = []
+    for _ in 0..<3 {
+      let batch = try #require(booth.ask(.add(1)).batches.first)
+      // A stamp that comes while a batch is in flight may be of a later round.
+      booth.hear(.commit(Booth.state(round: 1, stamp: stray)), from: 1)
+      state = state.next(applying: batch)
+      let effects = booth.hear(.commit(state), from: 1)
+      #expect(effects.outcomes == [.done(state.stamp)])
+      reports.append(effects.agreementReports)
+    }
+    #expect(reports == [[], [.strayStamp(stray, agreed: Stamp(generation: 5, value: 47))], []])
+  }
+
   // MARK: Deadlines
 
   @Test func `at the deadline a write that was sent is unknown, and one that was not is not applied`() {
