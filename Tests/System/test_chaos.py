@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+import clock
 from loopback import CHANGES, PROGRAM, ROOT, run
 
 
@@ -14,7 +15,20 @@ def chaos(tmp_path, monkeypatch):
     if os.geteuid() != 0:
         pytest.skip("most faults need root")
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    return lambda *options: run([ROOT / "deploy/chaos", *options], within=600).splitlines()[-1]
+
+    def verdict(*options):
+        said = run([ROOT / "deploy/chaos", *options], within=600)
+        # A run succeeds without the faults that it cannot make. Only a tool that is not installed is a reason for that.
+        assert not re.findall(r" s  no \w+: (?![\w -]+ not found$).*", said, re.M)
+        return said.splitlines()[-1]
+
+    return verdict
+
+
+@pytest.mark.skipif(not clock.library(), reason="libfaketime is not installed")
+def test_the_program_sees_its_arguments_under_a_wrong_clock(tmp_path):
+    environment = clock.variables(LD_PRELOAD=clock.copy_library(tmp_path / "library.so"), FAKETIME="+3600s")
+    assert run([PROGRAM, "--version"], env=environment) == run([PROGRAM, "--version"])
 
 
 @pytest.mark.alone

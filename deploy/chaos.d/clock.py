@@ -24,13 +24,17 @@ def library():
 
 
 def copy_library(path):
-    """Writes the library to `path`, without its `timerfd_settime`, so that the C library's is used.
+    """Writes the library to `path`, without two habits that no variable of version 0.9.10 turns off.
 
-    libfaketime takes every deadline of a timer for a time of the wall clock, and moves it. Swift's `Task.sleep` gives times since
-    boot, so with a clock that is an hour behind, each sleep would last an hour. No variable turns that off.
+    It takes every deadline of a timer for a time of the wall clock, and moves it. Swift's `Task.sleep` gives times since boot, so
+    with a clock that is an hour behind, each sleep would last an hour. We rename its `timerfd_settime`, so the C library's is used.
+
+    It makes a semaphore for child processes, and adds its name to the environment. That moves the environment off the stack, where
+    Swift looks for the arguments next to it, so the program finds none. We give it a name that no semaphore may have.
     """
     if not path.exists():
-        path.write_bytes(pathlib.Path(library()).read_bytes().replace(b"timerfd_settime\0", b"timerfd_unused_\0"))
+        code = pathlib.Path(library()).read_bytes()
+        path.write_bytes(code.replace(b"timerfd_settime\0", b"timerfd_unused_\0").replace(b"/faketime_sem_", b"/faketime/sem_"))
     return str(path)
 
 

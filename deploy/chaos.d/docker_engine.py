@@ -64,8 +64,7 @@ class DockerEngine(Engine):
     def cannot(self):
         reasons = super().cannot()
         if "skew" not in reasons:
-            # The first node's files, for a container that ends at once, because one of its settings makes no sense. (With
-            # this library a program in a container may not see its arguments, so `--version` would start a node.)
+            # The first node's files, for a container that ends at once, because one of its settings makes no sense.
             self.skews[0] = 1
             run = ["docker", "run", "--rm", "--label", self.label, "--network", "none", *self._clock(0)]
             said = command("sh", "-c", '"$@" 2>&1', "sh", *run, "--env", "HTTP_ADDR=none", self.image, check=False)
@@ -75,7 +74,7 @@ class DockerEngine(Engine):
             # after some of them the program runs without it.
             if "HTTP_ADDR=none" not in said or "cannot be preloaded" in said:
                 first = next(iter(said.splitlines()), "the program said nothing")
-                reasons["skew"] = f"the image's C library does not load this machine's libfaketime: {first}"
+                reasons["skew"] = f"the image's program does not run with this machine's libfaketime: {first}"
         return reasons
 
     def _set_clock(self, node):
