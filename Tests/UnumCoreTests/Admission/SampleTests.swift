@@ -56,6 +56,19 @@ import Testing
     #expect(Self.told(running: 0).stage.status.members.count == 71)
   }
 
+  @Test func `a sample that answers late does not answer for those that we have pinged in vain`() throws {
+    var (stage, effects) = Self.told(running: 0)
+    let pinged = Self.toCrowd(effects).map(\.to)
+    let sample = try #require(Self.crowd.first { $0.address == pinged.first })
+    #expect(Set(pinged).count == 30)
+    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: stage.own) + Wire.challengeSize
+    effects = stage.receive(
+      .ping(target: Peer(0).address), from: sample, nonce: 5, wantsIntroduction: true, padded: size)
+    let challenge = try #require(effects.sent.first?.message.challenge)
+    stage.receive(.ack, from: sample, nonce: challenge, rumours: [sample.record()])
+    #expect(Self.crowd.filter { stage.member($0) != nil } == [sample])
+  }
+
   @Test func `a suspect, an absurd incarnation and a member that was gone are never presumed`() {
     var stage = Stage.crowded(70)
     stage.node.detector.probe.stop()
