@@ -50,11 +50,12 @@ def test_the_document_has_the_methods_of_each_path_and_lists_json_first(node, do
             assert kinds == sorted(kinds, key=lambda kind: "json" not in kind), path
 
 
-def test_each_operation_takes_the_format_that_generated_clients_send(node, document):
+def test_each_operation_takes_the_format_that_generated_clients_send(start, document):
+    node = start("--voters", "a", name="a", disk=True).writable()
     for method, path, parameters, _ in operations(document):
         assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
         line = f"{method} {filled(path)}?format=json"
-        assert node.connect().send(line, body="5" * (path == "/set")).head().status == 200, line
+        assert node.connect().send(line, body="5" * (path in ("/set", "/add"))).head().status == 200, line
 
 
 def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answer(node, start, document):

@@ -10,14 +10,10 @@ extension Wire {
     encoder.put(message.sender.highestVersion)
     encoder.put(message.body.kind.rawValue)
     encoder.put(flags(of: message.sender))
-    encoder.put(message.sender.incarnation)
-    encoder.put(message.stamp.generation)
-    encoder.put(UInt64(bitPattern: message.stamp.value))
-    encoder.put(message.lineage.recent)
-    encoder.put(message.lineage.older)
-    encoder.put(message.digest)
-    encoder.put(message.nonce)
-    encoder.put(message.sender.cookie)
+    encoder.put(words: [
+      message.sender.incarnation, message.stamp.generation, UInt64(bitPattern: message.stamp.value),
+      message.lineage.recent, message.lineage.older, message.digest, message.nonce, message.sender.cookie,
+    ])
     encoder.put(message.sender.address)
     encoder.put(UInt16(size(of: message.body) + extraSize(of: message)))
     encoder.put(message.body)
@@ -123,6 +119,19 @@ struct WireEncoder {
       for _ in 0..<size {
         room.append(UInt8(truncatingIfNeeded: rest))
         rest >>= 8
+      }
+    }
+  }
+
+  /// The same for the words that every datagram has. Each check for room costs twice as much as writing a word.
+  mutating func put(words: InlineArray<8, UInt64>) {
+    bytes.append(addingCapacity: 8 * words.count) { room in
+      for index in words.indices {
+        var rest = words[index].byteSwapped
+        for _ in 0..<8 {
+          room.append(UInt8(truncatingIfNeeded: rest))
+          rest >>= 8
+        }
       }
     }
   }
