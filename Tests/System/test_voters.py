@@ -182,6 +182,13 @@ def test_the_command_line_adds_compares_and_reads(asked):
     assert unum("get", "--linearizable", node=asked)[:2] == (0, str(LARGEST))
 
 
+def test_a_conditional_write_that_was_applied_never_has_the_status_of_one_that_was_not(shared):
+    node = shared["a"]
+    stamp = node.ask("POST /set/1").stamp
+    status = unum("set", 2, "--if", stamp, "--wait", 9, "--timeout", "1ms", node=node)[0]
+    assert (status, read(node).json["value"]) == (UNKNOWN, 2)
+
+
 def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network, tmp_path):
     (disks := tmp_path / "disks").mkdir()
     first = network.host("10.0.0.1/24").start("local", "--voters", 3, port=8081, TMPDIR=str(disks))

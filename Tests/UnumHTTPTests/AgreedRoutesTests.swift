@@ -67,12 +67,12 @@ private struct TestServer {
 
   private func start(
     _ name: String = "a", of voters: [String] = ["a"], joining seed: TestServer? = nil, isRouted: Bool = false,
-    tokens: AccessTokens? = nil
+    tokens: AccessTokens? = nil, timeout: Duration = .seconds(60)
   ) async throws -> TestServer {
     var settings = UnumNode.Configuration(
       seeds: seed?.server.node.address.map { ["\($0)"] } ?? [], name: name, bind: "127.0.0.1:0")
     (settings.voters, settings.dataDirectory) = (voters, voters.contains(name) ? directory : nil)
-    (settings.tuning.firstStampTimeout, settings.tuning.agreementTimeout) = (.milliseconds(100), .seconds(60))
+    (settings.tuning.firstStampTimeout, settings.tuning.agreementTimeout) = (.milliseconds(100), timeout)
     settings.traceMemory = 1 << 20
     var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
     configuration.routes.tokens = tokens
@@ -142,7 +142,7 @@ private struct TestServer {
   }
 
   @Test(arguments: [false, true]) func `a 503 names the missing voters`(isRouted: Bool) async throws {
-    let one = try await start(of: ["a", "b", "c"], isRouted: isRouted)
+    let one = try await start(of: ["a", "b", "c"], isRouted: isRouted, timeout: .milliseconds(200))
     try await eventually("it knows") { try await one.ask("GET /members", json).body.contains(#""problem":"n"#) }
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
       let answer = try await one.ask(line)

@@ -18,8 +18,8 @@ struct Consensus: Equatable, Sendable {
   private var forwarder: Forwarder?
   private var reports = AgreementReports()
   private var outcomes = OutcomeCounts()
-  /// Until then, voters that we have not met are no reason to fail early.
-  private let settledAt: Instant
+  /// Until then, voters that we have not met are no reason to fail early: we have only just started.
+  private var settledAt: Instant
   private var dueAt: Instant
 
   init(_ voters: Electorate, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
@@ -156,6 +156,7 @@ struct Consensus: Equatable, Sendable {
   ) {
     let now = context.time
     roster.update(context)
+    if roster.hasMajority { settledAt = min(settledAt, now) }
     var mail = Mail()
     if let problem = problem(shown: shown), settledAt <= now, !roster.hasMajority || problem == .disksLost {
       voter?.submitter.orders.refuseWaiting(because: problem, into: &mail)

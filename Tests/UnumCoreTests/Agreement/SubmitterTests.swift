@@ -119,10 +119,17 @@ import Testing
     #expect(effects.outcomes == [.notApplied(.noSeat)] && effects.batches.allSatisfy { $0.after == 0 })
   }
 
-  @Test func `without a majority an operation is refused at once, but not just after the start`() {
+  @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
+    var stage = Stage(seed: 1, name: "p0", restored: Booth.stamp, votes: Booth.record(Booth.disk(0))) {
+      $0.voters = Electorate(["p0", "p1", "p2"])
+    }
+    #expect(stage.handle(.operationRequested(AgreedOperation(.add(1)), RequestID(1))).answers.isEmpty)
+    #expect(stage.pass(.seconds(2)).outcomes == [.notApplied(.noMajority)])
+  }
+
+  @Test func `without a majority an operation is refused at once`() {
     var booth = Booth.seated()
     booth.bury(Peer(1), Peer(2))
-    #expect(booth.ask(.add(1)).answers.isEmpty && booth.pass(2000).outcomes == [.notApplied(.noMajority)])
     #expect(booth.ask(.add(1)).outcomes == [.notApplied(.noMajority)] && booth.status?.missing == ["p1", "p2"])
     guard case .ready = booth.stage.node.readinessState else {
       Issue.record("local reads have gone with the majority")
