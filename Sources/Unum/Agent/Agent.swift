@@ -166,7 +166,7 @@ extension Agent {
   func perform(_ outcome: AgentCore.Outcome, via sender: History.Client? = nil) {
     for bell in outcome.bells { bell.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
-    var hasAgreed = false
+    var (hasAgreed, beginsRound) = (false, false)
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
@@ -183,18 +183,21 @@ extension Agent {
           self?.handle(.portAnswered(member, isOpen: isOpen))
         }
       case .store(let stamp, let lineage): store(stamp, lineage, votes: nil)
-      case .storeVotes(let votes, let stamp): store(stamp, .unknown, votes: votes)
+      case .storeVotes(let votes, let stamp):
+        store(stamp, .unknown, votes: votes)
+        beginsRound = true
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .report(let report): note(report, via: sender)
       case .left: left.open()
       }
     }
+    // If another round begins, the voters can sync it while we answer. Otherwise only our clients are in a hurry.
+    if hasAgreed, !beginsRound { announceAgreed(outcome.effects) }
     dispatch(outgoing, mustArm: outcome.mustArm)
-    if hasAgreed { announceAgreed(outcome.effects) }
+    if hasAgreed, beginsRound { announceAgreed(outcome.effects) }
   }
 
-  /// Answers the clients of agreed operations. That waits until the datagrams are out, so that the voters can sync the
-  /// next round meanwhile. The new value comes last: the log then knows whether it was written here.
+  /// Answers the clients of agreed operations. The new value comes last: the log then knows whether it was written here.
   private func announceAgreed(_ effects: [Effect]) {
     for case .answer(let request, .agreed(let outcome)) in effects {
       give(.agreed(outcome), to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })

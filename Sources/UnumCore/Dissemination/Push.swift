@@ -104,7 +104,11 @@ struct Push: Equatable, Sendable {
     // If there are no repeats, nobody would make up for a lost datagram.
     guard cause == .write, round == 0, !context.isLarge, settings.pushes.count > 1 else { return nil }
     for copies in [Push.copiesForLossy, 1] {
-      let receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
+      var receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
+      // The commit has told them.
+      if let voters = settings.voters {
+        receivers.removeAll { context.record(of: $0).flatMap { voters.seat(of: $0.name) } != nil }
+      }
       // The next writes may follow at once, and have to go out in any case.
       guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
       (cause, round, last) = (.directMail, 1, context.time)
