@@ -296,6 +296,15 @@ class TestJudge:
         self.ask(6.1, 503, [self.PEER])
         assert self.found == ["unready"]
 
+    def test_a_pause_does_not_count_against_a_process_that_starts(self):
+        self.truth.change(1, UP, 0.0)
+        self.truth.change(0, PAUSED, 1.0)
+        self.truth.change(0, UP, 7.0)
+        self.ask(11.9, 503, [self.PEER])
+        assert self.found == []
+        self.ask(12.1, 503, [self.PEER])
+        assert self.found == ["unready"]
+
     def write(self, now, answer):
         self.judge.wrote(0, self.truth.view()[0], None, 5, answer, now, now)
 

@@ -175,11 +175,12 @@ class Judge:
         self._check_members(look, current, now)
 
     def _check_ready(self, check, look, state, now):
-        """A process has some time after its start to become ready. Later it may be unready for as long, but not often."""
+        """A process may run for some time before it is ready. Later it may be unready for as long, but not often."""
         node, is_ready, text = look.node, look.ready == 200, f"is {state}, and /readyz answers {look.ready}: {look.why}"
         was_ready = self.ready[node] == state.born
         is_excused = self._is_outnumbered(node, look.states, look.stamp, now)
-        check("readyz", "unready", now if was_ready else state.born, is_ready or is_excused, text, self.bounds.ready)
+        since = now if was_ready else state.born + state.paused
+        check("readyz", "unready", since, is_ready or is_excused, text, self.bounds.ready)
         if was_ready:
             self._count(node, "readyz", "unready", is_ready, f"n{node + 1} {text}")
         elif is_ready:

@@ -33,6 +33,8 @@ class State:
     epoch: int = 0
     # When the process started.
     born: float = 0.0
+    # For how many seconds it has been paused since then.
+    paused: float = 0.0
     # Nobody hears the node, but it hears the others.
     is_mute: bool = False
 
@@ -99,8 +101,9 @@ class Truth:
         with self.lock:
             self._share(now)
             it = self.states[node]
+            paused = 0.0 if new_life else it.paused + (now - it.since if it.name == PAUSED else 0.0)
             self.states[node] = replace(
-                it, name=name, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
+                it, name=name, paused=paused, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
                 born=now if new_life else it.born, is_mute=it.is_mute if side is None else is_mute)
             if new_life:
                 self._forgive(node)
