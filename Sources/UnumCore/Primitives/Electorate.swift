@@ -22,11 +22,3 @@ package struct Electorate: Equatable, Sendable {
   /// The seat of the voter with this name; nil if it does not vote.
   package func seat(of name: String) -> Int? { names.firstIndex(of: name) }
 }
-
-extension Settings {
-  /// The text whose hash tells clusters apart, on the wire and on the disk. No name has a line break.
-  package var clusterIdentity: String {
-    guard let voters else { return cluster }
-    return ([cluster, "\(voters.initial.generation).\(voters.initial.value)"] + voters.names).joined(separator: "\n")
-  }
-}

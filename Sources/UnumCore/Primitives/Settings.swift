@@ -271,3 +271,11 @@ package struct Settings: Equatable, Sendable {
 
   package init() {}
 }
+
+extension Settings {
+  /// The text whose hash tells clusters apart, on the wire and on the disk. No name has a line break.
+  package var clusterIdentity: String {
+    guard let voters else { return cluster }
+    return ([cluster, "\(voters.initial.generation).\(voters.initial.value)"] + voters.names).joined(separator: "\n")
+  }
+}
