@@ -400,11 +400,11 @@ class FakeEngine(Engine):
         self.nodes[node].paused = False
         self.nodes[node].meet()
 
-    def split(self, nodes):
+    def split(self, *nodes):
         for node in nodes:
             self.sides[node] = 1 + min(nodes)
 
-    def mend(self, nodes):
+    def mend(self, *nodes):
         for node in nodes:
             self.sides[node] = 0
             self.nodes[node].meet()

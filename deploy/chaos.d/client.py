@@ -41,28 +41,35 @@ def ask(address, path, method="GET", timeout=TIMEOUT, most=1 << 20, fields=None)
         connection.close()
 
 
+def tag(headers):
+    """The stamp in an answer's ETag, as (generation, value); None without one."""
+    found = re.fullmatch(r'"(\d+)\.(-?\d+)"', headers.get("ETag", ""))
+    return found and (int(found[1]), int(found[2]))
+
+
+def _read(address, path, parse, **how):
+    """What `parse` makes of the headers and the text of a 200."""
+    status, headers, text = ask(address, path, **how)
+    try:
+        if status == 200:
+            return parse(headers, text)
+    except (ValueError, KeyError, TypeError):
+        pass
+    raise Refused(f"{path} answered {status}, {headers.get('ETag')}, {text[:80]!r}")
+
+
 def stamp(address):
-    """The stamp that a node holds, as (generation, value)."""
-    status, headers, text = ask(address, "/get")
-    tag = re.fullmatch(r'"(\d+)\.(-?\d+)"', headers.get("ETag", ""))
-    said = f"/get answered {status}, {headers.get('ETag')}, {text[:80]!r}"
-    if status != 200 or not tag:
-        raise Refused(said)
-    if text.strip() != tag[2]:
-        raise Contradiction(said)
-    return int(tag[1]), int(tag[2])
+    """The stamp that a node holds."""
+    generation, value, text = _read(address, "/get", lambda headers, text: (*tag(headers), text))
+    if text.strip() != str(value):
+        raise Contradiction(f"/get answered {generation}.{value} in its ETag, and {text[:80]!r}")
+    return generation, value
 
 
 def members(address):
     """The members that a node knows, as a list of dictionaries that have an address, a status and a stamp."""
-    status, _, text = ask(address, "/members?format=json")
-    if status != 200:
-        raise Refused(f"/members answered {status}: {text[:80]!r}")
-    try:
-        listed = json.loads(text)["members"]
-        return [{key: it[key] for key in ("address", "status", "generation", "value")} for it in listed]
-    except (ValueError, KeyError, TypeError) as error:
-        raise Refused(f"/members: {error!r}: {text[:80]!r}") from error
+    keys = "address", "status", "generation", "value"
+    return _read(address, "/members?format=json", lambda _, text: [{key: it[key] for key in keys} for it in json.loads(text)["members"]])
 
 
 def watch(address, seen, stays):
@@ -95,19 +102,10 @@ def watch(address, seen, stays):
 
 def write(address, value):
     """Writes a value and returns the stamp that it was given."""
-    status, _, text = ask(address, f"/set/{value}?format=json", method="POST", timeout=WRITE_TIMEOUT)
-    if status != 200:
-        raise Refused(f"/set answered {status}: {text[:80]!r}")
-    try:
-        answer = json.loads(text)
-        return int(answer["generation"]), int(answer["value"])
-    except (ValueError, KeyError, TypeError) as error:
-        raise Refused(f"/set: {error!r}: {text[:80]!r}") from error
+    return _read(address, f"/set/{value}?format=json", lambda _, text: tuple(int(json.loads(text)[key]) for key in ("generation", "value")),
+                 method="POST", timeout=WRITE_TIMEOUT)
 
 
 def trace(address):
     """What a node did in the last ten minutes, or as long as it remembers."""
-    status, _, text = ask(address, "/trace?last=600s", timeout=TRACE_TIMEOUT, most=1 << 28)
-    if status != 200:
-        raise Refused(f"/trace answered {status}, {text[:80]!r}")
-    return text
+    return _read(address, "/trace?last=600s", lambda _, text: text, timeout=TRACE_TIMEOUT, most=1 << 28)

@@ -130,6 +130,8 @@ class Engine:
         missing = [tool for tool in ("iptables-restore", "nsenter") if not shutil.which(tool)]
         why = f"{' and '.join(missing)} not found" if missing else None if os.geteuid() == 0 else "they need root"
         reasons = dict.fromkeys(("shape", "split", "deafen", "mute"), why) if why else {}
+        if os.geteuid() != 0:
+            reasons["wipe"] = "it needs root"
         if not clock.library():
             reasons["skew"] = "libfaketime not found"
         return reasons
@@ -151,7 +153,7 @@ class Engine:
         self._filter(node, [])
         self.end_delay(node)
 
-    def split(self, nodes):
+    def split(self, *nodes):
         """Cuts these nodes off from all others, but not from each other."""
         for node in nodes:
             self._cut(node, nodes, incoming=True, outgoing=True)
@@ -174,7 +176,7 @@ class Engine:
             rules.append(f"-A OUTPUT -d {self.gossip} {LOSE}")
         self._filter(node, rules)
 
-    def mend(self, nodes):
+    def mend(self, *nodes):
         """Ends cuts."""
         for node in nodes:
             self._filter(node, [])

@@ -1,9 +1,10 @@
 """Applies the plan's faults to the nodes, and records their true state from then on.
 
-Each method is an action of the plan, for one node or for several at once. Only this file knows which nodes still reach each
-other during a fault.
+An action of the plan, for one node or for several at once, is in `PLAIN` or is a method. Only this file knows which nodes
+still reach each other during a fault.
 """
 
+import functools
 import time
 
 import clock
@@ -11,6 +12,13 @@ from truth import CHANGING, DOWN, PAUSED, TOGETHER, UP
 
 # The actions that ask a node to stop. Stopping takes a second or more, and the faults of other nodes do not wait for it.
 SLOW = {"stop", "restart", "skew", "sync"}
+# The actions that the engine does by itself, under the same name: the state that each leaves its nodes in, and their side of the
+# network, which may stay as it is (None) or be one of their own (APART).
+APART = object()
+PLAIN = {
+    "kill": (DOWN, None), "start": (UP, TOGETHER), "pause": (PAUSED, None), "resume": (UP, None), "disconnect": (UP, APART),
+    "connect": (UP, TOGETHER), "split": (UP, APART), "deafen": (UP, APART), "mute": (UP, APART), "mend": (UP, TOGETHER),
+}
 
 
 class Faults:
@@ -25,7 +33,7 @@ class Faults:
         self.finish(step.nodes)
         self.counts[step.action] = self.counts.get(step.action, 0) + 1
         self.report.say(str(step))
-        act = getattr(self, step.action)
+        act = functools.partial(self.apply, step.action) if step.action in PLAIN else getattr(self, step.action)
         if step.action in SLOW:
             self.slow[step.nodes[0]] = thread = self.report.thread(f"of {step}", act, step.nodes, *step.parameters)
             thread.start()
@@ -47,46 +55,46 @@ class Faults:
         """While a fault begins or ends, nobody can say what is true of the nodes."""
         for node in nodes:
             self.truth.change(node, CHANGING, time.monotonic())
-        act()
+        result = act()
         for node in nodes:
             if name == DOWN:
                 self.truth.ended(node)
             self.truth.change(node, name, time.monotonic(), side, **what)
+        return result
 
-    def kill(self, nodes):
-        self._change(nodes, lambda: self.engine.kill(*nodes), DOWN)
+    def apply(self, action, nodes):
+        name, side = PLAIN[action]
+        self._change(nodes, lambda: getattr(self.engine, action)(*nodes), name, _side(nodes) if side is APART else side,
+                     new_life=action == "start", is_mute=action == "mute")
 
     def stop(self, nodes):
-        """A node that is asked to stop has time to pass on what it holds. A client writes to it until it closes its port.
+        """Returns the last stamp that a client was given."""
+        last = self._change(nodes, self._departure(*nodes), DOWN)
+        if (status := self.engine.ended(*nodes)) != 0:
+            self.report.violation("ended", f"n{nodes[0] + 1} was asked to stop and ended with status {status}")
+        return last
 
-        Returns the last stamp that the client was given.
-        """
-        node, last = nodes[0], None
+    def _departure(self, node):
+        """A node that is asked to stop has time to pass on what it holds. A client writes to it until it closes its port."""
         estate = self.truth.stops(node, time.monotonic())
 
         def leave():
-            nonlocal last
             last = self.watch.write_during(lambda: self.engine.stop(node), node)
             if estate:
                 self.truth.left(node, estate, time.monotonic())
+            return last
 
-        self._change(nodes, leave, DOWN)
-        if (status := self.engine.ended(node)) != 0:
-            self.report.violation("ended", f"n{node + 1} was asked to stop and ended with status {status}")
-        return last
-
-    def start(self, nodes):
-        self._change(nodes, lambda: self.engine.start(*nodes), UP, TOGETHER, new_life=True)
+        return leave
 
     def restart(self, nodes):
         self.stop(nodes)
-        self.start(nodes)
+        self.apply("start", nodes)
 
     def replace(self, nodes):
         """Kills a node that is cut off, and starts it within reach of the others."""
-        self.kill(nodes)
+        self.apply("kill", nodes)
         self.engine.connect(*nodes)
-        self.start(nodes)
+        self.apply("start", nodes)
 
     def blackout(self, nodes):
         """All processes end at the same moment, as in a power cut. They start again before their network is back, so each is
@@ -94,7 +102,7 @@ class Faults:
 
         `connect` brings the network back. Until then nobody writes, because a later write would hide a loss.
         """
-        self.kill(nodes)
+        self.apply("kill", nodes)
         self.watch.rest()
         for node in nodes:
             self.engine.disconnect(node)
@@ -105,29 +113,8 @@ class Faults:
         self.rotations.append(self.report.thread("that changes the key", self.keys.rotate))
         self.rotations[-1].start()
 
-    def pause(self, nodes):
-        self._change(nodes, lambda: self.engine.pause(*nodes), PAUSED)
-
-    def resume(self, nodes):
-        self._change(nodes, lambda: self.engine.resume(*nodes), UP)
-
-    def disconnect(self, nodes):
-        self._change(nodes, lambda: self.engine.disconnect(*nodes), UP, _side(nodes))
-
-    def connect(self, nodes):
-        self._change(nodes, lambda: self.engine.connect(*nodes), UP, TOGETHER)
-
-    def split(self, nodes):
-        self._change(nodes, lambda: self.engine.split(nodes), UP, _side(nodes))
-
-    def deafen(self, nodes):
-        self._change(nodes, lambda: self.engine.deafen(*nodes), UP, _side(nodes))
-
-    def mute(self, nodes):
-        self._change(nodes, lambda: self.engine.mute(*nodes), UP, _side(nodes), is_mute=True)
-
-    def mend(self, nodes):
-        self._change(nodes, lambda: self.engine.mend(nodes), UP, TOGETHER)
+    def wipe(self, nodes):
+        self.engine.wipe(*nodes)
 
     def shape(self, nodes, loss, delay):
         """Loss and delay do not change who is reachable."""
@@ -145,7 +132,7 @@ class Faults:
         self.stop(nodes)
         if not clock.shows(self.engine.logs(*nodes), seconds):
             self.report.failure(f"the clock of n{nodes[0] + 1} was not wrong by {seconds} s")
-        self.start(nodes)
+        self.apply("start", nodes)
 
 
 def _side(nodes):

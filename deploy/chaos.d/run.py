@@ -22,7 +22,7 @@ CRASH = re.compile(
     r"Fatal error|Precondition failed|Assertion failed|Program crashed|Segmentation fault|Illegal instruction"
     r"|Sanitizer:")
 # The action that ends each fault that may be unavailable. Without the fault there is nothing to end.
-ENDS = {"shape": {"clear"}, "split": {"mend"}, "skew": {"sync"}}
+ENDS = {"shape": "clear", "split": "mend", "skew": "sync"}
 
 
 class Run:
@@ -52,21 +52,26 @@ class Run:
         """Does the run. If the engine or this script fails, that is noted as a failure, because the nodes are not to
         blame."""
         try:
+            self._start()
             self.go()
+            self._look_at_logs()
+            self._look_at_ourselves()
         except EngineError as error:
             self.report.failure(str(error))
         except Exception as error:
             traceback.print_exc()
             self.report.failure(f"an error in the script itself: {error!r}")
 
-    def go(self):
-        count = self.engine.count
-        self.report.say(f"seed {self.seed}: {count} nodes, {self.seconds} s of faults, events in {self.directory}")
+    def _start(self):
+        voters = f"{self.engine.voters} vote, " if self.engine.voters else ""
+        self.report.say(f"seed {self.seed}: {self.engine.count} nodes, {voters}{self.seconds} s of faults, events in {self.directory}")
         if self.engine.seals:
             self.keys.hand_out()
         self.engine.up()
-        for node in range(count):
+        for node in range(self.engine.count):
             self.truth.change(node, UP, time.monotonic(), new_life=True)
+
+    def go(self):
         self.watch.start_reading()
         try:
             self._await("all nodes know each other", self._is_whole, self.bounds.start)
@@ -81,20 +86,21 @@ class Run:
             self._restart_all()
         finally:
             self.watch.stop()
-        self._look_at_logs()
-        self._look_at_ourselves()
 
-    def _suffer(self):
-        started, missing = time.monotonic(), self.engine.cannot()
+    def _possible_steps(self):
+        missing = {action: why for action, why in self.engine.cannot().items() if action in {it.action for it in self.steps}}
         for action, why in missing.items():
             self.report.say(f"no {action}: {why}")
-        left_out = set(missing).union(*(ENDS.get(action, ()) for action in missing))
-        for step in self.steps:
-            if step.action not in left_out:
-                self._pass_time(started + step.time)
-                self.faults.do(step)
-                if step.action == "blackout":
-                    self._recover()
+        left_out = {*missing, *(ENDS.get(action) for action in missing)}
+        return [step for step in self.steps if step.action not in left_out]
+
+    def _suffer(self):
+        steps, started = self._possible_steps(), time.monotonic()
+        for step in steps:
+            self._pass_time(started + step.time)
+            self.faults.do(step)
+            if step.action == "blackout":
+                self._recover()
         self._pass_time(started + self.seconds)
         self.faults.finish_all()
 
@@ -106,7 +112,7 @@ class Run:
         self._await("each node, still alone, holds what it acknowledged",
                     lambda: all(map(operator.ge, self._stamps(nodes), owed)), self.bounds.answer, kind="lost")
         for node in nodes:
-            self.faults.connect((node,))
+            self.faults.apply("connect", (node,))
         greatest = max(self.truth.acknowledged, default=FIRST)
         self._await(f"all nodes hold {greatest}, the greatest acknowledged write, or a greater one",
                     lambda: min(self._stamps(nodes)) >= greatest, self.bounds.spread, kind="lost")
@@ -140,7 +146,7 @@ class Run:
         """The plan ends all its faults, so a node that is still down has ended by itself."""
         for node, state in enumerate(self.truth.view()):
             if state.name == DOWN:
-                self.faults.start((node,))
+                self.faults.apply("start", (node,))
         self.report.say("healed")
 
     def _judge(self):
@@ -174,7 +180,7 @@ class Run:
                 others = [other for other in nodes if other != node]
                 self._await(f"n{node + 1} stopped, and the others hold its last write, {stamp}",
                             lambda: min(self._stamps(others)) >= stamp, self.bounds.last_write, kind="lost")
-            self.faults.start((node,))
+            self.faults.apply("start", (node,))
             if stamp:
                 self._await(f"n{node + 1} is back and holds {stamp}",
                             lambda: min(self._stamps((node,))) >= stamp, self.bounds.ready, kind="lost")

@@ -6,9 +6,7 @@ fault, as long as it tells the truth about it, and every node must take writes a
 
 import collections
 import math
-import os
 import random
-import re
 import threading
 import time
 
@@ -19,8 +17,7 @@ from faults import Faults
 from judge import FIRST
 from ledger import ADD, DONE, LOOK, MISMATCH, NOT_APPLIED, READ, SWAP, UNKNOWN, Entry
 from plan import Step
-from run import ENDS, Run
-from truth import DOWN, UP
+from run import Run
 
 # The first nodes vote, and the others pass their requests on.
 VOTERS = 3
@@ -75,18 +72,13 @@ def _fault(rng, kind, nodes, now, end):
 class VoterFaults(Faults):
     """The clients never rest here, and nobody else writes."""
 
-    def stop(self, nodes):
-        self._change(nodes, lambda: self.engine.stop(*nodes), DOWN)
-        if (status := self.engine.ended(*nodes)) != 0:
-            self.report.violation("ended", f"n{nodes[0] + 1} was asked to stop and ended with status {status}")
+    def _departure(self, node):
+        return lambda: self.engine.stop(node)
 
     def blackout(self, nodes):
-        self.kill(nodes)
+        self.apply("kill", nodes)
         for node in nodes:
-            self.start((node,))
-
-    def wipe(self, nodes):
-        self.engine.wipe(*nodes)
+            self.apply("start", (node,))
 
 
 class Clients:
@@ -141,15 +133,15 @@ class Clients:
             return NOT_APPLIED if isinstance(error.__cause__, ConnectionRefusedError) else UNKNOWN, None
         if status in (503, 504):
             return NOT_APPLIED if status == 503 else UNKNOWN, None
-        tag = re.fullmatch(r'"(\d+)\.(-?\d+)"', headers.get("ETag", ""))
+        tag = client.tag(headers)
         said = f"n{node + 1} answered {method} {path} with {status}, {headers.get('ETag')}, {text[:80]!r}"
         if not tag or status not in (200, 412 if kind == SWAP else 200):
             self.report.violation("refused", said)
             return UNKNOWN, None
         # Each write raises both the generation and the value by one.
-        if int(tag[2]) - int(tag[1]) != FIRST[1]:
+        if tag[1] - tag[0] != FIRST[1]:
             self.report.violation("invented", said)
-        return DONE if status == 200 else MISMATCH, int(tag[1])
+        return DONE if status == 200 else MISMATCH, tag[0]
 
 
 class VotersRun(Run):
@@ -165,13 +157,6 @@ class VotersRun(Run):
         self.recoveries, self.counter = [], 0
 
     def go(self):
-        count = self.engine.count
-        self.report.say(f"seed {self.seed}: {count} nodes, {VOTERS} vote, {self.seconds} s of faults, events in {self.directory}")
-        if self.engine.seals:
-            self.keys.hand_out()
-        self.engine.up()
-        for node in range(count):
-            self.truth.change(node, UP, time.monotonic(), new_life=True)
         self.clients.start()
         try:
             if self._recover():
@@ -181,18 +166,11 @@ class VotersRun(Run):
         finally:
             self.clients.stop()
         self._judge()
-        self._look_at_logs()
-        self._look_at_ourselves()
 
     def _suffer(self):
         """The plan's clock stands still during a step, so that a slow engine does not shorten the faults."""
-        missing = {action: why for action, why in self.engine.cannot().items() if action != "skew"}
-        if os.geteuid() != 0:
-            missing["wipe"] = "it needs root"
-        for action, why in missing.items():
-            self.report.say(f"no {action}: {why}")
-        left_out, now = set(missing).union(*(ENDS.get(action, ()) for action in missing)), 0.0
-        for step in (step for step in self.steps if step.action not in left_out):
+        now = 0.0
+        for step in self._possible_steps():
             time.sleep(step.time - now)
             now = step.time
             if step.action != "recover":
