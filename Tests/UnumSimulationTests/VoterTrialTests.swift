@@ -14,6 +14,8 @@ import UnumSimulation
     }
     for (trial, sweep) in zip(trials, sweeps) where !sweep.broken.isEmpty || replayed != nil { expectHolds(trial) }
     guard replayed == nil else { return }
+    // Rules excuse a lost majority, so the voters must not lose one by themselves.
+    #expect(zip(trials, sweeps).allSatisfy { $1.tally.lost == 0 || $0.roles?.sparesMajority == false })
     var all = Sweep()
     for sweep in sweeps { all.add(sweep) }
     let tally = all.tally
@@ -32,6 +34,11 @@ import UnumSimulation
   /// A node got its own name back, and a voter kept listing it as its namesake, which kept that voter from its seat.
   @Test func `a duplicate name that was corrected is forgotten`() {
     expectHolds(Sweep.trialWithVoters(529, faults: .seconds(10)))
+  }
+
+  /// While a client waited for copies, a member that the node only presumed got a ping every 8 ms.
+  @Test func `a wait for copies spares an address that has never answered`() {
+    expectHolds(Sweep.trialWithVoters(6060, faults: .seconds(10)))
   }
 
   /// Each batch expired before its voter's patience ended, and the next began the wait anew.

@@ -9,9 +9,7 @@ struct Roster: Equatable, Sendable {
   private var changes: Int?
   /// When to ask namesakes who they are.
   private(set) var askAt = Instant.distantFuture
-  /// The voters that we only presume and have pinged lately, and when to forget that.
-  private var greeted: [Address] = []
-  private var greetAgainAt = Instant(microseconds: 0)
+  private var greetings = Greetings()
 
   init(_ voters: Electorate) { (self.voters, addresses) = (voters, voters.names.map { _ in [] }) }
 
@@ -58,14 +56,10 @@ struct Roster: Equatable, Sendable {
     if context.members[index].isReached {
       return outbox.send(Outgoing(body: .agreement(message), destination: address))
     }
-    if greetAgainAt <= context.time { (greeted, greetAgainAt) = ([], context.time + Roster.greetingInterval) }
-    guard context.members[index].isPresumed, !greeted.contains(address) else { return }
-    greeted.append(address)
+    guard context.isPresumed(address), greetings.allow(address, context) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
-  /// Eight tries within a client's deadline, and 500 bytes a second at most.
-  private static let greetingInterval: Duration = .milliseconds(250)
   /// Sooner than a duplicate is reported. If it is real, all nodes keep asking, so this is no shorter.
   private static let askInterval: Duration = .seconds(2)
   /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one
