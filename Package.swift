@@ -33,6 +33,7 @@ let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "
 let locks: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
+let nioExtras: Target.Dependency = .product(name: "NIOExtras", package: "swift-nio-extras")
 let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
@@ -55,6 +56,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+    .package(url: "https://github.com/apple/swift-nio-extras", from: "1.34.1"),
     .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.30.0"),
     .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
@@ -74,8 +76,8 @@ let package = Package(
     .target(
       name: "UnumHTTP",
       dependencies: [
-        "Unum", "UnumCore", crypto, hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio, nioHTTP,
-        nioPosix, nioSSL,
+        "Unum", "UnumCore", crypto, hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio, nioExtras,
+        nioHTTP, nioPosix, nioSSL,
       ],
       exclude: ["Page/page.png"],
       resources: [

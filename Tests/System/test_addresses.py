@@ -47,6 +47,16 @@ def test_a_node_waits_for_its_network_although_there_is_a_container_bridge(netwo
     assert "172.17.0.1" not in node.log()
 
 
+@pytest.mark.parametrize("own, loopback", [("10.0.0.1/24", "::1"), ("fd00::1/64", "127.0.0.1")])
+def test_http_may_listen_on_the_loopback_of_the_other_family(network, own, loopback):
+    host = network.host()
+    host.run(f"echo 1 > /proc/sys/net/ipv6/conf/eth0/addr_gen_mode; ip address flush eth0; ip address add {own} dev eth0")
+    address = f"[{loopback}]:8080" if ":" in loopback else f"{loopback}:8080"
+    node = host.start("--http", address, wait=False)
+    until(lambda: f"HTTP {address}" in node.log())
+    assert host.run(f"curl --silent --globoff http://{address}/get").strip() == "42"
+
+
 def test_a_link_local_address_is_not_advertised(network):
     host = network.host("fd00::2/64")
     host.plug("169.254.172.2/22", interface="nat0", bridge="outside")

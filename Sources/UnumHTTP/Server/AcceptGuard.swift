@@ -7,6 +7,7 @@
 // does not answer them. So we look at the first bytes: a request for /livez or /readyz gets in, unless it comes late.
 
 import NIOCore
+import NIOPosix
 import Unum
 
 /// Belongs to the listener's channel, on the same loop as the connections.
@@ -51,6 +52,8 @@ final class AcceptGuard: ChannelInboundHandler {
   /// for it again and again, and spend a whole core on failures. Rejected: NIO's `AcceptBackoffHandler`, which delays
   /// the next read that somebody requests, and after a failed accept nobody requests one.
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    // On macOS, a client that has closed at once.
+    if error is NIOFcntlFailedError { return }
     guard error is IOError, let options = context.channel.syncOptions else { return context.fireErrorCaught(error) }
     // These fail only if the channel is closed, and then there is nothing to pause.
     try? options.setOption(.autoRead, value: false)

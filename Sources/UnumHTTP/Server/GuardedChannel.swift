@@ -27,10 +27,10 @@ struct ServerContext: RequestContext, ClientContext {
 }
 
 /// Sets up and serves the connections of one server.
-struct GuardedChannel: ServerChildChannel {
+struct GuardedChannel {
   /// A connection on its way to `handle`. It may never get there, if its set-up fails or the listener closes meanwhile.
   /// NIO traps if such a channel is just dropped, so we close it.
-  final class Value: ServerChildChannelValue {
+  final class Value: Sendable {
     let http: HTTP1Channel.Value
     let client: Client
     let isHandled = NIOLockedValueBox(false)

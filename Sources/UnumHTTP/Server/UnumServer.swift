@@ -4,8 +4,6 @@
 // datagram. To stop, the node first says that it is not ready, and may keep serving for a while, so that load balancers
 // notice. Then the server finishes what clients began, and only then does the node leave, so their writes still spread.
 
-import Hummingbird
-import HummingbirdCore
 import Logging
 import NIOConcurrencyHelpers
 public import NIOCore
@@ -58,7 +56,7 @@ public final class UnumServer: Service {
   private let configuration: Configuration
   private let limits: HTTPLimits
   private let loop: any EventLoop
-  /// The real addresses of the listeners that are open.
+  /// The real addresses of the listeners, once all are open.
   private let bound = NIOLockedValueBox<[StartError.Setting: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
@@ -88,12 +86,10 @@ public final class UnumServer: Service {
   }
 
   /// The address at which it listens, with the real port; nil until the node has started.
-  public var address: Address? { bound.withLockedValue { $0.count == listenerCount ? $0[.http] : nil } }
+  public var address: Address? { bound.withLockedValue { $0[.http] } }
 
   /// The same for TLS; also nil if it speaks none.
-  public var secureAddress: Address? { bound.withLockedValue { $0.count == listenerCount ? $0[.https] : nil } }
-
-  private var listenerCount: Int { configuration.secureAddress == nil ? 1 : 2 }
+  public var secureAddress: Address? { bound.withLockedValue { $0[.https] } }
 
   /// Shows this certificate to new connections. Open ones go on as they are. A server without TLS ignores it.
   public func replaceCertificate(with new: ServerCertificate) {
@@ -134,10 +130,7 @@ public final class UnumServer: Service {
     // The node says what matters; the libraries would add how they work.
     var quiet = node.logger
     quiet.logLevel = max(quiet.logLevel, .error)
-    let server = Listeners(all: addresses.map { ($0, $1, listener($0, at: $1, table, logger: quiet)) }) {
-      [bound] setting in
-      bound.withLockedValue { $0[setting] != nil }
-    }
+    let server = Listeners { [self, quiet] in try await listen(at: addresses, table, logger: quiet) }
     let drain = Drain(node: node, time: configuration.drainTime) { [loop] in
       loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
     }
@@ -152,30 +145,27 @@ public final class UnumServer: Service {
     }
   }
 
-  private func listener(
-    _ setting: StartError.Setting, at address: Address, _ table: NIOLoopBound<ConnectionTable>, logger: Logger
-  ) -> Server<GuardedChannel> {
-    Server(
-      childChannelSetup: GuardedChannel(
-        routes: routes, table: table, isSecure: setting == .https, certificate: certificate),
-      configuration: ServerConfiguration(
-        address: .hostname(address.host, port: Int(address.port)), backlog: limits.connections),
-      onServerRunning: { [self] in await opened($0, setting, at: address, table) }, eventLoopGroup: loop, logger: logger
-    )
-  }
-
-  private func opened(
-    _ listener: any Channel, _ setting: StartError.Setting, at address: Address, _ table: NIOLoopBound<ConnectionTable>
-  ) async {
-    // This fails only if the listener is closed already.
-    try? await loop.submit { [limits] in
-      try listener.pipeline.syncOperations.addHandler(AcceptGuard(table: table.value, limits: limits), position: .first)
-    }.get()
-    let isLast = bound.withLockedValue { bound in
-      bound[setting] = listener.localAddress.flatMap { Address($0) } ?? address
-      return bound.count == listenerCount
+  private func listen(
+    at addresses: [StartError.Setting: Address], _ table: NIOLoopBound<ConnectionTable>, logger: Logger
+  )
+    async throws
+  {
+    try await withThrowingDiscardingTaskGroup { tasks in
+      var real = addresses
+      for (setting, address) in addresses.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+        let connections = GuardedChannel(
+          routes: routes, table: table, isSecure: setting == .https, certificate: certificate)
+        do {
+          let listener = try await Listener(at: address, for: connections, table: table, limits: limits, logger: logger)
+          real[setting] = listener.address ?? address
+          tasks.addTask { try await listener.serve() }
+        } catch {
+          throw StartError.binding(setting, to: address, error)
+        }
+      }
+      bound.withLockedValue { $0 = real }
+      begin()
     }
-    if isLast { begin() }
   }
 
   /// Lets the node begin. It waits for all listeners, so that members never meet a node that cannot have its ports.
@@ -194,30 +184,9 @@ public final class UnumServer: Service {
 
 /// The listeners as one service, so that they stop at the same time.
 private struct Listeners: Service {
-  let all: [(setting: StartError.Setting, address: Address, server: Server<GuardedChannel>)]
-  let isBound: @Sendable (StartError.Setting) -> Bool
+  let listen: @Sendable () async throws -> Void
 
-  func run() async throws {
-    try await withThrowingTaskGroup(of: Void.self) { tasks in
-      for (setting, address, server) in all {
-        tasks.addTask {
-          do {
-            try await server.run()
-          } catch {
-            throw error is CancellationError || isBound(setting)
-              ? error : StartError.binding(setting, to: address, error)
-          }
-        }
-      }
-      // If one ends, all do. Hummingbird would log a cancellation as an error.
-      let first = await tasks.nextResult()
-      if !Task.isShuttingDownGracefully, !Task.isCancelled {
-        for listener in all { try? await listener.server.shutdownGracefully() }
-      }
-      try first?.get()
-      try await tasks.waitForAll()
-    }
-  }
+  func run() async throws { try await listen() }
 }
 
 /// The first step of a stop, while the server still serves.
