@@ -126,11 +126,18 @@ import UnumCore
 
   @Test func manyDatagramsInOneReadAreAllWhole() async throws {
     let (one, _) = try await open()
-    let (two, received) = try await open()
+    let two = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
+    let read = Collected<[UInt8]?>()
+    two.open({ bytes, _, _ in read.add(bytes) }, dropped: { _ in read.add(nil) })
     let sent = (0..<64).map { [UInt8](repeating: UInt8($0), count: Wire.maximumSize) }
-    one.send(sent.map { ($0, to: two.localAddress) })
-    try await eventually("all arrive") { received.all.count == sent.count }
-    #expect(received.all.map(\.bytes) == sent)
+    // If the machine stalls for a second, full reads are dropped as stale, and we send them again.
+    try await eventually("none is stale") {
+      let before = read.all.count
+      one.send(sent.map { ($0, to: two.localAddress) })
+      try await eventually("all are read") { read.all.count == before + sent.count }
+      return !read.all.suffix(sent.count).contains(nil)
+    }
+    #expect(Array(read.all.suffix(sent.count)) == sent)
     await one.close()
     await two.close()
   }
