@@ -84,6 +84,28 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     assert [entry for entry in console if "status of 400" not in entry["message"]] == []
 
 
+def test_with_voters_the_page_adds_compares_and_asks_them(start, browse, tmp_path):
+    node = start("--voters", "a", "--data", tmp_path / "a", name="a")
+    page = browse(node.url)
+    until(page["add"].is_displayed)
+
+    def press(button, said):
+        page[button].click()
+        until(lambda: said in page["receipt"].text)
+
+    until(lambda: "a proposes" in page["voters"].text)
+    page["new"].send_keys("3")
+    press("add", "45 was known")
+    until(lambda: page["number"].text == "45")
+    page["new"].send_keys("7")
+    assert node.ask("POST /set/9").status == 200
+    until(lambda: page["number"].text == "9")
+    page["swap"].click()
+    until(lambda: page["receipt"].get_attribute("class") == "bad")
+    press("read", "The voters hold 9, in generation 2.")
+    press("swap", "7 was known")
+
+
 def test_the_page_fits_a_phone_and_is_dark_in_the_dark(local, browse):
     phone = browse(
         local[0][0], setDeviceMetricsOverride={"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True},

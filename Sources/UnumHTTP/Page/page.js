@@ -13,7 +13,7 @@ let view = null, shown = "", changed = 0;
 /** Asks the node. If it wants a token, the reader gives one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
-  const headers = { Accept: "application/json", ...token && { Authorization: `Bearer ${token}` } };
+  const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
   const answer = await fetch(base + path, { ...options, headers });
   if (answer.status === 401 || answer.status === 403 && token) the("access").hidden = false;
   // A token that needs TLS must not cross the network again with each retry.
@@ -68,16 +68,21 @@ function showWriter() {
   the("origin").textContent = `Generation ${shown.split(".")[0]}${writer}`;
 }
 
+/** What the page showed when the reader began to type. The page moves on by itself, and a condition must not. */
+let basis = null;
+
 async function write(event) {
   event.preventDefault();
-  const field = the("new"), receipt = the("receipt");
+  const field = the("new"), receipt = the("receipt"), button = event.submitter?.id;
   receipt.className = "";
   receipt.textContent = "Writing …";
   try {
     const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
-    const path = `/${event.submitter?.id === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
-    const answer = await ask(path, { method: "POST" });
+    const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
+    const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
     const result = await answer.json();
+    // The reader has been told the present value, and may decide again.
+    if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
     receipt.className = answer.ok ? "" : "bad";
     receipt.textContent = answer.ok ? copiesText(result) : result.detail;
     if (answer.ok) field.value = "";
@@ -86,6 +91,18 @@ async function write(event) {
     receipt.textContent = "The node did not answer, so nobody knows whether it took the value.";
   }
   look();
+}
+
+async function readLinearizable() {
+  const receipt = the("receipt");
+  try {
+    const answer = await ask("/get?linearizable"), result = await answer.json();
+    receipt.className = answer.ok ? "" : "bad";
+    receipt.textContent = answer.ok ? `The voters hold ${result.text}, in generation ${result.generation}.` : result.detail;
+  } catch {
+    receipt.className = "bad";
+    receipt.textContent = "The node did not answer.";
+  }
 }
 
 function copiesText(receipt) {
@@ -174,10 +191,9 @@ function row(member) {
   return element;
 }
 
-/** Only a cluster with voters can add. A node may come back without them, at the same address. */
+/** A node may come back without voters, at the same address. */
 function showVoters(agreement) {
-  if (!agreement) the("add")?.remove();
-  else if (!the("add")) the("write").append(Object.assign(document.createElement("button"), { id: "add", textContent: "Add" }));
+  for (const id of ["swap", "add", "read"]) the(id).hidden = !agreement;
   document.querySelector("label[for=new]").textContent = agreement ? "Number" : "New value";
   the("voters").textContent = agreement ? votersText(agreement) : "";
   the("voters").className = agreement?.problem || agreement?.duplicated.length ? "bad" : "";
@@ -369,6 +385,8 @@ function take(event) {
 
 for (const id of ["write", "picture", "figures", "past"]) the(id).hidden = false;
 the("write").addEventListener("submit", write);
+the("new").addEventListener("input", () => { basis = the("new").value ? basis ?? shown : null; });
+the("read").addEventListener("click", readLinearizable);
 the("access").addEventListener("submit", useToken);
 the("history").addEventListener("toggle", lookBack);
 document.addEventListener("visibilitychange", () => { if (!document.hidden) look(); });
