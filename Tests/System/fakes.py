@@ -410,12 +410,12 @@ class FakeEngine(Engine):
             self.nodes[node].meet()
 
     def disconnect(self, node):
-        self.split([node])
+        self.split(node)
 
     deafen = mute = disconnect
 
     def connect(self, node):
-        self.mend([node])
+        self.mend(node)
 
     def client_address(self, node):
         return self.servers[node].server_address

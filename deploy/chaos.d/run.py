@@ -22,7 +22,7 @@ CRASH = re.compile(
     r"Fatal error|Precondition failed|Assertion failed|Program crashed|Segmentation fault|Illegal instruction"
     r"|Sanitizer:")
 # The action that ends each fault that may be unavailable. Without the fault there is nothing to end.
-ENDS = {"shape": "clear", "split": "mend", "skew": "sync"}
+ENDS = {"shape": "clear", "split": "mend", "deafen": "mend", "mute": "mend", "skew": "sync"}
 
 
 class Run:
