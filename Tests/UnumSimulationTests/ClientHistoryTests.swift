@@ -4,6 +4,24 @@ import Testing
 import UnumCore
 import UnumSimulation
 
+extension AgreedOperation {
+  /// What the guide promises. The sweep asks the core, so without this a mistake of the core would be its own judge.
+  fileprivate func outcome(changing stamp: inout Stamp) -> AgreedOutcome {
+    if let condition, (condition.generation, condition.value) != (stamp.generation, stamp.value) {
+      return .conditionFailed(stamp)
+    }
+    let exact: Int128
+    switch change {
+    case .read: return .done(stamp)
+    case .set(let value): exact = Int128(value)
+    case .add(let amount): exact = Int128(stamp.value) + Int128(amount)
+    }
+    guard let value = Int64(exactly: exact) else { return .overflow(stamp) }
+    stamp = Stamp(generation: stamp.generation + 1, value: value)
+    return .done(stamp)
+  }
+}
+
 extension ClientHistory {
   /// Whether some order explains all answers. Any operations will do, but only a few.
   fileprivate var hasOrder: Bool {
@@ -12,7 +30,7 @@ extension ClientHistory {
       return left.indices.contains { index in
         var (rest, next) = (left, stamp)
         let entry = rest.remove(at: index)
-        let outcome = entry.operation.apply(to: &next)
+        let outcome = entry.operation.outcome(changing: &next)
         // An open operation that changes nothing may as well never happen.
         let fits = entry.isOpen ? next != stamp : outcome == entry.outcome
         return entry.start < firstEnd && fits && extend(rest, from: next)
