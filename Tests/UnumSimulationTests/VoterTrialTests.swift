@@ -31,6 +31,10 @@ import UnumSimulation
     #expect((1...20).allSatisfy { Sweep.trialWithVoters($0, hosts: 2).roles?.voters.count == 1 })
   }
 
+  @Test func `the goodbye of the only voter is no lost majority`() {
+    #expect(Sweep.trialWithVoters(4355, faults: .seconds(10)).run().tally.lost == 0)
+  }
+
   /// A node got its own name back, and a voter kept listing it as its namesake, which kept that voter from its seat.
   @Test func `a duplicate name that was corrected is forgotten`() {
     expectHolds(Sweep.trialWithVoters(529, faults: .seconds(10)))

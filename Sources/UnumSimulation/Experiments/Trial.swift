@@ -75,12 +75,14 @@ package struct Trial: Sendable {
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
     cluster.run(until: schedule.end + .microseconds(1))
     let settling = settle(&cluster, after: schedule)
+    // The checks let a node leave, which may be the only voter.
+    let hasMajority = VotingCheck.canDecide(cluster)
     QuiescenceCheck.run(on: &cluster)
     ReplayCheck.run(on: &cluster)
     return Outcome(
       violation: cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time), settling: settling,
       trace: cluster.trace, membershipLog: cluster.membershipLog,
-      time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster))
+      time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))
   }
 
   /// Waits until the cluster has come together and the last echo of the faults is over.

@@ -12,15 +12,15 @@ package struct VotingTally: Equatable, Sendable {
   /// How often the proposer changed, and how often a seat was vacated or filled.
   package private(set) var takeovers = 0
   package private(set) var reseatings = 0
-  /// Clusters that had too few seated disks in the end.
+  /// Clusters that had too few seated disks after the faults.
   package private(set) var lost = 0
 
   init() {}
 
-  init(of cluster: borrowing Cluster) {
+  init(of cluster: borrowing Cluster, hasMajority: Bool) {
     guard let voting = cluster.invariants.voting else { return }
     (takeovers, reseatings) = (voting.ledger.takeovers, voting.ledger.reseatings)
-    lost = VotingCheck.canDecide(cluster) ? 0 : 1
+    lost = hasMajority ? 0 : 1
     // The others stand for commits.
     for entry in voting.history.entries where entry.start > 0 {
       switch entry.outcome {
