@@ -40,9 +40,19 @@ import UnumSimulation
     expectHolds(Sweep.trialWithVoters(529, faults: .seconds(10)))
   }
 
-  /// While a client waited for copies, a member that the node only presumed got a ping every 8 ms.
-  @Test func `a wait for copies spares an address that has never answered`() {
-    expectHolds(Sweep.trialWithVoters(6060, faults: .seconds(10)))
+  /// A member that a node only presumed got a ping for each round of a wait for copies, and for each ping request.
+  @Test(arguments: [6060, 7303, 15599]) func `an address that has never answered is spared`(seed: UInt64) {
+    expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))
+  }
+
+  /// The rules knew neither that disks have the first stamp, nor that late answers slow probes down.
+  @Test(arguments: [7782, 13802]) func `the rules raise no false alarm`(seed: UInt64) {
+    expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))
+  }
+
+  /// A node listed the only voter without its name, had given up asking for it, and refused writes for ever.
+  @Test func `a voter whose name was never heard is found`() {
+    expectHolds(Sweep.trialWithVoters(16958, faults: .seconds(10)))
   }
 
   /// Each batch expired before its voter's patience ended, and the next began the wait anew.

@@ -170,7 +170,7 @@ struct Consensus: Equatable, Sendable {
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
     reports.advance(problem(shown: shown), roster, at: now, into: &outbox)
-    roster.questionNamesakes(context, into: &outbox)
+    roster.questionNames(context, into: &outbox)
     dueAt = min(
       reports.deadline, roster.askAt, voter?.deadline(roster, shown: shown, now: now) ?? forwarder?.deadline ?? now)
   }

@@ -7,9 +7,9 @@ struct Roster: Equatable, Sendable {
   /// For each seat. Our own address is among them if we vote, also while we leave.
   private(set) var addresses: [[Address]]
   private var changes: Int?
-  /// When to ask namesakes who they are.
+  /// When to ask members who they are, and how many have had their turn.
   private(set) var askAt = Instant.distantFuture
-  private var greetings = Greetings()
+  private var asked: UInt64 = 0
 
   init(_ voters: Electorate) { (self.voters, addresses) = (voters, voters.names.map { _ in [] }) }
 
@@ -34,14 +34,18 @@ struct Roster: Equatable, Sendable {
     }
   }
 
-  /// A process that starts at another's address may stay listed under the old name, if we hear of it first from a member
-  /// that has not asked it yet. That would keep a voter from its seat for ever, so we ask again.
-  mutating func questionNamesakes(_ context: Context, into outbox: inout Outbox) {
-    guard addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
+  /// A member may stay listed under an earlier process's name, or under none, if we heard of it from others and our
+  /// questions were lost. That would keep a voter from its seat, or us from a voter, for ever. So while the list makes us
+  /// refuse, we ask again: the namesakes, and without a majority all members in turn.
+  mutating func questionNames(_ context: Context, into outbox: inout Outbox) {
+    guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
     askAt = min(askAt, context.time + Roster.askInterval)
     guard askAt <= context.time else { return }
     askAt = context.time + Roster.askInterval
-    for address in duplicated.flatMap({ addresses[$0] }) where address != context.ourselves {
+    let turns = hasMajority ? 0 : UInt64(min(Roster.askedAtOnce, context.members.activeCount))
+    let others = (asked..<asked + turns).compactMap { context.members.active($0, after: context.ourselves) }
+    asked += turns
+    for address in duplicated.flatMap({ addresses[$0] }) + others where address != context.ourselves {
       guard let index = context.members.index(of: address), context.members[index].isReached else { continue }
       outbox.tell(.doubt(address, by: nil))
     }
@@ -49,19 +53,19 @@ struct Roster: Equatable, Sendable {
 
   /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
   /// could give a third party a voter's name, and have every round sent there.
-  mutating func send(
-    _ message: AgreementMessage, to address: Address, _ context: Context, into outbox: inout Outbox
-  ) {
+  func send(_ message: AgreementMessage, to address: Address, _ context: Context, into outbox: inout Outbox) {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isReached {
       return outbox.send(Outgoing(body: .agreement(message), destination: address))
     }
-    guard context.isPresumed(address), greetings.allow(address, context) else { return }
+    guard context.isPresumed(address), outbox.greetings.allow(address, context) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 
   /// Sooner than a duplicate is reported. If it is real, all nodes keep asking, so this is no shorter.
   private static let askInterval: Duration = .seconds(2)
+  /// Most clusters in one turn or two, for 2 kB a second.
+  private static let askedAtOnce = 8
   /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one
   /// name, a round must not go to all of it.
   private static let mostNamesakes = 4

@@ -31,7 +31,7 @@ struct Relays: Equatable, Sendable {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
     // Pings are not relayed to members that we consider dead, nor to those that we have tried in vain: the address may be
     // that of an uninvolved third party. Staying silent would look like our own failure.
-    guard context.isActive(target), !context.isUnreached(target) else {
+    guard context.isActive(target), !context.isUnreached(target), outbox.greetings.allow(target, context) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
     }

@@ -11,6 +11,9 @@ extension Node {
 
   package var counters: Counters { outbox.counters }
 
+  /// The time between two probes, which grows while the node doubts itself or all answers are late.
+  package var probeInterval: Duration { settings.period * (1 + detector.probe.localHealth) * context.slowdown }
+
   /// The voters as this node sees them; nil if the cluster has none.
   package var agreement: AgreementStatus? { consensus?.status(shown: stamp) }
   /// What this voter's disk is known to have; nil if it does not vote.

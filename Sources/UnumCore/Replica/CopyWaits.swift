@@ -52,7 +52,6 @@ struct CopyWaits: Equatable, Sendable {
   private var rounds = 0
   /// Whether a round for this stamp was brought forward, for disks that will be done in a moment.
   private var isEarly = false
-  private var greetings = Greetings()
   private var budget = TokenBucket(
     perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
 
@@ -141,7 +140,7 @@ struct CopyWaits: Equatable, Sendable {
       // Suspects are pinged anyway, and must not use up the pings that others need.
       $0.state == .alive && !$0.isUnreached && $0.address != ourselves && !copies.hasCopy($0, wanted)
     }
-    for target in targets where greetings.allow(target, context) && budget.take(at: context.time) {
+    for target in targets where outbox.greetings.allow(target, context) && budget.take(at: context.time) {
       outbox.ask(.ping(target: target), target, for: .copy)
     }
     // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).

@@ -1,7 +1,7 @@
 // Reached before used, for the parts that would otherwise ask a member many times a second. A member that we only presume
 // may be a third party that a liar has named.
 
-/// The presumed members that a part has pinged lately.
+/// The presumed members that any of those parts has pinged lately.
 struct Greetings: Equatable, Sendable {
   private var greeted: [Address] = []
   private var forgetAt = Instant(microseconds: 0)

@@ -67,6 +67,8 @@ struct Outbox: Equatable, Sendable {
   var news: [News] = []
   /// They are never emptied.
   var counters = Counters()
+  /// Nor are these.
+  var greetings = Greetings()
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
 

@@ -99,10 +99,9 @@ package enum QuiescenceCheck {
   /// do at their next probe, as prober or target, which comes to each pair within two rounds of the list.
   private static func checkAwareness(_ cluster: inout Cluster) {
     let running = cluster.running
-    let period = running.map { cluster.hosts[$0].settings.period }.max() ?? .zero
-    let health = running.map { cluster.status(of: $0).localHealth }.max() ?? 0
+    let interval = running.map { cluster.nodes[$0].probeInterval }.max() ?? .zero
     // Voters finish their writes sooner, when nodes may still be unwell and far from the end of their lists.
-    let end = cluster.time + period * (cluster.roles == nil ? 2 : 4) * running.count * (1 + health)
+    let end = cluster.time + interval * (cluster.roles == nil ? 2 : 4) * running.count
     while cluster.violation == nil {
       var unaware: (host: Int, member: Member)?
       for host in running {

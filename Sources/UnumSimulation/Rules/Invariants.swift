@@ -69,7 +69,8 @@ struct Invariants {
     if let initial = settings.voters?.initial { history.mayHold(initial) }
     reach.started(host, at: time)
     load.started(host, at: time)
-    receipts.started(host, with: node.stamp, stored: disks[host].synced)
+    // The voters' first stamp is part of the cluster's identity, which every disk has.
+    receipts.started(host, with: node.stamp, stored: disks[host].synced.map { max($0, settings.voters?.initial ?? $0) })
     noteOwnIncarnation(of: node, host)
     processes[host].copies.noteLife(of: node, &lives)
   }
