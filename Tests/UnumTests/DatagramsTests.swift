@@ -28,16 +28,28 @@ import UnumCore
     await two.close()
   }
 
-  /// They wait until somebody reads, and the loop reads them together.
+  /// Datagrams wait until somebody reads, and the loop reads them together. If the machine stalls for a second, full
+  /// reads are dropped as stale, and we try again.
+  private func readTogether(_ sent: [[UInt8]]) async throws -> [(bytes: [UInt8], moreFollow: Bool)] {
+    try await waitFor("none is stale") {
+      let (one, _) = try await open()
+      let two = try await Datagrams.bind(to: Loopback.address, loop: one.loop)
+      let read = Collected<(bytes: [UInt8], moreFollow: Bool)?>()
+      one.send(sent.map { ($0, to: two.localAddress) })
+      two.open({ read.add(($0, $2)) }, dropped: { _ in read.add(nil) })
+      try await eventually("all are read") { read.all.count == sent.count }
+      await one.close()
+      await two.close()
+      let fresh = read.all.compactMap { $0 }
+      return fresh.count == sent.count ? fresh : nil
+    }
+  }
+
   @Test func `each datagram of one read but the last says that more follow`() async throws {
-    let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
-    for number in 0..<20 { try await Loopback.send([UInt8(number)], to: datagrams.localAddress) }
-    let received = Collected<(byte: UInt8, moreFollow: Bool)>()
-    datagrams.open { received.add(($0[0], $2)) }
-    try await eventually("all arrive") { received.all.count == 20 }
-    #expect(received.all.map(\.byte) == Array(0..<20))
-    #expect(received.all.map(\.moreFollow) == Array(repeating: true, count: 19) + [false])
-    await datagrams.close()
+    let sent = (0..<20).map { [UInt8($0)] }
+    let read = try await readTogether(sent)
+    #expect(read.map(\.bytes) == sent)
+    #expect(read.map(\.moreFollow) == Array(repeating: true, count: 19) + [false])
   }
 
   /// Only the kernel knows how long a datagram has waited, so this test has to let the time pass.
@@ -125,21 +137,8 @@ import UnumCore
   }
 
   @Test func manyDatagramsInOneReadAreAllWhole() async throws {
-    let (one, _) = try await open()
-    let two = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
-    let read = Collected<[UInt8]?>()
-    two.open({ bytes, _, _ in read.add(bytes) }, dropped: { _ in read.add(nil) })
     let sent = (0..<64).map { [UInt8](repeating: UInt8($0), count: Wire.maximumSize) }
-    // If the machine stalls for a second, full reads are dropped as stale, and we send them again.
-    try await eventually("none is stale") {
-      let before = read.all.count
-      one.send(sent.map { ($0, to: two.localAddress) })
-      try await eventually("all are read") { read.all.count == before + sent.count }
-      return !read.all.suffix(sent.count).contains(nil)
-    }
-    #expect(Array(read.all.suffix(sent.count)) == sent)
-    await one.close()
-    await two.close()
+    #expect(try await readTogether(sent).map(\.bytes) == sent)
   }
 
   @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))

@@ -40,10 +40,11 @@ import UnumCore
     let (seed, received) = try await open()
     let ports = JoinPorts(beside: usual, lifetime: .hours(1))
     let batches = UInt8(JoinPorts.mostOpen + 1)
-    usual.loop.execute {
-      for number in 0..<batches { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }
+    // One after the other: if the machine stalls, a read that is full is dropped as stale.
+    for number in 0..<batches {
+      usual.loop.execute { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }
+      try await eventually("both arrive") { received.all.count == 2 * Int(number + 1) }
     }
-    try await eventually("all arrive") { received.all.count == 2 * Int(batches) }
     #expect(Set(received.all.map(\.from)).count == Int(batches))
     #expect(received.all.filter { $0.from == usual.localAddress }.map(\.bytes) == [[batches - 1], [batches - 1]])
     seed.send(received.all.map { ($0.bytes, $0.from) })
