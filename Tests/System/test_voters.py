@@ -273,7 +273,7 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
     cluster.kill("bc")
     for node in cluster["a"], cluster["d"]:
         until(lambda: agreement(node)["missing"] == ["b", "c"])
-        for line in "POST /add/1", "POST /set/1", "GET /get?linearizable":
+        for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
             begun, answer = time.monotonic(), node.ask(line, JSON)
             assert time.monotonic() - begun < 1 and answer.problem == (503, "no_majority")
             assert "retry-after" in answer.fields and "b, c" in answer.text
