@@ -155,12 +155,17 @@ private struct TestServer {
   }
 
   @Test func `a write that the disk's failure interrupts is a 504`() async throws {
-    let one = try await start()
-    try await one.waitUntilAgreeing()
-    try FileManager.default.removeItem(atPath: directory + "/value")
-    #expect(try await one.ask("POST /add/1").has(504, "may have taken effect"))
-    #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))
-    try await one.stop()
+    // The node also looks at its file by itself. If that comes first, the write never begins, and we start over.
+    try await eventually("a write finds the failure") {
+      let one = try await start()
+      try await one.waitUntilAgreeing()
+      try FileManager.default.removeItem(atPath: directory + "/value")
+      let first = try await one.ask("POST /add/1")
+      #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))
+      try await one.stop()
+      #expect(first.has(504, "may have taken effect") || first.has(503, "its disk failed"), "\(first)")
+      return first.has(504, "may have taken effect")
+    }
   }
 
   @Test func `members, metrics and traces say who votes and what came of it`() async throws {

@@ -40,8 +40,10 @@ import UnumSimulation
     expectHolds(Sweep.trialWithVoters(529, faults: .seconds(10)))
   }
 
-  /// A member that a node only presumed got a ping for each round of a wait for copies, and for each ping request.
-  @Test(arguments: [6060, 7303, 15599]) func `an address that has never answered is spared`(seed: UInt64) {
+  /// A member that a node only presumed got a ping for each round of a wait for copies, for each ping request, and
+  /// for the voters' mail on top of a suspect's pings.
+  @Test(arguments: [6060, 7303, 15599, 47584])
+  func `an address that has never answered is spared`(seed: UInt64) {
     expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))
   }
 

@@ -58,7 +58,9 @@ struct Roster: Equatable, Sendable {
     if context.members[index].isReached {
       return outbox.send(Outgoing(body: .agreement(message), destination: address))
     }
-    guard context.isPresumed(address), outbox.greetings.allow(address, context) else { return }
+    // Suspects are pinged anyway.
+    let member = context.members[index]
+    guard member.isPresumed, member.state == .alive, outbox.greetings.allow(address, context) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 

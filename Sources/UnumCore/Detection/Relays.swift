@@ -30,7 +30,7 @@ struct Relays: Equatable, Sendable {
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
     // Pings are not relayed to members that we consider dead, nor to those that we have tried in vain: the address may be
-    // that of an uninvolved third party. Staying silent would look like our own failure.
+    // that of an uninvolved third party. One that we only presume gets few. Staying silent would look like our own failure.
     guard context.isActive(target), !context.isUnreached(target), outbox.greetings.allow(target, context) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil

@@ -147,9 +147,7 @@ public final class UnumServer: Service {
 
   private func listen(
     at addresses: [StartError.Setting: Address], _ table: NIOLoopBound<ConnectionTable>, logger: Logger
-  )
-    async throws
-  {
+  ) async throws {
     try await withThrowingDiscardingTaskGroup { tasks in
       var real = addresses
       for (setting, address) in addresses.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
