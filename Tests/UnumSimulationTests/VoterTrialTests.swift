@@ -14,7 +14,8 @@ import UnumSimulation
     }
     for (trial, sweep) in zip(trials, sweeps) where !sweep.broken.isEmpty || replayed != nil { expectHolds(trial) }
     guard replayed == nil else { return }
-    // Rules excuse a lost majority, so the voters must not lose one by themselves.
+    // Rules excuse a lost majority, so the voters must not lose one by themselves. Faults that spare it one by one
+    // still add up to a loss in one seed of a few thousand, but in none of these.
     #expect(zip(trials, sweeps).allSatisfy { $1.tally.lost == 0 || $0.roles?.sparesMajority == false })
     var all = Sweep()
     for sweep in sweeps { all.add(sweep) }

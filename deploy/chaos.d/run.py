@@ -88,7 +88,7 @@ class Run:
             self.watch.stop()
 
     def _possible_steps(self):
-        missing = {action: why for action, why in self.engine.cannot().items() if action in {it.action for it in self.steps}}
+        missing = self.engine.cannot()
         for action, why in missing.items():
             self.report.say(f"no {action}: {why}")
         left_out = {*missing, *(ENDS.get(action) for action in missing)}

@@ -67,7 +67,7 @@ struct Outbox: Equatable, Sendable {
   var news: [News] = []
   /// They are never emptied.
   var counters = Counters()
-  /// Nor are these.
+  /// They outlast an event too.
   var greetings = Greetings()
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }

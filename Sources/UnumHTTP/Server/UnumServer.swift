@@ -130,12 +130,16 @@ public final class UnumServer: Service {
     // The node says what matters; the libraries would add how they work.
     var quiet = node.logger
     quiet.logLevel = max(quiet.logLevel, .error)
-    let server = Listeners { [self, quiet] in try await listen(at: addresses, table, logger: quiet) }
-    let drain = Drain(node: node, time: configuration.drainTime) { [loop] in
+    // The listeners are one service, so that they stop at the same time.
+    let server = ClosureService { [self, quiet] in try await listen(at: addresses, table, logger: quiet) }
+    // The first step of a stop, while the server still serves.
+    let drain = ClosureService { [self] in
+      try? await gracefulShutdown()
+      await node.turnUnready(for: configuration.drainTime)
       loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
     }
     // A group stops its services from last to first. Without names, it would describe them by reflection.
-    let services = [(server as any Service, "http"), (drain, "drain")].map {
+    let services = [(server, "http"), (drain, "drain")].map {
       ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: $1)
     }
     do {
@@ -177,25 +181,5 @@ public final class UnumServer: Service {
     guard isOpen, !secureAddress.isLoopback else { return }
     node.logger.warning(
       "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token (--token-file)")
-  }
-}
-
-/// The listeners as one service, so that they stop at the same time.
-private struct Listeners: Service {
-  let listen: @Sendable () async throws -> Void
-
-  func run() async throws { try await listen() }
-}
-
-/// The first step of a stop, while the server still serves.
-private struct Drain: Service {
-  let node: UnumNode
-  let time: Duration
-  let then: @Sendable () -> Void
-
-  func run() async throws {
-    try? await gracefulShutdown()
-    await node.turnUnready(for: time)
-    then()
   }
 }
