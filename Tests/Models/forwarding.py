@@ -6,14 +6,16 @@ restart, so each batch carries a ticket: it names one process of one voter, and 
 
 from collections import namedtuple
 
-from voter import Request, Voter
+from polling import Poller
+from voter import INITIAL, Request
 
 Ticket = namedtuple("Ticket", "process expires")
-Forward = namedtuple("Forward", "process number ticket ops")  # the follower's process, which numbers its batches upwards
+# The follower's process numbers its batches upwards. timeout: how long the most patient of the operations can still wait.
+Forward = namedtuple("Forward", "process number ticket timeout ops")
 Memory = namedtuple("Memory", "number verdict until")  # a follower's last batch; the verdict is None while it is open
 
 
-class Host(Voter):
+class Host(Poller):
     """A voter that also takes the batches of followers."""
 
     def __init__(self, world, name, disk):
@@ -50,8 +52,10 @@ class Host(Voter):
         until = max(forward.ticket.expires, 0 if self.bug == "last_ticket_only" else last.until)
         if self.bug == "forget_early":
             until -= self.world.ticket_life / 2
+        elif self.bug != "forget_while_awaited":
+            until = max(until, self.world.now + forward.timeout)
         self.memories[forward.process] = Memory(forward.number, None, until)
-        self.enqueue(Request(forward.ops, self.world.now + self.world.timeout, reply))
+        self.enqueue(Request(forward.ops, self.world.now + forward.timeout, reply))
 
     def tell(self, follower, forward, verdict):
         self.send(follower, "verdict", forward.process, forward.number, verdict, self.ticket())
@@ -69,6 +73,10 @@ class Follower:
         self.process, self.number = 1 if self.bug == "follower_without_random" else world.unique(), 0
         self.waiting, self.forward, self.forwarded_to = [], None, None
         self.voter, self.ticket, self.fresh_until = world.random.choice(world.names), None, 0
+        self.shown = INITIAL
+
+    def show(self, stamp):
+        self.shown = max(self.shown, stamp)
 
     def request(self, op):
         self.waiting.append(op)
@@ -83,7 +91,8 @@ class Follower:
             return
         ops, self.waiting = self.waiting[: self.world.batch_limit], self.waiting[self.world.batch_limit :]
         self.number += 1
-        self.forward, self.forwarded_to = Forward(self.process, self.number, self.ticket, ops), self.voter
+        timeout = max(op.deadline for op in ops) - self.world.now
+        self.forward, self.forwarded_to = Forward(self.process, self.number, self.ticket, timeout, ops), self.voter
         self.send_batch()
 
     def send_batch(self):
@@ -107,11 +116,13 @@ class Follower:
 
     def tick(self):
         """Deadlines, and sending again."""
-        if self.forward and self.world.now > self.forward.ops[0].deadline:
-            self.finish(503 if self.bug == "503_after_forwarding" else 504)
-            self.fresh_until = 0
-        while self.waiting and self.world.now > self.waiting[0].deadline:
-            self.world.decide([self.waiting.pop(0)], 503)
+        now = self.world.now
+        if self.forward:
+            self.world.decide([op for op in self.forward.ops if now > op.deadline], 503 if self.bug == "503_after_forwarding" else 504)
+            if all(op.status for op in self.forward.ops):
+                self.forward, self.fresh_until = None, 0
+        self.world.decide([op for op in self.waiting if now > op.deadline], 503)
+        self.waiting = [op for op in self.waiting if not op.status]
         if self.forward:
             self.send_batch()
         self.next_batch()

@@ -12,12 +12,15 @@ from voter import INITIAL, blank, run
 class World:
     """A quiet network, and disks. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
 
-    patience, most_patience, batch_limit, period, timeout, ticket_life = 20, 1000, 100, 5, 2000, 4000
+    batch_limit, period, timeout, ticket_life = 100, 5, 2000, 4000
+    patience, brief_patience, most_patience = 20, 1000, 120_000  # a takeover's least timeout, its cap if the proposer is down, and if not
+    poll_period, silence, longest_sync = 1000, 4000, 8000  # An answer counts for `silence`; after `longest_sync` a disk is hung.
 
     def __init__(self, seed, bug=None, size=3, followers=0):
         self.random, self.bug, self.names, self.majority = random.Random(seed), bug, range(size), size // 2 + 1
         self.now, self.queue, self.order, self.history, self.shown = 0, [], itertools.count(), [], INITIAL
         self.voters, self.followers = [], []
+        self.floors = {}  # for each operation, what its node showed when it came
         for name in self.names:
             self.start(name, blank(self.unique()))
         for name in range(-followers, 0):
@@ -26,7 +29,7 @@ class World:
     def unique(self):
         return self.random.getrandbits(63) + 1
 
-    def sync_time(self):
+    def sync_time(self, voter):
         return 0.1
 
     def delays(self, sender, receiver):
@@ -42,12 +45,13 @@ class World:
             self.now = max(time, self.now + 1e-9)
             if process is None or process in self.voters or process in self.followers:
                 action(*arguments)
+        self.now = max(self.now, until)
 
     def start(self, name, disk):
         voter = Host(self, name, disk)
         self.voters.append(voter)
         self.later(self.random.random() * self.period, voter, self.tick, voter)
-        self.ask(voter, "read")  # Every voter starts with a read: that founds the cluster, or claims its seat.
+        return voter
 
     def follow(self, name):
         self.followers.append(Follower(self, name))
@@ -61,15 +65,18 @@ class World:
         for receiver in self.voters + self.followers:
             if receiver.name == name:
                 for delay in self.delays(sender, receiver):
-                    self.later(delay, None, self.deliver, receiver.address, sender.name, message)
+                    self.later(delay, None, self.deliver, receiver.address, sender.name, sender.shown, message)
 
-    def deliver(self, address, sender, message):
+    def deliver(self, address, sender, shown, message):
         for receiver in self.voters + self.followers:  # perhaps a later process
             if receiver.address == address:
+                if self.bug != "datagram_without_stamp":
+                    receiver.show(shown)
                 getattr(receiver, "on_" + message[0])(sender, *message[1:])
 
-    def ask(self, process, kind, condition=None):
-        op = Op(kind, 1, condition, self.now, self.now + self.timeout)
+    def ask(self, process, kind, condition=None, timeout=None):
+        op = Op(kind, 1, condition, self.now, self.now + (timeout or self.timeout))
+        self.floors[op] = process.shown
         self.history.append(op)
         process.request(op)
         return op
@@ -83,11 +90,15 @@ class World:
                 op.end, op.status, op.stamp = self.now, status, stamp
 
     def show(self, stamp):
-        """Gossip, and a local read of it."""
+        """A local read, on the first node that shows this stamp."""
         if stamp > self.shown:
             self.shown = stamp
             self.history.append(Op("read", 0, None, -1))
             self.decide(self.history[-1:], stamp)
+
+    def stays_above_shown(self):
+        """No node has issued a stamp at or below one that it showed, or read one below. This holds even if disks are restored."""
+        return all(op.stamp > floor if op.kind == "add" else op.stamp >= floor for op, floor in self.floors.items() if op.status == 200)
 
 
 class Storm(World):
@@ -99,14 +110,17 @@ class Storm(World):
         self.patience, self.batch_limit, self.timeout = pick([1, 4, 15]), pick([1, 3]), pick([15, 100])
         self.faults = pick([["cut"], ["cut", "crash"], ["cut", "cut", "wipe"], ["cut", "cut", "crash", "crash", "wipe"]])
         self.calm, self.cut, self.wiped, self.backups = pick([4, 15]), set(), set(), {}
-        self.most_patience = self.patience * pick([1, 8])
+        self.brief_patience = self.patience * pick([1, 8])
+        self.most_patience = self.brief_patience * pick([1, 8])
+        self.poll_period = pick([10, 40])
+        self.silence = 4 * self.poll_period
         self.echoes, self.ticket_life = pick([0.1, 0.5]), pick([8, 30, 150])
         super().__init__(seed, bug, size=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
         self.later(0, None, self.client)
         self.later(pick([0, 60]), None, self.fault)
         self.run(250)
 
-    def sync_time(self):
+    def sync_time(self, voter):
         return self.random.random() * self.slow_disk
 
     def delays(self, sender, receiver):
@@ -123,7 +137,7 @@ class Storm(World):
     def client(self):
         kind = self.random.choice(["read", "add", "add"])
         condition = self.shown if kind == "add" and self.random.random() < 0.4 else None
-        self.ask(self.random.choice(self.voters + 2 * self.followers), kind, condition)
+        self.ask(self.random.choice(self.voters + 2 * self.followers), kind, condition, self.timeout * self.random.choice([0.3, 1, 1]))
         self.later(self.random.expovariate(1 / 2), None, self.client)
 
     def fault(self):
@@ -157,8 +171,11 @@ class Storm(World):
         heapq.heapify(self.queue)
         self.voters = list({voter.name: voter for voter in self.voters}.values())
         self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
-        del self.patience, self.most_patience, self.timeout, self.ticket_life  # Those of a quiet network hold again.
+        del self.patience, self.brief_patience, self.most_patience, self.timeout, self.ticket_life  # Those of a quiet network hold again.
         self.run(self.now + 300)  # The last echo has come by then.
+        until = self.now + 2 * self.brief_patience  # An unfinished founding waits for a takeover, and clients get 503 meanwhile.
+        while self.now < until and not all(voter.measures_quorum() for voter in self.voters):
+            self.run(self.now + 50)
         for _ in range(2):  # The first may get a 504, from a voter that lost its seat without hearing of it.
             ops = [self.ask(process, "add") for process in self.voters + self.followers]
             until = self.now + 1500

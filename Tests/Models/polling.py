@@ -1,0 +1,148 @@
+"""Polls. A voter keeps asking all voters what they have on disk, which costs no sync.
+
+The answers serve linearizable reads, and say whether a write could be agreed and whether the proposer works.
+"""
+
+from collections import namedtuple
+from dataclasses import dataclass, field
+
+from voter import Request, Voter, holds_seat
+
+# accepted: the term and round on the disk; proposes: in the term `highest`; hears: the names that have lately answered it.
+Answer = namedtuple("Answer", "identity disk_works accepted is_seated highest proposes hears")
+
+
+@dataclass
+class Poll:
+    nonce: int
+    began: float
+    record: tuple  # the asker's disk, and
+    shown: tuple  # its stamp, when the poll began
+    reads: list
+    answers: dict = field(default_factory=dict)  # by name
+
+
+class Poller(Voter):
+    """A voter that polls."""
+
+    def __init__(self, world, name, disk):
+        super().__init__(world, name, disk)
+        self.started = world.now
+        self.poll = Poll(0, -world.poll_period, disk, self.shown, [])
+        self.reads = []  # for the next poll
+        self.heard = {}  # by name: when it last answered, and what
+        self.has_held_seat = False
+        self.has_failed = False
+
+    # Reads.
+
+    def enqueue(self, request):
+        if self.is_refusing():
+            request.reply(503)
+        elif any(op.kind != "read" for op in request.ops) or self.bug in ("leader_reads_locally", "read_from_prepare"):
+            super().enqueue(request)
+        elif self.bug == "join_running_poll" and self.poll.reads:
+            self.poll.reads.append(request)
+        else:
+            self.reads.append(request)
+            self.next_poll()
+
+    def next_poll(self):
+        if self.reads and not self.poll.reads or self.world.now >= self.poll.began + self.world.poll_period:
+            self.read_by_round()
+            self.poll = Poll(self.world.unique(), self.world.now, self.disk, self.shown, self.reads)
+            self.reads = []
+            self.broadcast("poll", self.poll.nonce)
+
+    def on_poll(self, sender, nonce):
+        record = self.record if self.bug == "answer_before_sync" else self.disk
+        accepted = (record.accepted, record.state.round)
+        is_seated = holds_seat(record.identity, record.state)
+        answer = Answer(record.identity, self.disk_works(), accepted, is_seated, self.highest, bool(self.term), set(self.recent()))
+        self.send(sender, "answer", nonce, answer)
+
+    def on_answer(self, sender, nonce, answer):
+        self.see(answer.highest)
+        self.heard[sender] = (self.world.now, answer)
+        poll = self.poll
+        if nonce != poll.nonce and self.bug != "poll_without_nonce":
+            return
+        poll.answers[sender] = answer
+        if self.is_confirmed(poll):
+            self.on_commit(sender, poll.record.state)
+            while poll.reads:
+                poll.reads.pop().reply(poll.record.state.stamp)
+        if len(poll.answers) >= self.world.majority:  # The rest may be dead, so reads do not wait for them.
+            self.read_by_round()
+            self.claim_seat()
+        self.next_poll()
+
+    def is_confirmed(self, poll):
+        state = poll.record.state
+        own = (poll.record.accepted, state.round)
+        if state.round < 2 or self.is_below(state, poll.shown):
+            return False
+        if self.bug == "newest_answer":
+            return len(poll.answers) >= self.world.majority and own >= max(answer.accepted for answer in poll.answers.values())
+        return sum(answer.accepted == own and holds_seat(answer.identity, state) for answer in poll.answers.values()) >= self.world.majority
+
+    def read_by_round(self):
+        while self.poll.reads:
+            super().enqueue(self.poll.reads.pop(0))
+
+    # Seats.
+
+    def claim_seat(self):
+        """An empty batch founds the cluster, or claims the seat. A read would not: the others' answers can confirm it."""
+        if not holds_seat(self.disk.identity, self.known) and not self.batch and self.may_prepare():
+            super().enqueue(Request([], self.world.now + self.world.timeout, lambda verdict: None))
+
+    def on_commit(self, sender, state):
+        super().on_commit(sender, state)
+        self.has_held_seat |= holds_seat(self.disk.identity, state)
+
+    def is_ready(self):
+        if self.bug == "ready_before_commit":
+            return holds_seat(self.disk.identity, self.disk.state)
+        return self.has_held_seat or self.bug == "ready_without_seat"
+
+    # Health.
+
+    def disk_works(self):
+        is_hung = self.sync_began is not None and self.world.now > self.sync_began + self.world.longest_sync
+        self.has_failed = is_hung or self.has_failed and self.bug == "failed_for_good"
+        return not self.has_failed
+
+    def recent(self):
+        return {name: answer for name, (time, answer) in self.heard.items() if self.world.now < time + self.world.silence}
+
+    def measures_quorum(self):
+        return sum(answer.disk_works and answer.is_seated for answer in self.recent().values()) >= self.world.majority
+
+    def may_prepare(self):
+        """Names are enough, because before the founding nobody has a seat."""
+        if self.bug == "terms_need_quorum":
+            return self.measures_quorum()
+        return sum(answer.disk_works for answer in self.recent().values()) >= self.world.majority
+
+    def is_proposer_down(self):
+        recent = self.recent()
+        answer = recent.get(self.highest[1])
+        if answer:
+            return answer.highest == self.highest and not answer.proposes
+        return not any(self.highest[1] in answer.hears for answer in recent.values())
+
+    def is_refusing(self):
+        can_know = self.world.now > self.started + self.world.silence
+        return can_know and not self.measures_quorum() and self.bug != "quorum_not_measured"
+
+    def tick(self):
+        is_refusing = self.is_refusing()
+        self.reads = self.refuse(self.reads, is_refusing)
+        self.poll.reads = self.refuse(self.poll.reads, is_refusing)
+        self.waiting = self.refuse(self.waiting, is_refusing)
+        for name in self.world.names:
+            if name not in self.poll.answers:
+                self.send(name, "poll", self.poll.nonce)
+        self.next_poll()
+        super().tick()
