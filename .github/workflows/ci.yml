@@ -34,7 +34,7 @@ jobs:
       - if: github.event_name != 'schedule'
         run: .ci/run install lint tests docs release trials counters system builds
       - if: github.event_name == 'schedule'
-        run: .ci/run install models mutants fuzz tsan asan
+        run: .ci/run install models histories mutants fuzz tsan asan
 
   containers:
     strategy:

@@ -1,13 +1,15 @@
 """The judge of a run with voters: what clients asked of one counter, what they were told, and whether that can be true.
 
 Every write raises the counter by one, so each answer names its place in the order of all writes, and one pass over the
-answers checks that order. Rejected: a general search for a linearization, which takes hours for so many requests.
+answers checks that order. A general search for a linearization is too slow for long runs;
+`Tests/Histories` does one for short ones.
 """
 
 import bisect
 import collections
+import json
 import operator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 
 # What a client asks. `SWAP` sets the counter to one more than it expects, if it still has that number. `LOOK` is a plain
 # /get, which may be behind.
@@ -38,6 +40,14 @@ class Entry:
 
     def __str__(self):
         return f"the {self.kind} at n{self.node + 1} from {self.begun:.3f} to {self.ended:.3f} s"
+
+
+def dump(entries, file):
+    file.writelines(json.dumps(asdict(entry)) + "\n" for entry in entries)
+
+
+def load(file):
+    return [Entry(**json.loads(line)) for line in file]
 
 
 def writes(entries, outcome):

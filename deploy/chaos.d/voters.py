@@ -34,6 +34,10 @@ CLIENTS_EACH = 2
 THINKING = 0.04
 # A client waits this long after a failure. Each unknown write makes the upper bound of the counter one weaker.
 BACKING_OFF = 0.2
+# A poll answers a read only while no write is under way. Phases are about as long as faults, so most faults meet both kinds.
+PHASE_SECONDS = 2.0
+# The share of writes in a read phase: a few a second, because no read can be stale while nothing changes.
+RARE_WRITES = 0.01
 # A run must see each kind of answer this often in a second. The rarest, a condition that holds, comes ten times as often.
 LEAST_EACH = 0.2
 # One violation causes hundreds more, so only the first few of each kind are reported.
@@ -88,6 +92,7 @@ class Clients:
         self.engine, self.report, self.entries = engine, report, []
         # For each node, when its last acknowledged write began.
         self.written = [0.0] * engine.count
+        self.has_read_phases = False
         self.ends = threading.Event()
         self.threads = [
             report.thread(f"of client {number}", self._work, number % engine.count, random.Random(f"{seed} client {number}"))
@@ -105,11 +110,16 @@ class Clients:
     def _work(self, node, rng):
         known, pause = 0, 0
         while not self.ends.wait(pause):
-            entry = self.ask(node, rng.choice([ADD, ADD, SWAP, READ, LOOK]), known)
+            entry = self.ask(node, self._next_kind(rng), known)
             # The counter moves quickly, so only a client that tries again at once has a chance.
             if entry.outcome == MISMATCH:
                 entry = self.ask(node, SWAP, entry.number)
             known, pause = (known, BACKING_OFF) if entry.number is None else (entry.number, rng.uniform(0, THINKING))
+
+    def _next_kind(self, rng):
+        if self.has_read_phases and (time.monotonic() - self.report.begun) // PHASE_SECONDS % 2:
+            return ADD if rng.random() < RARE_WRITES else READ
+        return rng.choice([ADD, ADD, SWAP, READ, LOOK])
 
     def ask(self, node, kind, expected=None):
         begun = time.monotonic()
