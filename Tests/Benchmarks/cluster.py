@@ -106,13 +106,14 @@ class Node(Host):
 
     socket = None
 
-    # Further settings, and a header for requests.
+    # Another program than UNUM_BIN, further settings, and a header for requests.
+    program = None
     settings = {}
     authorization = ""
 
     def start(self, seeds):
         self.log = tempfile.TemporaryFile("w+")
-        self.spawn([os.environ["UNUM_BIN"]],
+        self.spawn([self.program or os.environ["UNUM_BIN"]],
                    {"ADVERTISE_ADDR": address(self.index), "CLUSTER_ADDR": seeds, "NODE_NAME": self.name,
                     **self.settings},
                    log=self.log)
@@ -184,12 +185,17 @@ class Node(Host):
         return self.deaths(name)[-1]
 
     def udp_bytes(self):
+        return self.udp_sent()[1]
+
+    def udp_sent(self):
+        """The datagrams that it has sent, and their Ethernet bytes."""
         _, body = self.get("/metrics")
         size = re.search(r'(?m)^unum_datagram_bytes_total\{direction="sent"\} (\d+)$', body)
         counts = re.findall(r'(?m)^unum_datagrams_total\{[^}]*direction="sent"[^}]*\} (\d+)$', body)
         if not size or not counts:
             raise Failed(f"{self.name} does not tell how many datagrams it sent")
-        return int(size.group(1)) + DATAGRAM_HEADERS * sum(map(int, counts))
+        datagrams = sum(map(int, counts))
+        return datagrams, int(size.group(1)) + DATAGRAM_HEADERS * datagrams
 
     def counter(self, name):
         """A counter of /metrics."""
