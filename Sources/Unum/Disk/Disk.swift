@@ -129,7 +129,7 @@ package final class Disk: Sendable {
 
   /// Reads one byte more than a store has, so that a longer file shows.
   private static func content(of file: FileDescriptor) throws -> [UInt8] {
-    try file.content(limit: StoreFile.size + 1, page: StoreFile.slotSize)
+    try file.content(limit: StoreFile.size + 1, page: StoreFile.blockSize)
   }
 
   /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.

@@ -16,7 +16,9 @@ struct Acceptor: Equatable, Sendable {
   /// The last shown stamp that went to the disk, and when to store a later one although nothing else has changed.
   private var stamp: Stamp
   private var storeAt = Instant.distantFuture
-  /// When a disk that has not answered counts as failed.
+  /// When the record on its way went to the disk.
+  private var storingSince = Instant.distantFuture
+  /// When the node gives up on a disk that has not answered, until it does.
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
 
@@ -41,15 +43,27 @@ struct Acceptor: Equatable, Sendable {
 
   // MARK: The disk
 
+  func health(at now: Instant) -> DiskHealth {
+    if hasFailed { return .failed }
+    return onItsWay != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
+  }
+
   var deadline: Instant { onItsWay == nil ? storeAt : diskDeadline }
 
   /// Hands the record to the disk if it lacks it, and has nothing else to do.
   mutating func advance(shown: Stamp, at now: Instant, into outbox: inout Outbox) {
-    if diskDeadline <= now { outbox.tell(.diskHangs) }
+    if diskDeadline <= now {
+      diskDeadline = .distantFuture
+      outbox.tell(.diskHangs)
+    }
     guard !hasFailed, onItsWay == nil else { return }
     if shown != stamp { storeAt = min(storeAt, now + Acceptor.stampDelay) }
     guard record != synced || storeAt <= now else { return }
-    (onItsWay, stamp, storeAt, diskDeadline) = (record, shown, .distantFuture, now + PendingWrites.diskTimeout)
+    onItsWay = record
+    stamp = shown
+    storeAt = .distantFuture
+    storingSince = now
+    diskDeadline = now + PendingWrites.diskTimeout
     outbox.emit(.storeVotes(record, shown))
   }
 
@@ -60,11 +74,14 @@ struct Acceptor: Equatable, Sendable {
     if record == synced { owed.removeAll(keepingCapacity: true) }
   }
 
-  /// This is final: it votes for nothing new.
+  /// The disk has reported an error. This is final: it votes for nothing new.
   mutating func storeFailed() {
     (hasFailed, onItsWay, storeAt, diskDeadline) = (true, nil, .distantFuture, .distantFuture)
   }
 
+  /// A disk whose sync takes longer does not count towards a quorum until that has ended. With less, clients that would
+  /// wait for slow disks would be refused; with more, the other voters would not know within ten seconds.
+  private static let longestSync: Duration = .seconds(8)
   /// How long a shown stamp waits for a round to take it along. A voter that restarts shows what it had stored until it
   /// hears from another, so this is short; but a client that writes one value after another never meets it.
   private static let stampDelay: Duration = .milliseconds(100)

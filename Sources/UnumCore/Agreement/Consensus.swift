@@ -3,10 +3,13 @@
 //
 //   a client's operation waits with others              Orders
 //   at a node that does not vote, they go to a voter    Forwarder, TicketDesk
+//   reads end there, if a poll confirms the state       Poller
 //   the voter sends them to the proposer as a batch     Submitter
 //   the proposer applies it, and asks all to store that Proposer
 //   they answer once their disks have it                Acceptor
 //   a commit tells the voter, and gossip all the others Submitter, Replica
+//
+// Whether any of that can work now is measured: by `QuorumMonitor` at a voter, and by `VoterSurvey` at other nodes.
 //
 // Events only take note. Work begins in `advance`, after the last event that waits, so that all of them share a round.
 
@@ -21,53 +24,64 @@ struct Consensus: Equatable, Sendable {
   /// Until then, voters that we have not met are no reason to fail early: we have only just started.
   private var settledAt: Instant
   private var dueAt: Instant
+  /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
+  private var vouches = false
+  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its first
+  /// moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next one.
+  private(set) var awaitsSeat = false
 
   init(_ voters: Electorate, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
     (roster, settledAt, dueAt) = (Roster(voters), context.time + context.settings.agreementTimeout, context.time)
     guard let seat = voters.seat(of: context.identity.name) else {
-      forwarder = Forwarder(process: generator.next())
+      forwarder = Forwarder(process: generator.next(), at: context.time)
       return
     }
     guard let votes else { preconditionFailure("a voter has a disk") }
-    voter = Voter(seat: seat, votes, shown: shown, at: context.time, using: &generator)
+    voter = Voter(seat: seat, of: voters, votes, shown: shown, at: context.time, using: &generator)
+    awaitsSeat = voter?.hasHeldSeat == false
   }
 
   private func problem(shown: Stamp) -> AgreementProblem? {
-    voter?.problem(roster, shown: shown) ?? forwarder?.problem(roster)
+    voter?.problem(roster, shown: shown) ?? forwarder?.survey.problem
   }
 
+  private var view: VoterView {
+    voter?.view(roster) ?? forwarder?.survey.view(roster) ?? VoterView(states: [], proposer: nil)
+  }
+
+  private var voters: [VoterStatus] { zip(roster.voters.names, view.states).map { VoterStatus(name: $0, state: $1) } }
+
   func status(shown: Stamp) -> AgreementStatus {
-    let (names, term) = (roster.voters.names, voter?.highest ?? .zero)
+    let names = roster.voters.names
     return AgreementStatus(
-      voters: names, missing: roster.missing, duplicated: roster.duplicated.map { names[$0] },
-      proposer: term == .zero ? nil : names[term.seat], problem: problem(shown: shown), term: term.counter,
-      round: voter?.submitter.round ?? 0, outcomes: outcomes)
+      voters: voters, duplicated: roster.duplicated.map { names[$0] }, proposer: view.proposer.map { names[$0] },
+      problem: problem(shown: shown), term: voter?.highest.counter ?? 0, round: voter?.submitter.committed.round ?? 0,
+      outcomes: outcomes)
   }
 
   // MARK: Events
 
   mutating func request(
-    _ operation: AgreedOperation, _ request: RequestID, readiness: ReadinessState, _ context: Context,
-    into outbox: inout Outbox
+    _ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?, readiness: ReadinessState,
+    _ context: Context, into outbox: inout Outbox
   ) {
     switch readiness {
-    case .starting, .ready: break
+    case .starting, .ready, .withoutSeat: break
     // The others no longer talk to a node that leaves.
     case .leaving, .unreachable, .heldBack, .withoutMajority, .notStoring:
       return outbox.emit(.answer(request, .notReady(readiness)))
     }
     guard hasRoom(context) else { return outbox.emit(.answer(request, .overloaded)) }
-    // A forwarder waits a little longer than its voter, which may know more than "unknown".
-    let time = voter == nil ? context.settings.agreementTimeout * 5 / 4 : context.settings.agreementTimeout
+    let time = min(timeout ?? context.settings.agreementTimeout, Settings.longestAgreementTimeout)
     add(Order(owner: .client(request), operations: [operation], deadline: context.time + time), context)
   }
 
   private func hasRoom(_ context: Context) -> Bool {
-    voter?.submitter.orders.count ?? forwarder?.orders.count ?? 0 < context.settings.maximumWaitingWrites
+    voter?.orderCount ?? forwarder?.orders.count ?? 0 < context.settings.maximumWaitingWrites
   }
 
   private mutating func add(_ order: Order, _ context: Context) {
-    voter?.submitter.orders.add(order)
+    voter?.add(order)
     forwarder?.orders.add(order)
     dueAt = context.time
   }
@@ -79,20 +93,21 @@ struct Consensus: Equatable, Sendable {
   ) {
     // Another incarnation may have another name. We are asking it, and it will say this again.
     guard let member = incoming.listedProcess(in: context) else { return }
-    roster.update(context)
+    updateRoster(context)
     var mail = Mail()
     switch (message, roster.voters.seat(of: context.members[member].name)) {
     case (.ticketWanted, _):
+      voter?.measure(roster, at: context.time)
       guard let ticket = voter?.desk.ticket(problem(shown: shown), context) else { return }
-      mail.send(.ticket(ticket), toNode: incoming.sender)
+      mail.send(.ticket(ticket, view), toNode: incoming.sender)
     case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &mail)
     case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
     // The roster does not count it as a namesake, so it would take the seat from a voter that runs.
     case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
-      voter?.receive(message, from: seat, at: context.time, using: &generator, into: &mail, &outbox)
-      forwarder?.receive(message, from: incoming.sender, at: context.time, into: &mail)
+      voter?.receive(message, from: seat, roster, at: context.time, using: &generator, into: &mail, &outbox)
+      forwarder?.receive(message, from: incoming.sender, context, into: &mail)
     }
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     dueAt = context.time
@@ -107,7 +122,7 @@ struct Consensus: Equatable, Sendable {
   private mutating func take(_ forward: Forward, from node: Address, _ context: Context, into mail: inout Mail) {
     let order = Order(
       owner: .forwarder(forward.id, at: node), operations: forward.operations,
-      deadline: context.time + context.settings.agreementTimeout)
+      deadline: context.time + forward.timeout)
     switch voter?.desk.admit(forward, context) {
     case .new? where hasRoom(context): add(order, context)
     case .new?: mail.decide(order, .notApplied(.timeout))
@@ -128,51 +143,80 @@ struct Consensus: Equatable, Sendable {
     case .accept(let term, let state): isTerm(term) && term.seat == seat && isState(state)
     case .vote(let record): isTerm(record.promised) && (record.state.round == 0 || isState(record.state))
     case .commit(let state): isState(state)
-    case .submit, .ticketWanted, .ticket, .forward, .verdict: true
+    case .submit(_, let batch): batch.after <= ceiling
+    case .pollAnswer(let answer): isTerm(answer.highest)
+    case .ticket(_, let view): view.states.count == seats
+    case .poll, .ticketWanted, .forward, .verdict: true
     }
   }
 
   mutating func stored(shown: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
     var mail = Mail()
-    roster.update(context)
+    updateRoster(context)
     voter?.acceptor.stored(into: &mail)
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
+  private mutating func updateRoster(_ context: Context) {
+    guard roster.update(context) else { return }
+    voter?.addressesChanged(at: context.time)
+    forwarder?.addressesChanged(context)
+    dueAt = context.time
+  }
+
   mutating func drain() { voter?.desk.isClosing = true }
 
-  mutating func storeFailed() { voter?.acceptor.storeFailed() }
+  mutating func storeFailed(at now: Instant) {
+    voter?.acceptor.storeFailed()
+    dueAt = now
+  }
 
   mutating func stampChanged(at now: Instant) { dueAt = now }
 
   // MARK: Time
 
   @inline(__always)
-  func deadline(_ context: Context) -> Instant { roster.isStale(context) ? context.time : dueAt }
+  func deadline(vouches: Bool, _ context: Context) -> Instant {
+    roster.isStale(context) || vouches != self.vouches ? context.time : dueAt
+  }
 
+  /// - Parameter vouches: whether the node has heard what the cluster holds, or has waited long enough for that.
   mutating func advance(
     shown: Stamp, vouches: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let now = context.time
-    roster.update(context)
-    if roster.hasMajority { settledAt = min(settledAt, now) }
+    self.vouches = vouches
+    updateRoster(context)
     var mail = Mail()
-    if let problem = problem(shown: shown), settledAt <= now, !roster.hasMajority || problem == .disksLost {
-      voter?.submitter.orders.refuseWaiting(because: problem, into: &mail)
-      forwarder?.orders.refuseWaiting(because: problem, into: &mail)
-    }
-    forwarder?.advance(roster, context, into: &mail)
-    // Our own batch reaches our own proposer before that begins a round, and its accept the disk in the same event.
-    voter?.submit(roster, shown: shown, at: now, using: &generator, into: &mail)
+    forwarder?.advance(mayRefuse: settledAt <= now, context, into: &mail)
+    if voter != nil { advanceVoter(shown: shown, context, using: &generator, &mail, &outbox) }
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
-    voter?.propose(roster, shown: shown, vouches: vouches, at: now, into: &mail)
+    let problem = problem(shown: shown)
+    if problem == nil { settledAt = min(settledAt, now) }
+    if let voter { awaitsSeat = !voter.hasHeldSeat && (now < settledAt || voter.isFounded(roster, shown: shown)) }
+    reports.advance(problem.map { .failing($0, voters: voters) }, roster, at: now, into: &outbox)
+    roster.questionNames(context, into: &outbox)
+    let role = voter?.deadline(roster, shown: shown, vouches: vouches, now: now) ?? forwarder?.deadline ?? now
+    dueAt = min(reports.deadline, roster.askAt, role, now < settledAt ? settledAt : .distantFuture)
+  }
+
+  /// Our own batch reaches our own proposer before that begins a round, and its accept the disk in the same event.
+  private mutating func advanceVoter(
+    shown: Stamp, _ context: Context, using generator: inout Generator, _ mail: inout Mail, _ outbox: inout Outbox
+  ) {
+    let now = context.time
+    voter?.measure(roster, at: now)
+    if settledAt <= now, let problem = problem(shown: shown), voter?.refusesAtOnce(problem) == true {
+      voter?.refuseWaiting(because: problem, into: &mail)
+    }
+    voter?.poll(roster, shown: shown, vouches: vouches, at: now, into: &mail)
+    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    voter?.submit(roster, shown: shown, vouches: vouches, at: now, using: &generator, into: &mail)
+    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    voter?.propose(roster, shown: shown, at: now, using: &generator, into: &mail)
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
-    reports.advance(problem(shown: shown), roster, at: now, into: &outbox)
-    roster.questionNames(context, into: &outbox)
-    dueAt = min(
-      reports.deadline, roster.askAt, voter?.deadline(roster, shown: shown, now: now) ?? forwarder?.deadline ?? now)
   }
 
   // MARK: Mail
@@ -191,7 +235,7 @@ struct Consensus: Equatable, Sendable {
             roster.send(message, to: address, context, into: &outbox)
             continue
           }
-          voter?.receive(message, from: seat, at: context.time, using: &generator, into: &mail, &outbox)
+          voter?.receive(message, from: seat, roster, at: context.time, using: &generator, into: &mail, &outbox)
         }
       }
     }

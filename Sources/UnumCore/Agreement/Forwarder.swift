@@ -17,62 +17,106 @@ struct Forwarder: Equatable, Sendable {
   }
 
   var orders = Orders()
+  private(set) var survey: VoterSurvey
   private var last: ForwardID
   private var offer: Offer?
   private var batch: Forward?
   private var voter: Address?
   private var resends = Forwarder.usualResends
   private var sendAt = Instant.distantFuture
-  /// What the last voter said was wrong. We ask only for clients, and forget it when none waits.
-  private var complaint: AgreementProblem?
+  /// Whether a voter has answered since the last `advance`.
+  private var hasNews = false
 
-  init(process: UInt64) { last = ForwardID(process: process, number: 0) }
+  init(process: UInt64, at now: Instant) {
+    last = ForwardID(process: process, number: 0)
+    survey = VoterSurvey(at: now)
+  }
 
-  var deadline: Instant { min(orders.deadline, sendAt) }
+  var deadline: Instant { min(orders.deadline, sendAt, survey.deadline) }
 
-  func problem(_ roster: Roster) -> AgreementProblem? { roster.hasMajority ? complaint : .noMajority }
+  mutating func addressesChanged(_ context: Context) { survey.askSoon(context) }
 
-  mutating func receive(_ message: AgreementMessage, from sender: Address, at now: Instant, into mail: inout Mail) {
+  mutating func receive(_ message: AgreementMessage, from sender: Address, _ context: Context, into mail: inout Mail) {
     switch message {
-    case .ticket(let ticket): take(ticket, from: sender, at: now)
+    case .ticket(let ticket, let view):
+      survey.note(view, problem: ticket.problem, from: sender, context)
+      take(ticket, from: sender, at: context.time)
     case .verdict(let id, let verdict, let ticket) where id == batch?.id && sender == voter:
       endBatch(verdict, into: &mail)
-      take(ticket, from: sender, at: now)
+      survey.note(problem: ticket.problem, from: sender, context)
+      take(ticket, from: sender, at: context.time)
     default: break
     }
   }
 
   private mutating func take(_ ticket: Ticket, from sender: Address, at now: Instant) {
-    complaint = ticket.problem
+    hasNews = true
     guard ticket.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
     offer = Offer(ticket: ticket, voter: sender, until: now + Forwarder.freshness)
   }
 
   private mutating func endBatch(_ verdict: Verdict, into mail: inout Mail) {
     orders.endBatch(verdict, into: &mail)
-    (batch, voter, sendAt) = (nil, nil, .distantFuture)
+    batch = nil
+    voter = nil
+    sendAt = .distantFuture
   }
 
-  mutating func advance(_ roster: Roster, _ context: Context, into mail: inout Mail) {
-    let now = context.time
-    orders.expire(at: now, because: problem(roster) ?? .timeout, mayBeApplied: true, into: &mail)
-    // Later orders need not wait for a voter that is gone, and reads may go to another.
-    if let voter, !orders.isInFlight || !context.isActive(voter) {
-      if batch?.operations.allSatisfy({ $0.change == .read }) == true { orders.retryBatch() }
+  /// - Parameter mayRefuse: false while the node may not have met the voters yet.
+  mutating func advance(mayRefuse: Bool, _ context: Context, into mail: inout Mail) {
+    survey.expire(context)
+    if orders.deadline <= context.time {
+      orders.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &mail)
+    }
+    // Later orders need not wait for a voter that is of no more use, and reads may go to another.
+    if let voter, !orders.isInFlight || !survey.isWorthWaiting(for: voter) {
+      if batch?.operations.areReads == true { orders.retryBatch() }
       endBatch(.unknown(.timeout), into: &mail)
     }
-    guard batch != nil || orders.isWaiting else { return (sendAt, complaint) = (.distantFuture, nil) }
-    if sendAt == .distantFuture { (sendAt, resends) = (now, Forwarder.usualResends) }
-    if batch == nil, let offer, now <= offer.until, context.isActive(offer.voter) {
-      last.number += 1
-      batch = Forward(id: last, ticket: offer.ticket, operations: orders.beginBatch())
-      (voter, self.offer, sendAt, resends) = (offer.voter, nil, now, Forwarder.usualResends)
+    let wantsTicket = send(context, into: &mail)
+    if wantsTicket || survey.isDue(at: context.time) {
+      survey.asked(context)
+      mail.broadcast(.ticketWanted)
     }
-    guard sendAt <= now else { return }
-    sendAt = now + resends.wait()
-    if let batch, let voter { mail.send(.forward(batch), toNode: voter) } else { mail.broadcast(.ticketWanted) }
+    // What the voters said may be seconds old, so we refuse only on a new answer, or if none answers at all.
+    if mayRefuse, hasNews || survey.isEmpty, let problem = survey.problem, problem.isLasting {
+      orders.refuseWaiting(because: problem, into: &mail)
+    }
+    hasNews = false
+    if batch == nil, !orders.isWaiting { sendAt = .distantFuture }
   }
 
+  /// Begins a batch if there is a ticket for it, and sends it when that is due.
+  /// - Returns: whether it is time to ask for a ticket.
+  private mutating func send(_ context: Context, into mail: inout Mail) -> Bool {
+    let now = context.time
+    guard batch != nil || orders.isWaiting else { return false }
+    if batch == nil, let offer, now <= offer.until, context.isActive(offer.voter) { beginBatch(with: offer, at: now) }
+    if sendAt == .distantFuture {
+      sendAt = now
+      resends = Forwarder.usualResends
+    }
+    guard sendAt <= now else { return false }
+    sendAt = now + resends.wait()
+    guard let batch, let voter else { return true }
+    mail.send(.forward(batch), toNode: voter)
+    return false
+  }
+
+  private mutating func beginBatch(with offer: Offer, at now: Instant) {
+    let operations = orders.beginBatch()
+    // The voter gives up a little sooner than we do, because it may know more than "unknown".
+    let left = (orders.batchDeadline ?? now) - now
+    let timeout = Duration.milliseconds((left - min(left / 10, Forwarder.longestMargin)).microseconds / 1000)
+    last.number += 1
+    batch = Forward(id: last, ticket: offer.ticket, timeout: timeout, operations: operations)
+    voter = offer.voter
+    self.offer = nil
+    sendAt = .distantFuture
+  }
+
+  /// A round trip around the world.
+  private static let longestMargin: Duration = .milliseconds(300)
   /// How long a ticket shows that its voter runs. If it has died since, the batch's fate is unknown, so this is short.
   private static let freshness: Duration = .milliseconds(20)
   /// A voter answers within milliseconds; a dozen tries fit into a client's deadline.
@@ -84,7 +128,7 @@ struct TicketDesk: Equatable, Sendable {
   /// A forwarder's last batch. It has given up on all before.
   private struct Entry: Equatable, Sendable {
     var id: ForwardID
-    /// When the tickets of all its batches so far have expired.
+    /// When the tickets of all its batches so far have expired, and it has stopped waiting.
     var until: Instant
     var verdict: Verdict?
   }
@@ -110,23 +154,25 @@ struct TicketDesk: Equatable, Sendable {
   }
 
   mutating func admit(_ forward: Forward, _ context: Context) -> Ruling {
-    let (id, expires, now) = (forward.id, forward.ticket.expires, context.time)
+    let now = context.time
+    let expires = forward.ticket.expires
+    entries.removeAll { $0.until <= now }
+    let index = entries.firstIndex { $0.id.process == forward.id.process }
+    if let index, forward.id.number <= entries[index].id.number {
+      return forward.id == entries[index].id ? entries[index].verdict.map { .decided($0) } ?? .ignored : .ignored
+    }
     // We may have let it in before, in another life or a while ago.
     guard forward.ticket.process == process, now < expires, expires <= now + TicketDesk.lifetime(context.settings)
     else {
       return .decided(.unknown(.timeout))
     }
-    entries.removeAll { $0.until <= now }
-    guard let index = entries.firstIndex(where: { $0.id.process == id.process }) else {
+    let until = max(expires, now + forward.timeout + context.settings.agreementTimeout)
+    if let index {
+      entries[index] = Entry(id: forward.id, until: max(entries[index].until, until))
+    } else {
       guard entries.count < TicketDesk.capacity else { return .ignored }
-      entries.append(Entry(id: id, until: expires))
-      return .new
+      entries.append(Entry(id: forward.id, until: until))
     }
-    let last = entries[index]
-    guard id.number > last.id.number else {
-      return id == last.id ? last.verdict.map { .decided($0) } ?? .ignored : .ignored
-    }
-    entries[index] = Entry(id: id, until: max(last.until, expires))
     return .new
   }
 
@@ -135,7 +181,7 @@ struct TicketDesk: Equatable, Sendable {
     if let index = entries.firstIndex(where: { $0.id == id }) { entries[index].verdict = verdict }
   }
 
-  /// Longer than a forwarder asks.
+  /// Ample for a batch to arrive. Once we have it, we answer for it as long as its forwarder waits.
   private static func lifetime(_ settings: Settings) -> Duration { settings.agreementTimeout * 2 }
   /// More nodes than any cluster has had.
   private static let capacity = 4096

@@ -13,22 +13,29 @@ struct Order: Equatable, Sendable {
   let owner: Owner
   let operations: [AgreedOperation]
   let deadline: Instant
+  /// Whether it ran out of time in flight, and has had its verdict. Later orders of its batch still count its effect.
+  var isExpired = false
 }
 
 /// The orders of one node, oldest first.
 struct Orders: Equatable, Sendable {
   private var waiting: [Order] = []
   private var inFlight: [Order] = []
-  /// How many of those in flight are past their deadline, and have had their verdict.
-  private var expired = 0
+  /// No order's deadline is earlier. Each client chooses its own, so we search for the next only when this has come.
+  private var earliest = Instant.distantFuture
 
   var count: Int { waiting.count + inFlight.count }
   var isWaiting: Bool { !waiting.isEmpty }
   /// Whether anybody still waits for the batch in flight.
-  var isInFlight: Bool { expired < inFlight.count }
-  var deadline: Instant { isInFlight ? inFlight[expired].deadline : waiting.first?.deadline ?? .distantFuture }
+  var isInFlight: Bool { !inFlight.isEmpty }
+  var deadline: Instant { count == 0 ? .distantFuture : earliest }
+  /// When the last client of the batch in flight gives up.
+  var batchDeadline: Instant? { inFlight.lazy.map(\.deadline).max() }
 
-  mutating func add(_ order: Order) { waiting.append(order) }
+  mutating func add(_ order: Order) {
+    earliest = min(deadline, order.deadline)
+    waiting.append(order)
+  }
 
   /// Puts as many into flight as fit into a datagram.
   mutating func beginBatch() -> [AgreedOperation] {
@@ -38,7 +45,7 @@ struct Orders: Equatable, Sendable {
       room -= Wire.size(of: order.operations)
       return room >= 0
     }
-    (inFlight, expired) = (Array(taken), 0)
+    inFlight = Array(taken)
     waiting.removeFirst(inFlight.count)
     return inFlight.flatMap(\.operations)
   }
@@ -46,37 +53,46 @@ struct Orders: Equatable, Sendable {
   /// Gives each order in flight its share of the batch's verdict.
   mutating func endBatch(_ verdict: Verdict, into mail: inout Mail) {
     var verdict = verdict
-    for (index, order) in inFlight.enumerated() {
-      if index >= expired { mail.decide(order, verdict) }
+    for order in inFlight {
+      if !order.isExpired { mail.decide(order, verdict) }
       guard case .applied(var stamp) = verdict else { continue }
       for operation in order.operations { _ = operation.apply(to: &stamp) }
       verdict = .applied(before: stamp)
     }
-    (inFlight, expired) = ([], 0)
+    inFlight = []
+  }
+
+  /// Removes the batch in flight without a verdict, and returns the orders that somebody still waits for.
+  mutating func takeBatch() -> [Order] {
+    defer { inFlight = [] }
+    return inFlight.filter { !$0.isExpired }
   }
 
   /// The batch has not been applied, and never can be, so its orders may go into another.
   mutating func retryBatch() {
-    waiting.insert(contentsOf: inFlight[expired...], at: 0)
-    (inFlight, expired) = ([], 0)
+    let orders = takeBatch()
+    waiting.insert(contentsOf: orders, at: 0)
   }
 
   /// Gives up on the orders whose time is over.
   /// - Parameter mayBeApplied: whether the batch in flight can take effect.
   mutating func expire(at now: Instant, because problem: AgreementProblem, mayBeApplied: Bool, into mail: inout Mail) {
-    while isInFlight, inFlight[expired].deadline <= now {
-      mail.decide(inFlight[expired], mayBeApplied ? .unknown(problem) : .notApplied(problem))
-      expired += 1
+    for index in inFlight.indices where !inFlight[index].isExpired && inFlight[index].deadline <= now {
+      mail.decide(inFlight[index], mayBeApplied ? .unknown(problem) : .notApplied(problem))
+      inFlight[index].isExpired = true
     }
-    refuse(waiting.prefix { $0.deadline <= now }.count, because: problem, into: &mail)
+    if inFlight.allSatisfy(\.isExpired) { inFlight = [] }
+    for order in waiting where order.deadline <= now { mail.decide(order, .notApplied(problem)) }
+    waiting.removeAll { $0.deadline <= now }
+    earliest = (inFlight + waiting).lazy.filter { !$0.isExpired }.map(\.deadline).min() ?? .distantFuture
   }
 
   mutating func refuseWaiting(because problem: AgreementProblem, into mail: inout Mail) {
-    refuse(waiting.count, because: problem, into: &mail)
+    for order in waiting { mail.decide(order, .notApplied(problem)) }
+    waiting.removeAll()
   }
+}
 
-  private mutating func refuse(_ count: Int, because problem: AgreementProblem, into mail: inout Mail) {
-    for order in waiting.prefix(count) { mail.decide(order, .notApplied(problem)) }
-    waiting.removeFirst(count)
-  }
+extension [AgreedOperation] {
+  var areReads: Bool { allSatisfy { $0.change == .read } }
 }

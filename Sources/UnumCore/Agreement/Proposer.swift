@@ -5,6 +5,10 @@
 // as in Schultz et al. 2021 ("Design and analysis of a logless dynamic reconfiguration protocol", section 3): one at a
 // time, so that old and new majorities overlap, and only after this term has committed a round. To replace a disk is
 // two such changes. `Tests/Models` shows what goes wrong with each shortcut.
+//
+// Paxos assumes that a disk never forgets. One that was restored from a backup has, and a majority may then offer a state
+// that is older than what clients have seen. So we build on no state whose stamp is below the one that the node shows:
+// to stop is better than to issue a number twice.
 
 /// Turns batches into rounds, until somebody begins a higher term.
 struct Proposer: Equatable, Sendable {
@@ -19,21 +23,40 @@ struct Proposer: Equatable, Sendable {
     let batch: Batch
   }
 
+  /// What keeps a term from going on.
+  enum Hindrance: Equatable {
+    /// The node has come to show a later stamp than this term knows, so we must prepare anew.
+    case overtaken
+    /// More promises may end it, and otherwise only an operator can.
+    case impasse(AgreementProblem)
+  }
+
   let term: Term
+  /// The stamp that the node showed when this term began.
+  private let shownAtStart: Stamp
   private var promises: [Promise] = []
   /// The state that is being voted on, and its seats that have stored it.
   private var proposal: AgreedState?
-  private var votes: [Int] = []
+  private var votes = SeatSet()
+  /// The seats that another disk had claimed when that proposal was made.
+  private var claimed = SeatSet()
+  /// Those of them that a quorum has just done without. Only the very next round may vacate them: a state that the
+  /// remaining disks cannot commit would stop all writes, even when the old disk comes back.
+  private var vacatable = SeatSet()
   /// The last state that this term has decided.
   private(set) var committed: AgreedState?
+  /// Batches for the next round, and claims that are waiting for the present one.
   private var inbox: [Submission] = []
   private var askedAt: Instant
   private var resends = Backoff(from: Proposer.shortestResend, to: Proposer.longestResend)
   /// When to ask again.
   private(set) var deadline: Instant
 
-  init(_ term: Term, at now: Instant, into mail: inout Mail) {
-    (self.term, askedAt, deadline) = (term, now, now + resends.wait())
+  init(_ term: Term, shown: Stamp, at now: Instant, into mail: inout Mail) {
+    self.term = term
+    shownAtStart = shown
+    askedAt = now
+    deadline = now + resends.wait()
     mail.broadcast(.prepare(term))
   }
 
@@ -55,11 +78,14 @@ struct Proposer: Equatable, Sendable {
       promises.append(Promise(seat: seat, record: record))
     }
     guard let state = proposal, record.accepted == term, record.state.round == state.round,
-      let held = state.seats.firstIndex(where: { $0.holder == record.identity }), !votes.contains(held)
+      let held = state.seats.firstIndex(where: { $0.holder == record.identity })
     else { return }
-    votes.append(held)
+    votes.insert(held)
     guard votes.count >= state.quorum else { return }
-    (committed, proposal, deadline) = (state, nil, .distantFuture)
+    committed = state
+    proposal = nil
+    deadline = .distantFuture
+    vacatable = claimed.subtracting(votes)
     let pace = min(max((now - askedAt) * 2, Proposer.shortestResend), Proposer.longestResend)
     resends = Backoff(from: pace, to: Proposer.longestResend)
     mail.broadcast(.commit(state))
@@ -68,15 +94,34 @@ struct Proposer: Equatable, Sendable {
   // MARK: Rounds
 
   /// Begins a round if there is a reason, and asks again if an answer is late.
-  /// - Parameter mayFound: whether nothing suggests that these voters have met before.
-  mutating func advance(_ roster: Roster, mayFound: Bool, at now: Instant, into mail: inout Mail) {
-    if proposal == nil, let state = isPreparing ? first(roster, mayFound: mayFound) : following(roster, into: &mail) {
-      (proposal, votes, promises, askedAt, deadline) = (state, [], [], now, now)
+  /// - Parameter shown: the stamp that the node shows.
+  mutating func advance(_ roster: Roster, shown: Stamp, at now: Instant, into mail: inout Mail) -> Hindrance? {
+    let hindrance = proposal == nil ? hindrance(roster, shown: shown) : nil
+    guard hindrance != .overtaken else { return hindrance }
+    if proposal == nil, hindrance == nil, let state = isPreparing ? first(roster) : following(roster, into: &mail) {
+      proposal = state
+      votes = SeatSet()
+      promises = []
+      askedAt = now
+      deadline = now
       resends.reset()
     }
-    guard deadline <= now else { return }
-    deadline = now + resends.wait()
-    mail.broadcast(proposal.map { .accept(term, $0) } ?? .prepare(term))
+    if deadline <= now {
+      deadline = now + resends.wait()
+      mail.broadcast(proposal.map { .accept(term, $0) } ?? .prepare(term))
+    }
+    return hindrance
+  }
+
+  private func hindrance(_ roster: Roster, shown: Stamp) -> Hindrance? {
+    if let committed { return committed.stamp < shown && !inbox.isEmpty ? .overtaken : nil }
+    let newest = newest
+    guard newest.round > 0 else {
+      return shown > roster.voters.initial && founding(roster) != nil ? .impasse(.disksLost) : nil
+    }
+    guard hasPromises(for: newest) else { return mayGetPromises(for: newest, roster) ? nil : .impasse(.disksLost) }
+    if newest.stamp < shownAtStart { return .impasse(.belowKnown) }
+    return newest.stamp < shown ? .overtaken : nil
   }
 
   /// The newest state among the promises.
@@ -84,11 +129,24 @@ struct Proposer: Equatable, Sendable {
 
   private func hasPromised(_ holder: UInt64) -> Bool { promises.contains { $0.record.identity == holder } }
 
+  private func hasPromises(for state: AgreedState) -> Bool {
+    state.seats.count { hasPromised($0.holder) } >= state.quorum
+  }
+
+  /// False if too many names have answered from other disks than they had.
+  private func mayGetPromises(for state: AgreedState, _ roster: Roster) -> Bool {
+    let possible = state.seats.enumerated().count { index, seat in
+      let isReplaced = !roster.isDuplicated(index) && promises.contains { $0.seat == index }
+      return hasPromised(seat.holder) || seat.holder != Seat.vacant && !isReplaced
+    }
+    return possible >= state.quorum
+  }
+
   /// The first proposal of this term; nil while promises are missing.
-  private mutating func first(_ roster: Roster, mayFound: Bool) -> AgreedState? {
+  private mutating func first(_ roster: Roster) -> AgreedState? {
     let newest = newest
-    guard newest.round > 0 else { return mayFound ? founding(roster) : nil }
-    guard newest.seats.count(where: { hasPromised($0.holder) }) >= newest.quorum else { return nil }
+    guard newest.round > 0 else { return founding(roster) }
+    guard hasPromises(for: newest) else { return nil }
     // A founding may be unfinished, and nothing may be built on it before all have stored it.
     return newest.round == 1 ? newest : change(newest, roster, mayReseat: false)
   }
@@ -101,13 +159,13 @@ struct Proposer: Equatable, Sendable {
       ? AgreedState(round: 1, stamp: roster.voters.initial, seats: seats) : nil
   }
 
-  /// The next proposal; nil if it would change nothing.
+  /// The next proposal; nil if there is no reason for one.
   private mutating func following(_ roster: Roster, into mail: inout Mail) -> AgreedState? {
     guard let committed, !inbox.isEmpty || committed.round == 1 else { return nil }
     let senders = inbox
     let state = change(committed, roster, mayReseat: committed.round > 1)
     // An empty second round lets later terms begin with a majority.
-    if state.seats != committed.seats || committed.round == 1 { return state }
+    if state.seats != committed.seats || committed.round == 1 || claimed.count > 0 { return state }
     // They have missed a commit.
     for sender in senders { mail.send(.commit(committed), to: sender.seat) }
     return nil
@@ -115,45 +173,49 @@ struct Proposer: Equatable, Sendable {
 
   /// The state after this one: at most one batch for each seat, and at most one seat vacated or filled.
   private mutating func change(_ old: AgreedState, _ roster: Roster, mayReseat: Bool) -> AgreedState {
-    var (new, mayReseat) = (old, mayReseat)
-    new.round += 1
+    var new = old
+    // A voter knows a later round than ours only if disks have forgotten it. Its receipt must be later still.
+    new.round = inbox.reduce(old.round) { max($0, $1.batch.after) } + 1
+    var claims: [Submission] = []
     for submission in inbox {
-      let (index, identity, batch) = (submission.seat, submission.identity, submission.batch)
-      let seat = new.seats[index]
-      guard seat.round < new.round else { continue }
-      if seat.holder == identity {
-        guard seat.round <= batch.after else { continue }
-        new.seats[index] = Seat(holder: identity, round: new.round, batch: batch.id, before: new.stamp)
-        for operation in batch.operations { _ = operation.apply(to: &new.stamp) }
-      } else if mayReseat, !roster.isDuplicated(index), !new.seats.contains(where: { $0.holder == identity }) {
-        // A state with fewer holders than its quorum could never be committed, nor replaced.
-        guard seat.holder == Seat.vacant || new.seats.count(where: { $0.holder != Seat.vacant }) > new.quorum else {
-          continue
-        }
-        new.seats[index] = Seat(holder: seat.holder == Seat.vacant ? identity : Seat.vacant, round: new.round)
-        mayReseat = false
+      let seat = new.seats[submission.seat]
+      if seat.holder == submission.identity, seat.round <= submission.batch.after {
+        new.seats[submission.seat] = Seat(
+          holder: seat.holder, round: new.round, batch: submission.batch.id, before: new.stamp)
+        for operation in submission.batch.operations { _ = operation.apply(to: &new.stamp) }
+      } else if !roster.isDuplicated(submission.seat), !new.seats.contains(where: { $0.holder == submission.identity })
+      {
+        claims.append(submission)
       }
     }
     inbox.removeAll(keepingCapacity: true)
+    consider(claims, in: &new, mayReseat: mayReseat)
     return new
   }
 
-  /// Whether the promises show that no quorum can come: too many names have answered from other disks than they had.
-  /// - Parameter hasWritten: whether gossip shows that the voters have written something.
-  func seesDisksLost(_ roster: Roster, hasWritten: Bool) -> Bool {
-    guard isPreparing else { return false }
-    let newest = newest
-    guard newest.round > 0 else { return hasWritten && founding(roster) != nil }
-    let possible = newest.seats.enumerated().count { index, seat in
-      let isReplaced = !roster.isDuplicated(index) && promises.contains { $0.seat == index }
-      return hasPromised(seat.holder) || seat.holder != Seat.vacant && !isReplaced
+  /// Fills or vacates one seat that a new disk claims. A claim to a held seat waits for one round, which shows whether
+  /// the others can do without that seat; the round that vacates it then leaves the claim for the one that fills it.
+  private mutating func consider(_ claims: [Submission], in state: inout AgreedState, mayReseat: Bool) {
+    var mayReseat = mayReseat
+    let wasClaimed = claimed
+    claimed = SeatSet()
+    for claim in claims where state.seats[claim.seat].round < state.round {
+      let isVacant = state.seats[claim.seat].holder == Seat.vacant
+      if mayReseat, isVacant || vacatable.contains(claim.seat) {
+        state.seats[claim.seat] = Seat(holder: isVacant ? claim.identity : Seat.vacant, round: state.round)
+        mayReseat = false
+        if !isVacant { inbox.append(claim) }
+      } else if !isVacant, !wasClaimed.contains(claim.seat), state.holderCount > state.quorum {
+        claimed.insert(claim.seat)
+        inbox.append(claim)
+      }
     }
-    return possible < newest.quorum
+    vacatable = SeatSet()
   }
 
   /// Of promises and of batches: five voters, and room for some that bear their names by mistake.
   private static let capacity = 16
-  /// A lost datagram should be made up for before the other voters lose their patience, which takes twice as long.
+  /// A lost datagram should be made up for before the other voters take over, which takes twice as long.
   private static let shortestResend: Duration = .milliseconds(10)
   /// A voter that comes back is asked within this time.
   private static let longestResend: Duration = .milliseconds(250)

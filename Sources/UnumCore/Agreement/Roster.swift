@@ -1,5 +1,4 @@
-// Where the voters are, and the mail for them. The member list gives addresses, and a reason to fail early; it has no say
-// in what is decided.
+// Where the voters are, and the mail for them. The member list gives addresses; it has no say in what is decided.
 
 /// The active members that bear the voters' names.
 struct Roster: Equatable, Sendable {
@@ -14,15 +13,16 @@ struct Roster: Equatable, Sendable {
   init(_ voters: Electorate) { (self.voters, addresses) = (voters, voters.names.map { _ in [] }) }
 
   var hasMajority: Bool { addresses.count { !$0.isEmpty } >= voters.majority }
-  var missing: [String] { addresses.indices.filter { addresses[$0].isEmpty }.map { voters.names[$0] } }
   var duplicated: [Int] { addresses.indices.filter(isDuplicated) }
 
   func isDuplicated(_ seat: Int) -> Bool { addresses[seat].count > 1 }
 
   func isStale(_ context: Context) -> Bool { changes != context.members.changes }
 
-  mutating func update(_ context: Context) {
-    guard isStale(context) else { return }
+  /// - Returns: whether a voter's address has changed.
+  mutating func update(_ context: Context) -> Bool {
+    guard isStale(context) else { return false }
+    let before = addresses
     (changes, addresses) = (context.members.changes, voters.names.map { _ in [] })
     if let own = voters.seat(of: context.identity.name) { addresses[own] = [context.ourselves] }
     for index in 0..<context.members.count {
@@ -32,6 +32,7 @@ struct Roster: Equatable, Sendable {
       else { continue }
       addresses[seat].append(member.address)
     }
+    return addresses != before
   }
 
   /// A member may stay listed under an earlier process's name, or under none, if we heard of it from others and our

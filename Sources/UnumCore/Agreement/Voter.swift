@@ -1,45 +1,99 @@
-// A node whose name is in `--voters`: an acceptor, a submitter for its clients, and now and then the proposer.
+// A node whose name is in `--voters`: an acceptor, a submitter and a poller for its clients, and now and then the proposer.
 
 /// Joins the roles of one voter, and keeps track of the highest term.
 struct Voter: Equatable, Sendable {
   let seat: Int
   var acceptor: Acceptor
-  var submitter: Submitter
   var desk: TicketDesk
+  private(set) var submitter: Submitter
   private(set) var proposer: Proposer?
+  private var poller: Poller
+  private var monitor: QuorumMonitor
   /// The highest term that we have seen. Batches go to its seat.
   private(set) var highest: Term
-  /// When to ask what has become of the state that we accepted last.
-  private var inquireAt: Instant
-  /// Whether our last attempt to propose showed that no quorum can come.
-  private var areDisksLost = false
-  /// What the node showed when our last batch began, and whether we have said that no round has led to such a stamp.
-  private var shownBefore: Stamp
-  private var hasReportedStray = false
+  /// Whether our disk has been seen to hold our seat in a round after the founding.
+  private(set) var hasHeldSeat: Bool
+  /// Why no round can commit although enough voters answer, as our last attempt has shown.
+  private var impasse: AgreementProblem?
 
-  init(seat: Int, _ record: VoterRecord, shown: Stamp, at now: Instant, using generator: inout Generator) {
-    (self.seat, highest, inquireAt, shownBefore) = (seat, record.promised, now, shown)
+  init(
+    seat: Int, of voters: Electorate, _ record: VoterRecord, shown: Stamp, at now: Instant,
+    using generator: inout Generator
+  ) {
+    self.seat = seat
     acceptor = Acceptor(record, shown: shown)
-    submitter = Submitter(seat: seat, identity: record.identity, at: now)
     desk = TicketDesk(process: generator.next())
+    submitter = Submitter(seat: seat, identity: record.identity)
+    poller = Poller(nonce: generator.next(), at: now)
+    monitor = QuorumMonitor(ownSeat: seat, voters)
+    highest = record.promised
+    hasHeldSeat = record.state.round > 1 && record.state.holder(of: seat) == record.identity
+  }
+
+  // MARK: What it knows
+
+  private var identity: UInt64 { acceptor.record.identity }
+
+  /// The latest state that we have accepted or seen committed.
+  private var known: AgreedState {
+    submitter.committed.round > acceptor.record.state.round ? submitter.committed : acceptor.record.state
+  }
+
+  private var holdsSeat: Bool { known.holder(of: seat) == identity }
+
+  /// Whether anything shows that the voters have all met.
+  func isFounded(_ roster: Roster, shown: Stamp) -> Bool {
+    submitter.committed.round > 0 || known.round > 1 || shown > roster.voters.initial || monitor.hasSeenFounded
   }
 
   func problem(_ roster: Roster, shown: Stamp) -> AgreementProblem? {
-    let state = acceptor.record.state
-    if areDisksLost, roster.hasMajority { return .disksLost }
-    if submitter.round == 0, state.round <= 1, shown <= roster.voters.initial { return .notFounded }
-    guard roster.hasMajority else { return .noMajority }
-    guard !submitter.isSeated else { return nil }
-    // After a restart we have yet to hear of a commit.
-    let hadSeat = submitter.round == 0 && state.round > 0 && state.seats[seat].holder == acceptor.record.identity
-    return hadSeat ? .timeout : .noSeat
+    if let impasse, monitor.canBeginRound { return impasse }
+    guard isFounded(roster, shown: shown) else { return .notFounded }
+    guard monitor.hasQuorum(of: known, roster) else { return .noMajority }
+    return holdsSeat ? nil : .noSeat
+  }
+
+  /// Whether operations would wait in vain.
+  func refusesAtOnce(_ problem: AgreementProblem) -> Bool {
+    problem.isLasting || problem == .notFounded && !monitor.canBeginRound
+  }
+
+  func view(_ roster: Roster) -> VoterView {
+    let hasProposer = monitor.hasQuorum(of: known, roster) && mayHaveProposer(roster)
+    return VoterView(
+      states: roster.addresses.indices.map { monitor.state(of: $0, in: known, roster) },
+      proposer: hasProposer ? highest.seat : nil)
+  }
+
+  private func mayHaveProposer(_ roster: Roster) -> Bool {
+    proposer != nil || monitor.mayHaveProposer(in: highest, roster)
+  }
+
+  private func answer(to nonce: UInt64, at now: Instant) -> PollAnswer {
+    PollAnswer(
+      nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
+      highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat,
+      isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard)
+  }
+
+  // MARK: Clients
+
+  var orderCount: Int { submitter.orders.count + poller.reads.count }
+
+  mutating func add(_ order: Order) {
+    if order.operations.areReads { poller.reads.add(order) } else { submitter.orders.add(order) }
+  }
+
+  mutating func refuseWaiting(because problem: AgreementProblem, into mail: inout Mail) {
+    submitter.orders.refuseWaiting(because: problem, into: &mail)
+    poller.reads.refuseWaiting(because: problem, into: &mail)
   }
 
   // MARK: Messages
 
   /// A message from the voter in this seat, which may be our own.
   mutating func receive(
-    _ message: AgreementMessage, from sender: Int, at now: Instant, using generator: inout Generator,
+    _ message: AgreementMessage, from sender: Int, _ roster: Roster, at now: Instant, using generator: inout Generator,
     into mail: inout Mail, _ outbox: inout Outbox
   ) {
     switch message {
@@ -49,78 +103,123 @@ struct Voter: Equatable, Sendable {
     case .accept(let term, let state):
       see(term, at: now, using: &generator)
       acceptor.accept(state, in: term, from: sender, into: &mail)
-      inquireAt = now + Voter.inquiryDelay
     case .vote(let record):
       see(record.promised, at: now, using: &generator)
+      monitor.note(record, from: sender, at: now)
       let isFirst = proposer?.committed == nil
       proposer?.voted(record, in: sender, at: now, into: &mail)
       if isFirst, proposer?.committed != nil { outbox.report(.agreement(.proposing(term: highest.counter))) }
-    case .commit(let state):
-      outbox.tell(.agreed(state.stamp, isOurs: sender == seat))
-      let (round, wasSeated) = (submitter.round, submitter.isSeated)
-      if submitter.learn(state, at: now, into: &mail) { checkShown(against: state.stamp, into: &outbox) }
-      if submitter.round > round { areDisksLost = false }
-      if submitter.isSeated, !wasSeated { outbox.report(.agreement(.seated)) }
+    case .commit(let state): learn(state, isOurs: sender == seat, at: now, into: &mail, &outbox)
     case .submit(let identity, let batch): proposer?.submitted(batch, by: identity, in: sender)
+    case .poll(let nonce): mail.send(.pollAnswer(answer(to: nonce, at: now)), to: sender)
+    case .pollAnswer(let answer):
+      see(answer.highest, at: now, using: &generator)
+      monitor.note(answer, from: sender, roster, at: now)
+      switch poller.receive(answer, from: sender, of: roster.addresses.count, at: now, into: &mail) {
+      case .committed(let state):
+        impasse = nil
+        learn(state, isOurs: false, at: now, into: &mail, &outbox)
+      case .belowKnown: impasse = .belowKnown
+      case nil: break
+      }
     case .ticketWanted, .ticket, .forward, .verdict: break
     }
   }
 
-  /// The round of our batch came after all that we showed before, if these voters wrote that. We only report it: refusing
-  /// to write would let any member stop the cluster with one datagram.
-  private mutating func checkShown(against agreed: Stamp, into outbox: inout Outbox) {
-    guard shownBefore > agreed, !hasReportedStray else { return }
-    hasReportedStray = true
-    outbox.report(.agreement(.strayStamp(shownBefore, agreed: agreed)))
+  private mutating func learn(
+    _ state: AgreedState, isOurs: Bool, at now: Instant, into mail: inout Mail, _ outbox: inout Outbox
+  ) {
+    outbox.tell(.agreed(state.stamp, isOurs: isOurs))
+    guard state.round > submitter.committed.round else { return }
+    let wasSeated = submitter.isSeated
+    submitter.learn(state, at: now, into: &mail)
+    impasse = nil
+    if submitter.isSeated, state.round > 1 { hasHeldSeat = true }
+    if submitter.isSeated, !wasSeated { outbox.report(.agreement(.seated)) }
   }
 
   private mutating func see(_ term: Term, at now: Instant, using generator: inout Generator) {
     guard term > highest else { return }
-    (highest, proposer) = (term, nil)
+    highest = term
+    proposer = nil
     submitter.proposerChanged(at: now, using: &generator)
   }
 
+  mutating func addressesChanged(at now: Instant) { poller.pollSoon(at: now) }
+
   // MARK: Time
 
-  /// When we want a round without any client: to get our seat, or because we have accepted a stamp that nobody shows. Its
-  /// proposer may have answered a client and died, and then it would stay hidden until the next write.
-  private func roundWantedAt(_ roster: Roster, shown: Stamp, now: Instant) -> Instant {
-    guard roster.hasMajority else { return .distantFuture }
-    if !submitter.isSeated || areDisksLost { return now }
-    return acceptor.record.state.stamp > shown ? inquireAt : .distantFuture
+  /// Whether we want a round without any client: to get our seat, to see whether an impasse has ended, or because we
+  /// have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it would stay
+  /// hidden until the next write.
+  private func wantsRound(_ roster: Roster, shown: Stamp) -> Bool {
+    if !submitter.isSeated || !hasHeldSeat || impasse != nil { return true }
+    return acceptor.record.state.stamp > shown && !mayHaveProposer(roster)
   }
 
-  func deadline(_ roster: Roster, shown: Stamp, now: Instant) -> Instant {
-    let idle = submitter.isIdle ? roundWantedAt(roster, shown: shown, now: now) : .distantFuture
-    return min(acceptor.deadline, submitter.deadline, proposer?.deadline ?? .distantFuture, idle)
+  /// Whether to begin a batch now.
+  private func hasBatch(_ roster: Roster, shown: Stamp) -> Bool {
+    submitter.isIdle && monitor.canBeginRound && (submitter.orders.isWaiting || wantsRound(roster, shown: shown))
+  }
+
+  /// When to begin a term. A node that has yet to hear what the cluster holds does not know what it must stay above.
+  private func takeoverTime(_ roster: Roster, vouches: Bool) -> Instant {
+    guard proposer == nil, vouches, monitor.canBeginRound else { return .distantFuture }
+    return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(roster))
+  }
+
+  func deadline(_ roster: Roster, shown: Stamp, vouches: Bool, now: Instant) -> Instant {
+    guard !hasBatch(roster, shown: shown) else { return now }
+    let roles = min(acceptor.deadline, submitter.deadline, proposer?.deadline ?? .distantFuture)
+    return min(roles, poller.deadline(mayRead: vouches, now: now), takeoverTime(roster, vouches: vouches))
+  }
+
+  /// Brings what we know of the voters, ourselves included, up to date.
+  mutating func measure(_ roster: Roster, at now: Instant) {
+    monitor.expire(roster, at: now)
+    monitor.note(answer(to: 0, at: now), from: seat, roster, at: now)
+  }
+
+  /// The poller's turn.
+  mutating func poll(_ roster: Roster, shown: Stamp, vouches: Bool, at now: Instant, into mail: inout Mail) {
+    if poller.reads.deadline <= now {
+      poller.reads.expire(at: now, because: problem(roster, shown: shown) ?? .timeout, mayBeApplied: false, into: &mail)
+    }
+    poller.advance(acceptor.synced, shown: shown, mayRead: vouches, seats: roster.addresses.count, at: now, into: &mail)
+    for order in poller.takeUnanswerable(expected: monitor.heard) { submitter.orders.add(order) }
   }
 
   /// The submitter's turn.
   mutating func submit(
-    _ roster: Roster, shown: Stamp, at now: Instant, using generator: inout Generator, into mail: inout Mail
+    _ roster: Roster, shown: Stamp, vouches: Bool, at now: Instant, using generator: inout Generator,
+    into mail: inout Mail
   ) {
-    let problem = problem(roster, shown: shown)
-    submitter.expire(at: now, because: problem ?? .timeout, keepsEmpty: roster.hasMajority, into: &mail)
-    let hasWork = submitter.orders.isWaiting && roster.hasMajority
-    if submitter.isIdle, hasWork || roundWantedAt(roster, shown: shown, now: now) <= now {
-      submitter.beginBatch(at: now, using: &generator)
-      (inquireAt, shownBefore) = (now + Voter.inquiryDelay, shown)
+    if submitter.orders.deadline <= now {
+      submitter.expire(at: now, because: problem(roster, shown: shown) ?? .timeout, into: &mail)
     }
-    if submitter.losesPatience(isProposing: proposer != nil, at: now) {
-      see(Term(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)
-      proposer = Proposer(highest, at: now, into: &mail)
+    submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)
+    if hasBatch(roster, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
+    if takeoverTime(roster, vouches: vouches) <= now {
+      beginTerm(shown: shown, at: now, using: &generator, into: &mail)
     }
     submitter.send(to: highest.seat, at: now, into: &mail)
   }
 
   /// The proposer's turn.
-  /// - Parameter vouches: whether the node has heard what the cluster holds, or has waited long enough for that.
-  mutating func propose(_ roster: Roster, shown: Stamp, vouches: Bool, at now: Instant, into mail: inout Mail) {
-    let hasWritten = shown > roster.voters.initial
-    proposer?.advance(roster, mayFound: vouches && !hasWritten, at: now, into: &mail)
-    if proposer?.seesDisksLost(roster, hasWritten: hasWritten) == true { areDisksLost = true }
+  mutating func propose(
+    _ roster: Roster, shown: Stamp, at now: Instant, using generator: inout Generator, into mail: inout Mail
+  ) {
+    switch proposer?.advance(roster, shown: shown, at: now, into: &mail) {
+    case .overtaken: beginTerm(shown: shown, at: now, using: &generator, into: &mail)
+    case .impasse(let problem): impasse = problem
+    case nil: break
+    }
   }
 
-  /// A commit follows its accept within a round trip, so it is lost if it takes this long.
-  private static let inquiryDelay: Duration = .milliseconds(500)
+  private mutating func beginTerm(
+    shown: Stamp, at now: Instant, using generator: inout Generator, into mail: inout Mail
+  ) {
+    see(Term(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)
+    proposer = Proposer(highest, shown: shown, at: now, into: &mail)
+  }
 }

@@ -1,14 +1,39 @@
 // What a node says about the voters, when it is asked and when something changes.
 
-/// The voters, as one node sees them.
+/// Whether a voter can vote now, and if not, why. The raw value is the byte on the wire.
+package enum VoterState: UInt8, CaseIterable, Sendable {
+  /// It has lately answered a poll, with a working disk that holds its seat.
+  case voting
+  /// No active member has its name.
+  case away
+  /// It is an active member, but the other voters get no answer from it.
+  case cutOff
+  /// Its disk has reported an error.
+  case diskFailed
+  /// A sync of its disk has been under way for seconds.
+  case diskHung
+  /// Its disk does not hold the seat of its name: it is new, or the voters have not all met yet.
+  case noSeat
+}
+
+/// One of the names in `--voters`, and its state.
+package struct VoterStatus: Equatable, Sendable {
+  package var name: String
+  package var state: VoterState
+
+  package init(name: String, state: VoterState) {
+    self.name = name
+    self.state = state
+  }
+}
+
+/// The voters, as this voter has measured them, or as a voter has told this node.
 package struct AgreementStatus: Equatable, Sendable {
-  /// Their names, sorted.
-  package var voters: [String]
-  /// Those that no active member has.
-  package var missing: [String]
-  /// Those that several active members have.
+  /// Sorted by name.
+  package var voters: [VoterStatus]
+  /// The names that several active members have.
   package var duplicated: [String]
-  /// Who proposes, or did last. Only voters know.
+  /// Who proposes; nil without a quorum, and from the proposer's end until the next write.
   package var proposer: String?
   /// Why this node's operations would fail now; nil if it sees no reason.
   package var problem: AgreementProblem?
@@ -47,13 +72,10 @@ package enum AgreementReport: Equatable, Sendable {
   case seated
   /// This voter proposes from now on, in the term with this counter.
   case proposing(term: UInt64)
-  /// Operations have been failing at this node for some seconds. No active member has the names in `missing`.
-  case failing(AgreementProblem, missing: [String])
+  /// Operations have been failing at this node for some seconds.
+  case failing(AgreementProblem, voters: [VoterStatus])
   /// That is over.
   case recovered
   /// For some seconds, the active members at these addresses have had one voter's name.
   case duplicateName(String, [Address])
-  /// Members gossip a stamp that is ahead of what the voters hold: all voters lost their disks and began anew before they
-  /// heard of it, or a member lies. Reported once.
-  case strayStamp(Stamp, agreed: Stamp)
 }

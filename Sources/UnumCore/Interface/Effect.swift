@@ -115,6 +115,8 @@ package enum Report: Equatable, Sendable {
   case answersOnlyHTTP(name: String, Address)
   /// The disk failed, for this reason.
   case storeFailed(String)
+  /// The disk had failed by not answering, and has now finished that sync.
+  case storeRecovered
   /// With this incarnation we refuted a record of us that we did not make; it claimed this status.
   case refuted(MemberStatus, incarnation: UInt64)
   /// News of the voters.
@@ -135,7 +137,7 @@ package enum Readiness: Equatable, Sendable {
 package enum ReadinessState: Equatable, Sendable {
   /// It is waiting for the cluster's stamp. Can move to: any other.
   case starting
-  /// It may serve clients. Can move to: unreachable, notStoring, leaving.
+  /// It may serve clients. Can move to: unreachable, notStoring, withoutSeat, leaving.
   case ready(Readiness)
   /// A member says that our advertised address does not lead to us. Members do not list us, and would not take our
   /// writes from a datagram, so we refuse them. Can move to: any other.
@@ -145,8 +147,10 @@ package enum ReadinessState: Equatable, Sendable {
   case heldBack(Obstacle)
   /// It started without a value, and has met too few nodes to believe that nobody has written. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
-  /// Its disk failed, for this reason: it takes no writes until somebody restarts it, but keeps gossiping. Can move to:
-  /// leaving.
+  /// It knows the value and serves clients, but it is a voter whose disk has yet to get its seat. Can move to: any other.
+  case withoutSeat(Readiness)
+  /// Its disk failed, for this reason: it takes no writes, but keeps gossiping. After an error that lasts until somebody
+  /// restarts it; a disk that was only silent may still answer. Can move to: any other.
   case notStoring(String)
   /// It was asked to stop: it announces that it is leaving, and connections are drained. Can move to: nothing.
   case leaving
@@ -155,7 +159,7 @@ package enum ReadinessState: Equatable, Sendable {
   var refusesWrites: Bool {
     switch self {
     case .unreachable, .heldBack, .withoutMajority: true
-    case .starting, .ready, .notStoring, .leaving: false
+    case .starting, .ready, .withoutSeat, .notStoring, .leaving: false
     }
   }
 }

@@ -9,7 +9,7 @@ extension Event {
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
     case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
     case .setRequested(let value, let request): "request \(request.number): set \(value)"
-    case .operationRequested(let operation, let request): "request \(request.number): \(operation.inWords)"
+    case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.inWords)"
     case .notified(let stamp, _, let notifier, let request):
       "request \(request.number): notify of \(stamp.inWords) by \(notifier)"
     case .resolved(let seed, let addresses, let failure):

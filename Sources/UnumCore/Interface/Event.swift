@@ -13,8 +13,9 @@ package enum Event: Equatable, Sendable {
   /// first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
   case setRequested(Int64, RequestID)
   /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `setRequested` is
-  /// one, too. The answer is `Answer.agreed`, or a refusal.
-  case operationRequested(AgreedOperation, RequestID)
+  /// one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
+  /// `Settings.agreementTimeout`.
+  case operationRequested(AgreedOperation, RequestID, within: Duration? = nil)
   /// A peer, or anybody who can reach us, told us the value through `/notify`; the original program and people say
   /// nothing about its lineage. Answered at once by `Effect.answer`.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)
@@ -35,7 +36,7 @@ package enum Event: Equatable, Sendable {
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID)
   /// The client with this request is gone, or no longer waits. It gets its answer now.
   case copiesUnwanted(RequestID)
-  /// The stamp of the last `Effect.store` is on the disk.
+  /// The stamp of the last `Effect.store` is on the disk. If the disk had failed by its silence, it works again.
   case stored
   /// The stamp is not on the disk, or nobody knows whether it is, for this reason. This is final.
   case storeFailed(String)

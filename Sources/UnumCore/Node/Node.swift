@@ -103,9 +103,9 @@ package struct Node: Equatable, Sendable {
     case .timePassed: break
     case .received(let bytes, let source): receive(bytes, from: source)
     case .dropped(let reason, let source): presence.dropped(reason, from: source, context, into: &outbox)
-    case .operationRequested(let operation, let request): ask(operation, request)
+    case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
     case .setRequested(let value, let request) where context.settings.voters != nil:
-      ask(AgreedOperation(.set(value)), request)
+      ask(AgreedOperation(.set(value)), request, within: nil)
     case .setRequested(let value, let request):
       replica.set(value, request, readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
@@ -133,14 +133,14 @@ package struct Node: Equatable, Sendable {
     }
   }
 
-  private mutating func ask(_ operation: AgreedOperation, _ request: RequestID) {
+  private mutating func ask(_ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?) {
     precondition(context.settings.voters != nil, "only voters agree")
-    consensus?.request(operation, request, readiness: presence.readiness, context, into: &outbox)
+    consensus?.request(operation, request, within: timeout, readiness: presence.readiness, context, into: &outbox)
   }
 
   private mutating func storeFailed(_ reason: String) {
     replica.storeFailed(reason, into: &outbox)
-    consensus?.storeFailed()
+    consensus?.storeFailed(at: context.time)
   }
 
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
@@ -207,7 +207,8 @@ package struct Node: Equatable, Sendable {
   /// Brings all parts up to date with what one of them has done.
   private mutating func catchUp() {
     passOnNews()
-    presence.announce(diskFailure: replica.diskFailure, context, into: &outbox)
+    presence.announce(
+      diskFailure: replica.diskFailure, awaitsSeat: consensus?.awaitsSeat ?? false, context, into: &outbox)
     replica.releaseWrites(readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
     passOnNews()
   }
@@ -255,7 +256,7 @@ package struct Node: Equatable, Sendable {
     case .stampRepeated: gossip.stampRepeated()
     case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, at: context.time, into: &outbox)
     case .decided(let request, let outcome): outbox.emit(.answer(request, .agreed(outcome)))
-    case .diskHangs: storeFailed(PendingWrites.silence)
+    case .diskHangs: replica.storeHangs(into: &outbox)
     }
   }
 
@@ -279,7 +280,7 @@ package struct Node: Equatable, Sendable {
       detector.advance(&context, using: &generator, into: &outbox)
       catchUp()
     }
-    if consensus?.deadline(context) ?? .distantFuture <= now {
+    if consensus?.deadline(vouches: presence.gate.vouches, context) ?? .distantFuture <= now {
       consensus?.advance(
         shown: replica.register.stamp, vouches: presence.gate.vouches, context, using: &generator, into: &outbox)
       catchUp()
@@ -301,7 +302,7 @@ package struct Node: Equatable, Sendable {
   @inline(__always)
   private func earliestDeadline() -> Instant {
     let members = min(presence.deadline(context), admission.deadline, detector.deadline(context.settings))
-    let value = min(replica.deadline, consensus?.deadline(context) ?? .distantFuture)
+    let value = min(replica.deadline, consensus?.deadline(vouches: presence.gate.vouches, context) ?? .distantFuture)
     return min(members, min(gossip.deadline(context.settings), value, summaries.deadline))
   }
 

@@ -30,8 +30,8 @@ struct Presence: Equatable, Sendable {
   }
 
   /// Announces the readiness if it has changed.
-  mutating func announce(diskFailure: String?, _ context: Context, into outbox: inout Outbox) {
-    let state = state(diskFailure: diskFailure, context)
+  mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
+    let state = state(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
     guard state != readiness else { return }
     if case .ready(let worth) = state, !hasBeenReady {
       hasBeenReady = true
@@ -41,11 +41,11 @@ struct Presence: Equatable, Sendable {
     outbox.emit(.readiness(state))
   }
 
-  private func state(diskFailure: String?, _ context: Context) -> ReadinessState {
+  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> ReadinessState {
     if isLeaving { return .leaving }
     if let diskFailure { return .notStoring(diskFailure) }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
-    return worth(context).map { .ready($0) } ?? gate.hindrance(context) ?? .starting
+    return worth(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.hindrance(context) ?? .starting
   }
 
   // MARK: Time

@@ -35,8 +35,10 @@ package struct Settings: Equatable, Sendable {
 
   /// Who agrees on each write (`--voters`); nil if every node writes on its own.
   package var voters: Electorate?
-  /// How long an operation waits for the voters: several takeovers, even across the world. Clients seldom wait longer.
+  /// How long an operation waits for the voters: several takeovers, even across the world. A client may ask for another time.
   package var agreementTimeout: Duration = .seconds(2)
+  /// The most that a client may ask for: enough for a new term on the slowest disks that do not count as failed.
+  package static let longestAgreementTimeout: Duration = .seconds(120)
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []

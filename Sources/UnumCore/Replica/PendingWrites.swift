@@ -5,11 +5,11 @@
 // gets its stamp. With a disk it waits again, and nobody sees it, until the disk has that stamp.
 //
 // At most one stamp is on its way to the disk, always the newest: all writes that come meanwhile share the next one
-// (group commit). We do not try again after a disk has failed once: nobody knows what is left of a page whose sync
-// failed, even if the next sync succeeds.
+// (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose sync
+// failed, even if the next sync succeeds. A disk that is only silent has failed until it answers.
 //
 // Rejected: refusing early writes (a client that starts with its node would have to try again, which clients seldom do
-// well), a record on the disk for each write (the newest stamp stands for all before it), and a retry after a failure.
+// well), a record on the disk for each write (the newest stamp stands for all before it), and a retry after an error.
 
 /// The waiting writes, in the order in which they came, and what the disk has.
 struct PendingWrites: Equatable, Sendable {
@@ -29,8 +29,10 @@ struct PendingWrites: Equatable, Sendable {
   private var list: [Waiting] = []
   /// Whether there is a disk.
   let hasDisk: Bool
-  /// Why nothing can be stored any more.
-  private(set) var failure: String?
+  /// The error that the disk has reported.
+  private(set) var error: String?
+  /// Whether we have given up waiting for a sync that may still end.
+  private(set) var isHung = false
   /// The last stamp that the disk is known to have.
   private(set) var stored: Stamp
   private var onItsWay: Stamp?
@@ -45,6 +47,9 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   var count: Int { list.count }
+
+  /// Why nothing can be stored now.
+  var failure: String? { error ?? (isHung ? PendingWrites.silence : nil) }
 
   /// Whether any write waits for the cluster's stamp. Those that do came before all others.
   var awaitFirstStamp: Bool { if case .firstStamp = list.first?.state { true } else { false } }
@@ -88,6 +93,7 @@ struct PendingWrites: Equatable, Sendable {
   /// The disk has stored the stamp that was on its way.
   /// - Returns: the writes that need not wait any longer, oldest first.
   mutating func finishedStoring() -> [(write: Write, request: RequestID)] {
+    isHung = false
     guard let stamp = onItsWay else { return [] }
     (stored, onItsWay, diskDeadline) = (stamp, nil, .distantFuture)
     let covered = list.prefix { if case .disk(let write) = $0.state { write.stamp <= stamp } else { false } }
@@ -98,8 +104,23 @@ struct PendingWrites: Equatable, Sendable {
   /// The disk failed, which is final. Nothing waits any longer.
   /// - Returns: the requests to refuse.
   mutating func failedStoring(_ reason: String) -> [RequestID] {
-    failure = reason
-    (onItsWay, diskDeadline, earlyDeadline) = (nil, .distantFuture, .distantFuture)
+    error = reason
+    isHung = false
+    onItsWay = nil
+    return refuseAll()
+  }
+
+  /// The disk is silent. Nothing waits any longer, and the stamp on its way covers no write that comes later.
+  /// - Returns: the requests to refuse.
+  mutating func gaveUpWaiting() -> [RequestID] {
+    isHung = true
+    if onItsWay != nil { onItsWay = .initial }
+    return refuseAll()
+  }
+
+  private mutating func refuseAll() -> [RequestID] {
+    diskDeadline = .distantFuture
+    earlyDeadline = .distantFuture
     defer { list = [] }
     return list.map(\.request)
   }
@@ -123,8 +144,8 @@ struct PendingWrites: Equatable, Sendable {
   /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes
   /// would take effect after their clients have given up.
   static let earlyTimeout: Duration = .seconds(4)
-  /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. If a disk
-  /// takes longer, nobody can tell whether it will ever answer; with less, a hiccup would cost a restart.
+  /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With less,
+  /// a hiccup of shared storage would make all nodes unready at once.
   static let diskTimeout: Duration = .seconds(30)
   /// Why the disk has failed then.
   static var silence: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }

@@ -26,7 +26,7 @@ package struct Replica: Equatable, Sendable {
     skew = SkewReports(at: now)
   }
 
-  /// Why nothing can be stored any more.
+  /// Why nothing can be stored now.
   var diskFailure: String? { writes.failure }
 
   // MARK: Clients
@@ -97,6 +97,7 @@ package struct Replica: Equatable, Sendable {
 
   /// The disk has stored the stamp, so our writes up to that one are accepted.
   mutating func stored(at now: Instant, into outbox: inout Outbox) {
+    if writes.isHung { outbox.report(.storeRecovered) }
     let (stored, before) = (writes.finishedStoring(), register.stamp)
     for (write, _) in stored {
       register.accept(write, at: now)
@@ -107,10 +108,18 @@ package struct Replica: Equatable, Sendable {
     store(at: now, into: &outbox)
   }
 
-  /// The disk failed. Reading, gossip and everything else go on.
+  /// The disk has reported an error. Reading, gossip and everything else go on.
   mutating func storeFailed(_ reason: String, into outbox: inout Outbox) {
-    guard writes.failure == nil else { return }
-    for request in writes.failedStoring(reason) { outbox.emit(.answer(request, .notStored(reason))) }
+    if writes.error == nil { refuse(writes.failedStoring(reason), because: reason, into: &outbox) }
+  }
+
+  /// The disk has not answered for `PendingWrites.diskTimeout`. It counts as failed until it does.
+  mutating func storeHangs(into outbox: inout Outbox) {
+    if writes.failure == nil { refuse(writes.gaveUpWaiting(), because: PendingWrites.silence, into: &outbox) }
+  }
+
+  private mutating func refuse(_ requests: [RequestID], because reason: String, into outbox: inout Outbox) {
+    for request in requests { outbox.emit(.answer(request, .notStored(reason))) }
     register.withdraw()
     report(register.judge(), into: &outbox)
     outbox.report(.storeFailed(reason))
@@ -223,9 +232,7 @@ package struct Replica: Equatable, Sendable {
     readiness: ReadinessState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
-    if writes.diskDeadline <= context.time {
-      storeFailed(PendingWrites.silence, into: &outbox)
-    }
+    if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }
     guard copies.deadline <= context.time else { return }
     copies.advance(
       register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,

@@ -51,7 +51,7 @@ package enum AgreedOutcome: Equatable, Sendable {
 
 /// Why the voters did not decide. The raw value is the byte on the wire.
 package enum AgreementProblem: UInt8, CaseIterable, Sendable {
-  /// Fewer than a majority of the voters are active members.
+  /// Fewer than a majority of the seats have lately answered with a working disk.
   case noMajority = 1
   /// The voters have never all met. They must, once.
   case notFounded
@@ -62,4 +62,15 @@ package enum AgreementProblem: UInt8, CaseIterable, Sendable {
   case disksLost
   /// The voters did not answer in time.
   case timeout
+  /// The voters that answer hold an older stamp than nodes show: a disk was restored from a copy, or a member lies. They
+  /// wait for a voter that holds the newer one.
+  case belowKnown
+
+  /// Whether it takes more than a moment to end, so that operations are refused at once.
+  var isLasting: Bool {
+    switch self {
+    case .noMajority, .disksLost, .belowKnown: true
+    case .notFounded, .noSeat, .timeout: false
+    }
+  }
 }

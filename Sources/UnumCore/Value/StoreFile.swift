@@ -3,8 +3,8 @@
 //
 // There are three slots, written in turn: a crash tears at most the one that is being written. The record before it may
 // be only in the kernel's memory, if its process was killed before it could sync; the one before that is certainly on
-// the disk. And each slot holds its record twice, half a page apart: if the disk loses a bit of the newest record, the
-// other copy has it, and nobody gets an older value. Integers are little-endian.
+// the disk. And each slot holds its record twice, in two blocks of 4 KiB: if the disk loses a block with the newest
+// record, the other has it, and nobody gets an older value. Integers are little-endian.
 //
 //   offset  size  record
 //        0     8  magic, "unum" and the format's version
@@ -48,8 +48,9 @@ package struct StoreFile: Sendable {
 
   /// The length of every store.
   package static let size = slots * slotSize
-  /// A page: the smallest unit that disks and file systems write.
-  package static let slotSize = 4096
+  /// The smallest unit that disks and file systems write, and lose. Each holds one copy of a record.
+  package static let blockSize = 4096
+  package static let slotSize = copies * blockSize
   private static let slots = 3
   private static let copies = 2
   private static let recordSize = 512
@@ -76,7 +77,7 @@ package struct StoreFile: Sendable {
     _ bytes: [UInt8], cluster: UInt64
   ) throws(Damage) -> (store: StoreFile, isDamaged: Bool) {
     guard bytes.count == size else { throw .length(bytes.count) }
-    let offsets = stride(from: 0, to: size, by: slotSize / copies)
+    let offsets = stride(from: 0, to: size, by: blockSize)
     let records = offsets.compactMap { record(in: bytes[$0..<$0 + recordSize]) }
     guard let newest = records.max(by: { $0.sequence < $1.sequence }) else { throw .unreadable }
     guard records.allSatisfy({ $0.cluster == cluster }) else { throw .otherCluster }
@@ -112,7 +113,7 @@ package struct StoreFile: Sendable {
     for field in fields + last.votes.words { StoreFile.append(field, to: &record) }
     record.append(contentsOf: repeatElement(0, count: StoreFile.checksumOffset - record.count))
     StoreFile.append(SipHash.hash(of: record[...], key: StoreFile.key), to: &record)
-    let rest = repeatElement(0 as UInt8, count: StoreFile.slotSize / StoreFile.copies - record.count)
+    let rest = repeatElement(0 as UInt8, count: StoreFile.blockSize - record.count)
     return record + rest + record + rest
   }
 

@@ -59,6 +59,25 @@ package struct AgreedState: Equatable, Sendable {
   /// How many of its own seats must vote for it. The founding needs all: otherwise two new disks could found a second
   /// cluster beside one that they know nothing of.
   package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
+
+  /// The disk that holds a seat; `Seat.vacant` if none does, as in round 0.
+  func holder(of seat: Int) -> UInt64 { seat < seats.count ? seats[seat].holder : Seat.vacant }
+
+  var holderCount: Int { seats.count { $0.holder != Seat.vacant } }
+}
+
+/// Some of the seats, by their numbers.
+package struct SeatSet: Equatable, Sendable {
+  /// Bit n stands for seat n.
+  package private(set) var bits: UInt8
+
+  package init(bits: UInt8 = 0) { self.bits = bits }
+
+  var count: Int { bits.nonzeroBitCount }
+
+  func contains(_ seat: Int) -> Bool { bits >> seat & 1 == 1 }
+  func subtracting(_ other: SeatSet) -> SeatSet { SeatSet(bits: bits & ~other.bits) }
+  mutating func insert(_ seat: Int) { bits |= 1 << seat }
 }
 
 /// What a voter has on its disk. Whatever it is asked, this is its answer.

@@ -12,9 +12,12 @@ package enum AgreementMessage: Equatable, Sendable {
   case commit(AgreedState)
   /// "Put this into a round", from the voter with this disk to the proposer. Answered by `commit`.
   case submit(identity: UInt64, Batch)
+  /// "What has your disk synced, and how are you?" Answered by `pollAnswer`, without a sync.
+  case poll(nonce: UInt64)
+  case pollAnswer(PollAnswer)
   /// From a node that does not vote. Answered by `ticket`.
   case ticketWanted
-  case ticket(Ticket)
+  case ticket(Ticket, VoterView)
   /// "Submit this for me." Answered by `verdict`.
   case forward(Forward)
   /// What came of it, and a ticket for the next one.
@@ -32,6 +35,61 @@ package struct Batch: Equatable, Sendable {
 
   package init(id: UInt64, after: UInt64, operations: [AgreedOperation]) {
     (self.id, self.after, self.operations) = (id, after, operations)
+  }
+}
+
+/// How a voter's disk is. The raw value is what goes on the wire.
+package enum DiskHealth: UInt8, CaseIterable, Sendable {
+  case working
+  /// A sync has been under way for seconds. It works again when that ends.
+  case hung
+  /// It has reported an error, which is final.
+  case failed
+}
+
+/// What a voter says about itself.
+package struct PollAnswer: Equatable, Sendable {
+  package var nonce: UInt64
+  /// Its disk's identity, and the term and round of the state that the disk has synced.
+  package var identity: UInt64
+  package var accepted: Term
+  package var round: UInt64
+  /// The highest term that it has seen.
+  package var highest: Term
+  package var disk: DiskHealth
+  /// Whether its disk holds its seat, in the latest state that it knows.
+  package var holdsSeat: Bool
+  /// Whether it proposes in the highest term, and hears enough voters to finish a round.
+  package var isProposing: Bool
+  /// The seats that have lately answered its own polls.
+  package var heard: SeatSet
+
+  package init(
+    nonce: UInt64, identity: UInt64, accepted: Term, round: UInt64, highest: Term, disk: DiskHealth, holdsSeat: Bool,
+    isProposing: Bool, heard: SeatSet
+  ) {
+    self.nonce = nonce
+    self.identity = identity
+    self.accepted = accepted
+    self.round = round
+    self.highest = highest
+    self.disk = disk
+    self.holdsSeat = holdsSeat
+    self.isProposing = isProposing
+    self.heard = heard
+  }
+}
+
+/// Who can vote and who proposes, as one voter has measured it.
+package struct VoterView: Equatable, Sendable {
+  /// By seat.
+  package var states: [VoterState]
+  /// The proposer's seat; nil if nobody proposes.
+  package var proposer: Int?
+
+  package init(states: [VoterState], proposer: Int?) {
+    self.states = states
+    self.proposer = proposer
   }
 }
 
@@ -62,10 +120,15 @@ package struct ForwardID: Equatable, Sendable {
 package struct Forward: Equatable, Sendable {
   package var id: ForwardID
   package var ticket: Ticket
+  /// How long the voter may take: whole milliseconds, up to `Settings.longestAgreementTimeout`.
+  package var timeout: Duration
   package var operations: [AgreedOperation]
 
-  package init(id: ForwardID, ticket: Ticket, operations: [AgreedOperation]) {
-    (self.id, self.ticket, self.operations) = (id, ticket, operations)
+  package init(id: ForwardID, ticket: Ticket, timeout: Duration, operations: [AgreedOperation]) {
+    self.id = id
+    self.ticket = ticket
+    self.timeout = timeout
+    self.operations = operations
   }
 }
 

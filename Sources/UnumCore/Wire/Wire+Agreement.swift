@@ -6,10 +6,13 @@
 //   4 commit         state
 //   5 submit         8 bytes each of identity, id and after; operations
 //   6 ticket wanted  nothing
-//   7 ticket         ticket
-//   8 forward        8 bytes each of process and number; ticket, operations
+//   7 ticket         ticket; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one, or 0
+//   8 forward        8 bytes each of process and number; ticket; 4 bytes of timeout in ms; operations
 //   9 verdict        8 bytes each of process and number; 1 byte (0 applied, 1 not applied, 2 unknown); 1 byte of
 //                    `AgreementProblem`, or 0; the stamp before, or zeros; ticket
+//  10 poll           8 bytes of nonce
+//  11 poll answer    8 bytes each of nonce, identity and round; accepted term, highest term; 1 byte of `DiskHealth`;
+//                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it hears
 //
 //   term        8 bytes of counter; 1 of seat and 7 of chance
 //   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a stamp
@@ -21,7 +24,7 @@
 extension Wire {
   /// The bytes that the operations of one batch may take: 38 additions. Then any such datagram has `safePlainSize` at
   /// most, so that agreement goes on over a path that drops large ones.
-  package static let batchRoom = 350
+  package static let batchRoom = 346
 
   static func size(of operation: AgreedOperation) -> Int {
     (operation.change == .read ? 1 : 9) + (operation.condition == nil ? 0 : 16)
@@ -39,8 +42,10 @@ extension Wire {
     case .commit(let state): return 1 + sizeOf(state)
     case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
     case .ticketWanted: return 1
-    case .ticket: return 1 + ticket
-    case .forward(let forward): return 1 + pair + ticket + 2 + size(of: forward.operations)
+    case .poll: return 1 + word
+    case .pollAnswer: return 1 + 3 * word + 2 * pair + 3
+    case .ticket(_, let view): return 1 + ticket + 2 + view.states.count
+    case .forward(let forward): return 1 + pair + ticket + 4 + 2 + size(of: forward.operations)
     case .verdict: return 1 + pair + 2 + pair + ticket
     }
   }
@@ -64,18 +69,37 @@ extension WireEncoder {
       begin(5, identity, batch.id, batch.after)
       put(batch.operations)
     case .ticketWanted: begin(6)
-    case .ticket(let ticket):
+    case .ticket(let ticket, let view):
       begin(7)
       put(ticket)
+      put(view)
     case .forward(let forward):
       begin(8, forward.id.process, forward.id.number)
       put(forward.ticket)
+      put(UInt32(clamping: forward.timeout.microseconds / 1000))
       put(forward.operations)
     case .verdict(let id, let verdict, let ticket):
       begin(9, id.process, id.number)
       put(verdict)
       put(ticket)
+    case .poll(let nonce): begin(10, nonce)
+    case .pollAnswer(let answer): put(answer)
     }
+  }
+
+  private mutating func put(_ answer: PollAnswer) {
+    begin(
+      11, answer.nonce, answer.identity, answer.round, answer.accepted.counter, answer.accepted.proposer,
+      answer.highest.counter, answer.highest.proposer)
+    put(answer.disk.rawValue)
+    put(UInt8((answer.holdsSeat ? 1 : 0) | (answer.isProposing ? 2 : 0)))
+    put(answer.heard.bits)
+  }
+
+  private mutating func put(_ view: VoterView) {
+    put(UInt8(view.states.count))
+    for state in view.states { put(state.rawValue) }
+    put(UInt8(view.proposer.map { $0 + 1 } ?? 0))
   }
 
   private mutating func begin(_ number: UInt8, _ words: UInt64...) {
@@ -137,9 +161,13 @@ extension WireDecoder {
     case 4: .commit(try state())
     case 5: .submit(identity: try name(), Batch(id: try name(), after: try integer(), operations: try operations()))
     case 6: .ticketWanted
-    case 7: .ticket(try ticket())
-    case 8: .forward(Forward(id: try forwardID(), ticket: try ticket(), operations: try operations()))
+    case 7: .ticket(try ticket(), try voterView())
+    case 8:
+      .forward(
+        Forward(id: try forwardID(), ticket: try ticket(), timeout: try timeout(), operations: try operations()))
     case 9: .verdict(try forwardID(), try verdict(), try ticket())
+    case 10: .poll(nonce: try integer())
+    case 11: .pollAnswer(try pollAnswer())
     default: throw DecodeError(.unsupported)
     }
   }
@@ -177,6 +205,35 @@ extension WireDecoder {
     (record.promised, record.accepted, record.state) = (try term(), try term(), try state())
     guard record.accepted <= record.promised else { throw DecodeError(.malformed) }
     return record
+  }
+
+  private mutating func timeout() throws(DecodeError) -> Duration {
+    min(.milliseconds(try integer(UInt32.self)), Settings.longestAgreementTimeout)
+  }
+
+  /// Whatever else a later version says about a disk, it is not "working".
+  private mutating func pollAnswer() throws(DecodeError) -> PollAnswer {
+    let nonce = try integer(UInt64.self)
+    let identity = try name()
+    let round = try integer(UInt64.self)
+    let accepted = try term()
+    let highest = try term()
+    let disk = DiskHealth(rawValue: try integer()) ?? .failed
+    let flags = try integer(UInt8.self)
+    return PollAnswer(
+      nonce: nonce, identity: identity, accepted: accepted, round: round, highest: highest, disk: disk,
+      holdsSeat: flags & 1 != 0, isProposing: flags & 2 != 0, heard: SeatSet(bits: try integer()))
+  }
+
+  /// A voter in a state of a later version does not vote.
+  private mutating func voterView() throws(DecodeError) -> VoterView {
+    let count = Int(try integer(UInt8.self))
+    guard Electorate.sizes.contains(count) else { throw DecodeError(.malformed) }
+    var states: [VoterState] = []
+    for _ in 0..<count { states.append(VoterState(rawValue: try integer()) ?? .away) }
+    let proposer = Int(try integer(UInt8.self))
+    guard proposer <= count else { throw DecodeError(.malformed) }
+    return VoterView(states: states, proposer: proposer == 0 ? nil : proposer - 1)
   }
 
   /// A problem of a later version is still a problem.

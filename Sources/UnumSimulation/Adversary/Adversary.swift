@@ -149,7 +149,8 @@ struct Adversary {
     let messages: [AgreementMessage] = [
       .prepare(term), .accept(term, next.state), .vote(next), .commit(next.state),
       .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
-      .ticketWanted, .ticket(ticket), .forward(Forward(id: id, ticket: ticket, operations: operations)),
+      .ticketWanted, .poll(nonce: generator.next()),
+      .forward(Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)),
       .verdict(id, .applied(before: next.state.stamp), ticket),
     ]
     return messages[generator.below(messages.count)]

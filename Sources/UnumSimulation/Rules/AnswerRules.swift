@@ -47,7 +47,7 @@ struct AnswerRules {
       // The node may hold what the client asked for, whatever it answers.
       history.mayHold(Stamp(generation: held.generation + 1, value: value))
     case .notified(_, _, _, let request): outstanding.append((request, nil))
-    case .copiesWanted(_, _, _, let request), .operationRequested(_, let request): outstanding.append((request, nil))
+    case .copiesWanted(_, _, _, let request), .operationRequested(_, let request, _): outstanding.append((request, nil))
     case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused,
       .notifyDelivered,
       .connectionEnded, .portAnswered, .copiesUnwanted, .stored, .storeFailed, .moved:

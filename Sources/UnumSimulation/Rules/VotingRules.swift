@@ -53,7 +53,7 @@ struct VotingRules {
     checkTime(step, &findings)
     switch step.event {
     case .setRequested(let value, let request): begin(AgreedOperation(.set(value)), request, step)
-    case .operationRequested(let operation, let request): begin(operation, request, step)
+    case .operationRequested(let operation, let request, _): begin(operation, request, step)
     default: break
     }
     for effect in step.effects {

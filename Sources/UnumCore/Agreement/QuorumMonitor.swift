@@ -1,0 +1,89 @@
+// Who can vote now, as one voter measures it: by the last answer of each seat to its polls.
+//
+// The member list cannot tell. A voter may be a live member because others reach it, while a firewall keeps it from the
+// voters; or it runs, but its disk hangs or is not the one that holds the seat.
+
+/// The last answers of the voters, and what follows from them.
+struct QuorumMonitor: Equatable, Sendable {
+  private struct Entry: Equatable, Sendable {
+    var answer: PollAnswer
+    var until: Instant
+  }
+
+  private let ownSeat: Int
+  private let majority: Int
+  /// By seat; nil if it has not answered lately.
+  private var entries: [Entry?]
+
+  init(ownSeat: Int, _ voters: Electorate) {
+    self.ownSeat = ownSeat
+    majority = voters.majority
+    entries = voters.names.map { _ in nil }
+  }
+
+  /// Notes an answer. Of two members with one name, the one that holds the seat speaks for it.
+  mutating func note(_ answer: PollAnswer, from seat: Int, _ roster: Roster, at now: Instant) {
+    if roster.isDuplicated(seat), let other = entries[seat]?.answer, other.identity != answer.identity,
+      other.holdsSeat, !answer.holdsSeat
+    {
+      return
+    }
+    entries[seat] = Entry(answer: answer, until: now + QuorumMonitor.window)
+  }
+
+  /// A vote is an answer too.
+  mutating func note(_ vote: VoterRecord, from seat: Int, at now: Instant) {
+    if entries[seat]?.answer.identity == vote.identity { entries[seat]?.until = now + QuorumMonitor.window }
+  }
+
+  /// Forgets old answers, and those of voters that are no longer members.
+  mutating func expire(_ roster: Roster, at now: Instant) {
+    for seat in entries.indices where roster.addresses[seat].isEmpty || entries[seat]?.until ?? .distantFuture <= now {
+      entries[seat] = nil
+    }
+  }
+
+  /// The seats that have answered lately.
+  var heard: SeatSet {
+    var seats = SeatSet()
+    for seat in entries.indices where entries[seat] != nil { seats.insert(seat) }
+    return seats
+  }
+
+  /// Whether a majority of the names answer with working disks. Seats do not matter here, so that the founding and a new
+  /// disk's claim can go ahead.
+  var canBeginRound: Bool { entries.count { $0?.answer.disk == .working } >= majority }
+
+  /// Whether any voter has got past the founding.
+  var hasSeenFounded: Bool { entries.contains { $0?.answer.round ?? 0 > 1 } }
+
+  /// - Parameter known: the latest state that we know.
+  func hasQuorum(of known: AgreedState, _ roster: Roster) -> Bool {
+    entries.indices.count { state(of: $0, in: known, roster) == .voting } >= majority
+  }
+
+  /// - Parameter known: the latest state that we know. A voter that knows a later one judges its seat itself.
+  func state(of seat: Int, in known: AgreedState, _ roster: Roster) -> VoterState {
+    guard let answer = entries[seat]?.answer else { return roster.addresses[seat].isEmpty ? .away : .cutOff }
+    switch answer.disk {
+    case .failed: return .diskFailed
+    case .hung: return .diskHung
+    case .working: break
+    }
+    let holdsSeat = answer.round > known.round ? answer.holdsSeat : known.holder(of: seat) == answer.identity
+    guard holdsSeat else { return .noSeat }
+    return seat == ownSeat && roster.hasMajority && heard.count < majority ? .cutOff : .voting
+  }
+
+  /// False if we know that nobody proposes in this term: its voter says so, or nobody hears that voter.
+  func mayHaveProposer(in term: Term, _ roster: Roster) -> Bool {
+    guard term != .zero, !roster.addresses[term.seat].isEmpty else { return false }
+    // An answer from before the term began says nothing about it.
+    if let answer = entries[term.seat]?.answer { return answer.isProposing || answer.highest < term }
+    return entries.contains { $0?.answer.heard.contains(term.seat) == true }
+  }
+
+  /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an
+  /// operator would wait longer than ten seconds to see an outage at a node that does not vote.
+  static let window: Duration = .seconds(4)
+}
