@@ -189,7 +189,7 @@ struct Consensus: Equatable, Sendable {
     self.vouches = vouches
     updateRoster(context)
     var mail = Mail()
-    forwarder?.advance(mayRefuse: settledAt <= now, context, into: &mail)
+    forwarder?.advance(roster, mayRefuse: settledAt <= now, context, into: &mail)
     if voter != nil { advanceVoter(shown: shown, context, using: &generator, &mail, &outbox) }
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     let problem = problem(shown: shown)

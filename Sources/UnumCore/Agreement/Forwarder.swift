@@ -63,7 +63,7 @@ struct Forwarder: Equatable, Sendable {
   }
 
   /// - Parameter mayRefuse: false while the node may not have met the voters yet.
-  mutating func advance(mayRefuse: Bool, _ context: Context, into mail: inout Mail) {
+  mutating func advance(_ roster: Roster, mayRefuse: Bool, _ context: Context, into mail: inout Mail) {
     survey.expire(context)
     if orders.deadline <= context.time {
       orders.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &mail)
@@ -79,7 +79,8 @@ struct Forwarder: Equatable, Sendable {
       mail.broadcast(.ticketWanted)
     }
     // What the voters said may be seconds old, so we refuse only on a new answer, or if none answers at all.
-    if mayRefuse, hasNews || survey.isEmpty, let problem = survey.problem, problem.isLasting {
+    if mayRefuse, hasNews || survey.isSilent(roster, at: context.time), let problem = survey.problem, problem.isLasting
+    {
       orders.refuseWaiting(because: problem, into: &mail)
     }
     hasNews = false

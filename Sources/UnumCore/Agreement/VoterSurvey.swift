@@ -16,10 +16,17 @@ struct VoterSurvey: Equatable, Sendable {
   /// The latest last.
   private var reports: [Report] = []
   private var askAt: Instant
+  /// When the last answer expires, even if its voter is gone by then.
+  private var silentAt: Instant
 
-  init(at now: Instant) { askAt = now }
+  init(at now: Instant) {
+    askAt = now
+    silentAt = now
+  }
 
-  var isEmpty: Bool { reports.isEmpty }
+  /// Whether no voter has answered for a while, or none is left to ask.
+  func isSilent(_ roster: Roster, at now: Instant) -> Bool { silentAt <= now || roster.addresses.allSatisfy(\.isEmpty) }
+
   var deadline: Instant { reports.reduce(askAt) { min($0, $1.until) } }
 
   private var best: Report? { reports.reversed().max { $0.rank < $1.rank } }
@@ -45,7 +52,8 @@ struct VoterSurvey: Equatable, Sendable {
   mutating func note(_ view: VoterView, problem: AgreementProblem?, from voter: Address, _ context: Context) {
     reports.removeAll { $0.voter == voter }
     if reports.count == VoterSurvey.capacity { reports.removeFirst() }
-    reports.append(Report(voter: voter, view: view, problem: problem, until: VoterSurvey.expiry(context)))
+    silentAt = VoterSurvey.expiry(context)
+    reports.append(Report(voter: voter, view: view, problem: problem, until: silentAt))
     askAt = context.time + VoterSurvey.interval(context)
   }
 
@@ -53,7 +61,8 @@ struct VoterSurvey: Equatable, Sendable {
   mutating func note(problem: AgreementProblem?, from voter: Address, _ context: Context) {
     guard let index = reports.firstIndex(where: { $0.voter == voter }) else { return }
     reports[index].problem = problem
-    reports[index].until = VoterSurvey.expiry(context)
+    silentAt = VoterSurvey.expiry(context)
+    reports[index].until = silentAt
   }
 
   mutating func expire(_ context: Context) {

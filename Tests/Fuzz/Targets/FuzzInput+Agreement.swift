@@ -8,7 +8,7 @@ extension FuzzInput {
 
   /// - Parameter seats: how many voters there are. Now and then a message disagrees.
   mutating func agreement(seats: Int = 3, near clock: UInt64) -> AgreementMessage {
-    switch below(9) {
+    switch below(11) {
     case 0: return .prepare(term(near: clock))
     case 1: return .accept(term(near: clock), state(seats: seats, near: clock))
     case 2:
@@ -22,8 +22,10 @@ extension FuzzInput {
       let batch = Batch(id: UInt64(byte()) + 1, after: count(near: clock), operations: operations(near: clock))
       return .submit(identity: FuzzInput.disk(below(8)), batch)
     case 5: return .ticketWanted
-    case 6: return .ticket(ticket())
-    case 7: return .forward(Forward(id: forwardID(), ticket: ticket(), operations: operations(near: clock)))
+    case 6: return .ticket(ticket(), view(seats: seats))
+    case 7: return .forward(forward(ticket(), near: clock))
+    case 9: return .poll(nonce: UInt64(byte()))
+    case 10: return .pollAnswer(pollAnswer(near: clock))
     default: return .verdict(forwardID(), verdict(near: clock), ticket())
     }
   }
@@ -55,10 +57,28 @@ extension FuzzInput {
     return AgreedOperation(changes[Int(bits & 3)], if: bits & 4 == 0 ? nil : stamp(near: clock))
   }
 
-  /// Fourteen of the longest fill a batch.
+  /// Thirteen of the longest fill a batch.
   mutating func operations(near clock: UInt64) -> [AgreedOperation] {
-    let (count, first) = (below(15), operation(near: clock))
+    let (count, first) = (below(14), operation(near: clock))
     return Array(repeating: first, count: count)
+  }
+
+  mutating func forward(_ ticket: Ticket, near clock: UInt64) -> Forward {
+    Forward(
+      id: forwardID(), ticket: ticket, timeout: .milliseconds(below(8) * 500), operations: operations(near: clock))
+  }
+
+  mutating func view(seats: Int) -> VoterView {
+    let size = byte() < 240 ? seats : Electorate.sizes[below(3)]
+    let states = (0..<size).map { _ in VoterState.allCases[below(VoterState.allCases.count)] }
+    return VoterView(states: states, proposer: flag() ? below(size) : nil)
+  }
+
+  mutating func pollAnswer(near clock: UInt64) -> PollAnswer {
+    PollAnswer(
+      nonce: UInt64(byte()), identity: FuzzInput.disk(below(8)), accepted: term(near: clock), round: count(near: clock),
+      highest: term(near: clock), disk: DiskHealth.allCases[below(DiskHealth.allCases.count)], holdsSeat: flag(),
+      isProposing: flag(), heard: SeatSet(bits: byte()))
   }
 
   mutating func forwardID() -> ForwardID { ForwardID(process: UInt64(below(4)), number: UInt64(byte())) }

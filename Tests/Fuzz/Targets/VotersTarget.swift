@@ -63,7 +63,7 @@ private struct VoterHistory {
       try step()
       try pass(.zero)
     }
-    if !unanswered.isEmpty { try pass(node.settings.agreementTimeout * 5 / 4) }
+    if !unanswered.isEmpty { try pass(node.settings.agreementTimeout) }
     try expect(unanswered.isEmpty, "a client was not answered by its deadline")
   }
 
@@ -129,9 +129,15 @@ private struct VoterHistory {
       state.seats[0] = Seat(
         holder: identity, round: state.round, batch: [batch.id, 0, 2][input.below(3)], before: state.stamp)
       return .commit(state)
-    case .ticketWanted: return .ticket(input.ticket())
-    case .ticket(let ticket), .verdict(_, _, let ticket):
-      return .forward(Forward(id: input.forwardID(), ticket: ticket, operations: input.operations(near: now.wall)))
+    case .poll(let nonce):
+      return .pollAnswer(
+        PollAnswer(
+          nonce: nonce, identity: disk, accepted: record.accepted, round: state.round + UInt64(input.below(2)),
+          highest: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(),
+          heard: SeatSet(bits: .max)))
+    case .pollAnswer: return .poll(nonce: 1)
+    case .ticketWanted: return .ticket(input.ticket(), input.view(seats: voters.names.count))
+    case .ticket(let ticket, _), .verdict(_, _, let ticket): return .forward(input.forward(ticket, near: now.wall))
     case .forward(let forward): return .verdict(forward.id, input.verdict(near: now.wall), input.ticket())
     }
     return .vote(record)
@@ -214,6 +220,11 @@ private struct VoterHistory {
     try expect(size <= Wire.safePlainSize, "a datagram of \(size) bytes")
     if case .vote(let record) = message {
       try expect(record == synced, "a vote of \(record), and the disk has \(synced)")
+    }
+    if case .pollAnswer(let answer) = message {
+      try expect(
+        answer.accepted == synced.accepted && answer.round == synced.state.round,
+        "an answer of \(answer), and the disk has \(synced)")
     }
     said.append((message, address))
     if said.count > 8 { said.removeFirst() }

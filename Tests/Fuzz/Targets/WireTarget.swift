@@ -49,7 +49,8 @@ enum WireTarget {
       try expect(identity != Seat.vacant && batch.id != 0, "\(message) was decoded")
       try checkLimits(batch.operations)
     case .forward(let forward): try checkLimits(forward.operations)
-    case .prepare, .ticketWanted, .ticket, .verdict: break
+    case .ticket(_, let view): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
+    case .prepare, .poll, .pollAnswer, .ticketWanted, .verdict: break
     }
   }
 

@@ -62,25 +62,39 @@ import Testing
     #expect(booth.pass(1000).storedVotes.isEmpty)
   }
 
-  @Test func `a voter whose stored stamp is never committed asks for a round`() {
+  @Test func `a voter whose stored stamp is not committed asks for a round, once its proposer is gone`() {
     var booth = Booth.seated()
     booth.hear(.accept(Booth.term, next), from: 1)
-    #expect(booth.pass(499).batches.isEmpty)
-    let batches = booth.pass(1).batches
-    #expect(batches.map(\.after) == [5] && batches.map(\.operations) == [[]])
+    #expect(booth.pass(5000).batches.isEmpty)
+    let effects = booth.bury(Peer(1)) + booth.pass(30)
+    #expect(effects.prepares.count == 1)
   }
 
-  @Test(arguments: [true, false])
-  func `a voter whose disk fails or hangs votes for nothing new, and refuses its clients`(hangs: Bool) {
+  @Test func `a voter whose disk reports an error votes for nothing new, and refuses its clients`() {
     var booth = Booth.seated()
     booth.stage.syncsAtOnce = false
     booth.hear(.prepare(higher), from: 2)
-    let reason = hangs ? "no answer for 30 s" : "no room"
-    let failed = hangs ? booth.pass(30_000) : booth.stage.handle(.storeFailed(reason))
-    #expect(failed.reports.contains(.storeFailed(reason)))
+    #expect(booth.stage.handle(.storeFailed("no room")).reports.contains(.storeFailed("no room")))
     let later = booth.stage.handle(.stored) + booth.hear(.accept(higher, next), from: 2)
-    #expect(later.votes.isEmpty && later.storedVotes.isEmpty)
+    #expect(later.votes.isEmpty && later.storedVotes.isEmpty && booth.states?.first == .diskFailed)
+    #expect(booth.ask(.add(1)).answers == [.notReady(.notStoring("no room"))])
+  }
+
+  @Test func `a disk that hangs has failed until its sync ends`() {
+    var booth = Booth.seated()
+    booth.stage.syncsAtOnce = false
+    booth.hear(.prepare(higher), from: 2)
+    booth.pass(7999)
+    #expect(booth.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.disk) == [.working])
+    booth.pass(1)
+    #expect(booth.hear(.poll(nonce: 1), from: 1).pollAnswers.map(\.disk) == [.hung])
+    let reason = "no answer for 30 s"
+    #expect(booth.pass(27_000).reports.contains(.storeFailed(reason)) && booth.states?.first == .diskHung)
     #expect(booth.ask(.add(1)).answers == [.notReady(.notStoring(reason))])
+    let late = booth.stage.handle(.stored)
+    #expect(late.votes.map(\.promised) == [higher] && late.reports.contains(.storeRecovered))
+    #expect(booth.stage.node.readinessState == .ready(.synchronised) && booth.states?.first == .voting)
+    #expect(booth.hear(.accept(higher, next), from: 2).storedVotes.count == 1)
   }
 
   // MARK: Whom it listens to
@@ -88,7 +102,7 @@ import Testing
   private var everything: [AgreementMessage] {
     [
       .prepare(higher), .accept(higher, next), .vote(Booth.record(102, promised: higher)), .commit(next),
-      .submit(identity: 7, Batch(id: 1, after: 0, operations: [])),
+      .submit(identity: 7, Batch(id: 1, after: 0, operations: [])), .poll(nonce: 1), .pollAnswer(Booth.answer(2, next)),
     ]
   }
 
@@ -131,6 +145,13 @@ import Testing
     }
     wrong += [tooHigh, noSeat].map { .vote(Booth.record(102, promised: $0)) }
     wrong += states.flatMap { [.accept(higher, $0), .commit($0), .vote(Booth.record(102, promised: higher, $0))] }
+    var answer = Booth.answer(2)
+    answer.highest = tooHigh
+    let view = VoterView(states: [.voting], proposer: nil)
+    wrong += [
+      .pollAnswer(answer), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
+      .ticket(Ticket(process: 1, expires: .distantFuture), view),
+    ]
     let before = booth.stage.node.consensus?.voter
     for message in wrong { booth.hear(message, from: 2) }
     #expect(booth.stage.node.consensus?.voter == before && booth.stage.node.stamp == Booth.stamp)

@@ -13,6 +13,14 @@ import Testing
   /// Five voters, and no word that is zero or like another.
   private static let fullest = VoterRecord(identity: 0xFEED, words: [9, 8, 7, 6, 99] + (10..<37).map { $0 })
 
+  private static let answer = PollAnswer(
+    nonce: 12, identity: 100, accepted: Booth.term, round: 5, highest: term, disk: .hung, holdsSeat: true,
+    isProposing: false, heard: SeatSet(bits: 6))
+
+  private static func forward(_ operations: [AgreedOperation]) -> Forward {
+    Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)
+  }
+
   private static func words(_ words: Int64...) -> [UInt8] { words.flatMap(\.bigEndianBytes) }
 
   /// Each message, and its bytes as the head of `Wire+Agreement.swift` describes them.
@@ -27,11 +35,16 @@ import Testing
       (.commit(state), [[4], stateBytes]),
       (.submit(identity: 100, Batch(id: 11, after: 5, operations: operations)), [[5], words(100, 11, 5)] + list),
       (.ticketWanted, [[6]]),
-      (.ticket(ticket), [[7], ticketBytes]),
-      (.forward(Forward(id: id, ticket: ticket, operations: operations)), [[8], words(6, 1), ticketBytes] + list),
+      (
+        .ticket(ticket, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0)),
+        [[7], ticketBytes, [3, 0, 4, 5, 1]]
+      ),
+      (.forward(forward(operations)), [[8], words(6, 1), ticketBytes, [0, 0, 7, 208]] + list),
       (.verdict(id, .applied(before: Booth.stamp), ticket), [[9], words(6, 1), [0, 0], words(3, 45), ticketBytes]),
       (.verdict(id, .notApplied(.noMajority), ticket), [[9], words(6, 1), [1, 1], words(0, 0), ticketBytes]),
       (.verdict(id, .unknown(.timeout), ticket), [[9], words(6, 1), [2, 5], words(0, 0), ticketBytes]),
+      (.poll(nonce: 12), [[10], words(12)]),
+      (.pollAnswer(answer), [[11], words(12, 100, 5, 3, 1 << 56), termBytes, [1, 1, 6]]),
     ]
   }()
 
@@ -64,12 +77,14 @@ import Testing
   }
 
   @Test func `the longest messages fit a small datagram, even from an IPv6 address and with a disk's state`() throws {
-    let full = Array(repeating: AgreedOperation(.add(.min), if: Booth.stamp), count: 14)
+    let full =
+      Array(repeating: AgreedOperation(.add(.min), if: Booth.stamp), count: 13)
+      + Array(repeating: AgreedOperation(.read), count: 21)
     #expect(Wire.size(of: full) == Wire.batchRoom)
     let longest: [AgreementMessage] = [
       .vote(Self.fullest), .accept(Self.term, Self.fullest.state), .commit(Self.fullest.state),
       .submit(identity: .max, Batch(id: .max, after: .max, operations: full)),
-      .forward(Forward(id: Self.id, ticket: Self.ticket, operations: full)),
+      .forward(Self.forward(full)),
     ]
     for body in longest + Self.golden.map(\.message) {
       var message = Peer(1).message(.agreement(body))
@@ -100,7 +115,8 @@ import Testing
       .submit(identity: Seat.vacant, Batch(id: 1, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 0, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 1, after: 0, operations: tooMany)),
-      .forward(Forward(id: Self.id, ticket: Self.ticket, operations: tooMany)),
+      .forward(Self.forward(tooMany)), .ticket(Self.ticket, VoterView(states: [], proposer: nil)),
+      .ticket(Self.ticket, VoterView(states: [.voting], proposer: 1)),
     ]
     for message in wrong + states.map({ .commit(AgreedState(round: UInt64($0), stamp: .initial, seats: $1)) }) {
       #expect(refusal(encode(message)) == .malformed, "\(message)")
@@ -112,9 +128,11 @@ import Testing
   }
 
   @Test func `a later version's message or operation is refused, and its problem is still a problem`() throws {
-    #expect(refusal([10]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 3]) == .unsupported)
+    #expect(refusal([12]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 3]) == .unsupported)
     let ticket = Ticket(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
-    #expect(try decode([7] + Self.words(8, 9) + [200]).get() == .ticket(ticket))
+    #expect(
+      try decode([7] + Self.words(8, 9) + [200, 1, 200, 0]).get()
+        == .ticket(ticket, VoterView(states: [.away], proposer: nil)))
   }
 
   // MARK: The disk
@@ -134,11 +152,11 @@ import Testing
     }
   }
 
-  @Test func `a store from before there were voters reads as it did, with a blank record`() throws {
+  @Test func `a store that has never voted has a blank record`() throws {
     let little = { (word: UInt64) in Array(word.bigEndianBytes.reversed()) }
     var record = [0x1_6D75_6E75, 1, 0, 2, 4, 3, 45, 5, 6].flatMap(little) + [UInt8](repeating: 0, count: 432)
     record +=
-      little(SipHash.hash(of: record[...], key: SecretKey(low: 1, high: 2))) + [UInt8](repeating: 0, count: 1536)
+      little(SipHash.hash(of: record[...], key: SecretKey(low: 1, high: 2))) + [UInt8](repeating: 0, count: 3584)
     let file = Array(repeatElement(record, count: 6).joined())
     let (store, isDamaged) = try StoreFile.reading(file, cluster: 1)
     #expect(!isDamaged && store.last.stamp == Booth.stamp && store.last.lineage == Lineage(recent: 5, older: 6))

@@ -10,8 +10,11 @@ import Testing
     try #require(booth.hear(.ticketWanted, from: Booth.follower).tickets.first)
   }
 
-  private func forward(_ number: UInt64, _ ticket: Ticket, process: UInt64 = 1, to booth: inout Booth) -> [Effect] {
-    let forward = Forward(id: ForwardID(process: process, number: number), ticket: ticket, operations: [.init(.add(1))])
+  private func forward(
+    _ number: UInt64, _ ticket: Ticket, process: UInt64 = 1, timeout: Duration = .seconds(2), to booth: inout Booth
+  ) -> [Effect] {
+    let forward = Forward(
+      id: ForwardID(process: process, number: number), ticket: ticket, timeout: timeout, operations: [.init(.add(1))])
     return booth.hear(.forward(forward), from: Booth.follower)
   }
 
@@ -37,6 +40,24 @@ import Testing
     booth.pass(1)
     let expired = forward(1, ticket, to: &booth)
     #expect(expired.verdicts == [.unknown(.timeout)] && expired.batches.isEmpty)
+  }
+
+  @Test func `a batch with a long timeout gets its verdict after its ticket has expired`() throws {
+    var (booth, state) = (Booth.seated(), Booth.state())
+    let ticket = try ticket(from: &booth)
+    let taken = forward(1, ticket, timeout: .seconds(30), to: &booth)
+    #expect(booth.pass(20_000).verdicts.isEmpty && forward(1, ticket, to: &booth).verdicts.isEmpty)
+    try commit(taken, on: &state, &booth)
+    #expect(forward(1, ticket, to: &booth).verdicts == [.applied(before: Booth.stamp)])
+  }
+
+  @Test func `a ticket comes with what its voter has measured`() {
+    var booth = Booth.seated()
+    booth.bury(Peer(2))
+    #expect(
+      booth.hear(.ticketWanted, from: Booth.follower).views == [
+        VoterView(states: [.voting, .voting, .away], proposer: 1)
+      ])
   }
 
   @Test func `a voter that has restarted takes no ticket of its last process, and does not say "not applied"`() throws {
@@ -107,7 +128,7 @@ import Testing
   private func forwarding(_ change: AgreedOperation.Change = .add(1), seed: UInt64 = 1) throws -> (Booth, Forward) {
     var booth = Booth(name: "follower", seed: seed)
     #expect(booth.ask(change).letters.map(\.message) == [.ticketWanted, .ticketWanted, .ticketWanted])
-    let forward = try #require(booth.hear(.ticket(ticket(1)), from: 1).forwards.first)
+    let forward = try #require(booth.hear(.ticket(ticket(1), .healthy), from: 1).forwards.first)
     return (booth, forward)
   }
 
@@ -126,24 +147,66 @@ import Testing
   @Test func `a batch keeps its first ticket and its voter, and is unknown at the deadline`() throws {
     var (booth, forward) = try forwarding()
     var effects: [Effect] = []
-    for _ in 0..<49 { effects += [1, 2].flatMap { booth.hear(.ticket(ticket(7)), from: $0) } + booth.pass(50) }
+    for _ in 0..<39 {
+      effects += [1, 2].flatMap { booth.hear(.ticket(ticket(7), .healthy), from: $0) } + booth.pass(50)
+    }
     effects += booth.pass(49)
     #expect(effects.letters.count > 5 && effects.letters.allSatisfy { $0 == (.forward(forward), Peer(1).address) })
     #expect(effects.answers.isEmpty && booth.pass(1).outcomes == [.unknown(.timeout)])
-    #expect(booth.pass(1000).letters.isEmpty)
+    #expect(booth.pass(1000).forwards.isEmpty)
+  }
+
+  @Test func `the voter gets a little less time than the client gives`() {
+    for (given, passed) in [(1000, 900), (30_000, 29_700)] {
+      var booth = Booth(name: "follower")
+      booth.ask(.add(1), within: .milliseconds(given))
+      #expect(booth.hear(.ticket(ticket(1), .healthy), from: 1).forwards.map(\.timeout) == [.milliseconds(passed)])
+    }
+  }
+
+  @Test(arguments: [true, false])
+  func `a long batch does not hold up others if its voter falls silent, or alone loses the quorum`(isSilent: Bool) {
+    var booth = Booth(name: "follower")
+    booth.ask(.add(1), within: .seconds(60))
+    booth.hear(.ticket(ticket(1), .healthy), from: 1)
+    #expect((booth.pass(4999) + booth.hear(.ticket(ticket(2), .healthy), from: 2)).answers.isEmpty)
+    let effects = isSilent ? booth.pass(1) : booth.hear(.ticket(ticket(1, problem: .noMajority), .healthy), from: 1)
+    #expect(effects.outcomes == [.unknown(.timeout)])
+  }
+
+  @Test func `an idle follower asks every two seconds, and shows what the best voter sees`() {
+    var booth = Booth(name: "follower")
+    let isolated = VoterView(states: [.voting, .voting, .cutOff], proposer: 1)
+    booth.hear(.ticket(ticket(1), isolated), from: 1)
+    booth.hear(
+      .ticket(ticket(2, problem: .noMajority), VoterView(states: [.cutOff, .cutOff, .cutOff], proposer: nil)), from: 2)
+    #expect(booth.states == isolated.states && booth.status?.proposer == "p1" && booth.status?.problem == nil)
+    #expect(booth.pass(1999).letters.isEmpty && booth.pass(1).letters.count == 3)
+    // Nobody answers any more.
+    #expect(booth.pass(500).letters.count == 3)
+    booth.pass(2500)
+    #expect(booth.states == [.cutOff, .cutOff, .cutOff] && booth.status?.proposer == nil)
+    #expect(booth.ask(.add(1)).outcomes == [.notApplied(.noMajority)])
+  }
+
+  @Test func `a follower shows a voter as away as soon as it knows that it is gone`() {
+    var booth = Booth(name: "follower")
+    booth.hear(.ticket(ticket(2), .healthy), from: 2)
+    #expect(booth.bury(Peer(1)).letters.count == 2 && booth.states == [.voting, .away, .voting])
+    #expect(booth.status?.proposer == nil)
   }
 
   @Test func `when its voter is gone a batch is unknown at once, and only later operations go to another`() throws {
     var (booth, _) = try forwarding()
     booth.ask(.add(2))
     #expect(booth.bury(Peer(1)).outcomes == [.unknown(.timeout)])
-    #expect(booth.hear(.ticket(ticket(2)), from: 2).forwards.map(\.operations) == [[.init(.add(2))]])
+    #expect(booth.hear(.ticket(ticket(2), .healthy), from: 2).forwards.map(\.operations) == [[.init(.add(2))]])
   }
 
   @Test func `reads go to another voter when theirs is gone`() throws {
     var (booth, _) = try forwarding(.read)
     #expect(booth.bury(Peer(1)).outcomes.isEmpty)
-    #expect(booth.hear(.ticket(ticket(2)), from: 2).forwards.map(\.operations) == [[.init(.read)]])
+    #expect(booth.hear(.ticket(ticket(2), .healthy), from: 2).forwards.map(\.operations) == [[.init(.read)]])
   }
 
   @Test func `a verdict counts only for its own batch and process, and from its own voter`() throws {
@@ -159,8 +222,8 @@ import Testing
   @Test func `an operation that never got a ticket is not applied`() {
     var booth = Booth(name: "follower")
     booth.stage.join([Booth.follower])
-    let asked = booth.ask(.add(1)) + booth.hear(.ticket(ticket(1)), from: Booth.follower)
-    let effects = asked + booth.hear(.ticket(ticket(1, problem: .notFounded)), from: 1) + booth.pass(2500)
+    let asked = booth.ask(.add(1)) + booth.hear(.ticket(ticket(1), .healthy), from: Booth.follower)
+    let effects = asked + booth.hear(.ticket(ticket(1, problem: .notFounded), .healthy), from: 1) + booth.pass(2500)
     #expect(effects.forwards.isEmpty && effects.outcomes == [.notApplied(.notFounded)])
   }
 
@@ -173,9 +236,11 @@ import Testing
 
   @Test func `after hearing that disks are lost, a follower asks again for the next operation`() {
     var booth = Booth(name: "follower")
+    booth.hear(.ticket(ticket(1), .healthy), from: 1)
     booth.pass(2000)
     booth.ask(.add(1))
-    #expect(booth.hear(.ticket(ticket(1, problem: .disksLost)), from: 1).outcomes == [.notApplied(.disksLost)])
-    #expect(booth.ask(.add(1)).answers.isEmpty && booth.hear(.ticket(ticket(1)), from: 1).forwards.count == 1)
+    #expect(
+      booth.hear(.ticket(ticket(1, problem: .disksLost), .healthy), from: 1).outcomes == [.notApplied(.disksLost)])
+    #expect(booth.ask(.add(1)).answers.isEmpty && booth.hear(.ticket(ticket(1), .healthy), from: 1).forwards.count == 1)
   }
 }

@@ -120,6 +120,47 @@ import Testing
     #expect(first.counter == second.counter && first != second)
   }
 
+  // MARK: Never below what is known
+
+  private let later = Booth.state(round: 15, stamp: Stamp(generation: 13, value: 55))
+
+  @Test func `a majority with an older stamp than the node shows is not built on, until a voter has the newer`() throws
+  {
+    var booth = Booth.seated()
+    booth.gossip(later.stamp)
+    booth.ask(.add(1))
+    let term = try booth.takeOver()
+    let stuck = booth.promise(term, from: 1) + booth.pass(2000)
+    #expect(stuck.proposals.isEmpty && stuck.prepares == [term] && booth.status?.problem == .belowKnown)
+    #expect(booth.ask(.add(1)).outcomes == [.notApplied(.belowKnown)])
+    let state = try #require(booth.promise(term, from: 2, later).proposals.first)
+    booth.store(state, in: term, from: 2)
+    #expect(state.stamp == later.stamp && booth.status?.problem == nil)
+  }
+
+  @Test func `a stamp that comes during the promises makes the proposer prepare anew`() throws {
+    var (booth, term) = try preparing()
+    booth.gossip(later.stamp)
+    let effects = booth.promise(term, from: 1)
+    #expect(effects.proposals.isEmpty && effects.prepares.map(\.counter) == [term.counter + 1])
+    #expect(booth.status?.problem == nil)
+  }
+
+  @Test func `a proposer that has come to show a later stamp than its own prepares anew for the next write`() throws {
+    var (booth, term, _) = try Booth.proposing()
+    #expect((booth.gossip(later.stamp) + booth.pass(100)).prepares.isEmpty)
+    let effects = booth.ask(.add(1))
+    #expect(effects.proposals.isEmpty && effects.prepares.map(\.counter) == [term.counter + 1])
+  }
+
+  @Test func `a batch that knows of a round that the disks have forgotten is applied once`() throws {
+    var (booth, term, _) = try Booth.proposing()
+    let message = AgreementMessage.submit(identity: 101, Batch(id: 1, after: 20, operations: [.init(.add(1))]))
+    let state = try #require(booth.hear(message, from: 1).proposals.first)
+    booth.store(state, in: term, from: 1)
+    #expect(state.round == 21 && booth.hear(message, from: 1).proposals.isEmpty)
+  }
+
   // MARK: Founding
 
   @Test func `the founding needs the promises of all, and all must store it`() throws {
@@ -144,9 +185,8 @@ import Testing
   }
 
   @Test func `empty disks found nothing if gossip shows that something was written`() throws {
-    var (booth, witness) = (Booth(.blank), Booth.follower)
-    witness.stamp = Booth.stamp
-    booth.stage.receive(from: witness)
+    var booth = Booth(.blank)
+    booth.gossip(Booth.stamp)
     let term = try booth.takeOver()
     let effects = [1, 2].flatMap { booth.promise(term, from: $0, .blank) } + booth.pass(2000)
     #expect(effects.proposals.isEmpty && booth.ask(.add(1)).outcomes == [.notApplied(.disksLost)])
@@ -164,15 +204,34 @@ import Testing
 
   // MARK: Reseating
 
-  @Test func `a new disk gets its seat in two rounds: one vacates it, and one fills it`() throws {
+  @Test func `a new disk gets its seat in three rounds: one does without the seat, one vacates it, one fills it`()
+    throws
+  {
     var (booth, term, _) = try Booth.proposing()
-    for holders in [[100, 101, Seat.vacant], [100, 101, newDisk]] {
-      let state = try #require(booth.claim(by: Peer(2), disk: newDisk).proposals.first)
+    var effects = booth.claim(by: Peer(2), disk: newDisk)
+    for holders in [[100, 101, 102], [100, 101, Seat.vacant], [100, 101, newDisk]] {
+      let state = try #require(effects.proposals.first)
       #expect(state.holders == holders && state.stamp == Booth.stamp)
-      // The old disk has no vote in either.
-      #expect(booth.store(state, in: term, from: 2).commits.isEmpty)
-      #expect(booth.store(state, in: term, from: 1).commits == [state])
+      // The old disk has no vote in the last two.
+      if holders[2] != 102 { #expect(booth.store(state, in: term, from: 2).commits.isEmpty) }
+      effects = booth.store(state, in: term, from: 1)
+      #expect(effects.commits == [state])
     }
+    #expect(effects.proposals.isEmpty)
+  }
+
+  @Test func `a seat whose disk was needed for the round after the claim is not vacated`() throws {
+    var (booth, term, _) = try Booth.proposing()
+    let trial = try #require(booth.claim(by: Peer(2), disk: newDisk).proposals.first)
+    let effects = booth.store(trial, in: term, from: 2)
+    #expect(effects.commits == [trial] && effects.proposals.isEmpty)
+  }
+
+  @Test func `a round that began before the claim does not show that the seat can be spared`() throws {
+    var (booth, term, _) = try Booth.proposing()
+    let earlier = try #require(booth.ask(.add(1)).proposals.first)
+    booth.claim(by: Peer(2), disk: newDisk)
+    #expect(booth.store(earlier, in: term, from: 1).proposals.map(\.holders) == [[100, 101, 102]])
   }
 
   @Test func `no seat changes in a term's first round`() throws {
@@ -183,9 +242,10 @@ import Testing
 
   @Test func `a round changes one seat at most`() throws {
     var (booth, term, _) = try Booth.proposing(size: 5)
-    let state = try #require(booth.ask(.read).proposals.first)
+    let state = try #require(booth.askForRound().proposals.first)
     for seat in [3, 4] { booth.claim(by: Peer(seat), disk: newDisk + UInt64(seat)) }
-    let proposals = [1, 2].flatMap { booth.store(state, in: term, from: $0) }.proposals
+    let trial = try #require([1, 2].flatMap { booth.store(state, in: term, from: $0) }.proposals.first)
+    let proposals = [1, 2].flatMap { booth.store(trial, in: term, from: $0) }.proposals
     #expect(proposals.map(\.holders) == [[100, 101, 102, Seat.vacant, 104]])
   }
 
@@ -212,8 +272,10 @@ import Testing
   /// Nobody could commit such a state, or ever build on it, even if the old disk came back.
   @Test func `no seat is vacated if the others would be too few`() throws {
     var (booth, term, _) = try Booth.proposing()
-    booth.store(try #require(booth.claim(by: Peer(2), disk: newDisk).proposals.first), in: term, from: 1)
+    let trial = try #require(booth.claim(by: Peer(2), disk: newDisk).proposals.first)
+    let vacated = try #require(booth.store(trial, in: term, from: 1).proposals.first)
+    booth.stage.join([Peer(20, named: "p2")])
+    #expect(booth.store(vacated, in: term, from: 1).proposals.isEmpty)
     #expect(booth.claim(by: Peer(1), disk: newDisk + 1).proposals.isEmpty)
-    #expect(booth.claim(by: Peer(2), disk: newDisk).proposals.map(\.holders) == [[100, 101, newDisk]])
   }
 }

@@ -13,7 +13,7 @@ import Testing
     #expect(asked.letters.map(\.to) == [Peer(1).address])
     let first = state.next(applying: try #require(asked.batches.first))
     let waiting = [
-      booth.ask(.set(.max), if: first.stamp), booth.ask(.add(1)), booth.ask(.set(0), if: first.stamp), booth.ask(.read),
+      booth.ask(.set(.max), if: first.stamp), booth.ask(.add(1)), booth.ask(.set(0), if: first.stamp),
       booth.stage.handle(.setRequested(7, RequestID(9))),
     ]
     #expect(waiting.flatMap { $0 }.letters.isEmpty)
@@ -24,11 +24,11 @@ import Testing
     )
     #expect(
       booth.hear(.commit(second), from: 1).outcomes == [
-        .done(full), .overflow(full), .conditionFailed(full), .done(full), .done(Stamp(generation: 6, value: 7)),
+        .done(full), .overflow(full), .conditionFailed(full), .done(Stamp(generation: 6, value: 7)),
       ])
     let counts = try #require(booth.status?.outcomes)
     #expect(
-      [counts.done, counts.overflow, counts.conditionFailed, counts.notApplied, counts.unknown] == [4, 1, 1, 0, 0])
+      [counts.done, counts.overflow, counts.conditionFailed, counts.notApplied, counts.unknown] == [3, 1, 1, 0, 0])
   }
 
   @Test func `a batch holds no more than fits a small datagram, and the rest follows`() throws {
@@ -66,22 +66,6 @@ import Testing
     #expect(effects.outcomes == [.unknown(.noSeat)] && (effects + booth.pass(100)).batches.isEmpty)
   }
 
-  @Test func `a gossiped stamp that no round has led to is reported once, and writes go on`() throws {
-    var (booth, state) = (Booth.seated(), state)
-    let stray = Stamp(generation: 500, value: 1)
-    var reports: [[AgreementReport]] = []
-    for _ in 0..<3 {
-      let batch = try #require(booth.ask(.add(1)).batches.first)
-      // A stamp that comes while a batch is in flight may be of a later round.
-      booth.hear(.commit(Booth.state(round: 1, stamp: stray)), from: 1)
-      state = state.next(applying: batch)
-      let effects = booth.hear(.commit(state), from: 1)
-      #expect(effects.outcomes == [.done(state.stamp)])
-      reports.append(effects.agreementReports)
-    }
-    #expect(reports == [[], [.strayStamp(stray, agreed: Stamp(generation: 5, value: 47))], []])
-  }
-
   // MARK: Deadlines
 
   @Test func `at the deadline a write that was sent is unknown, and one that was not is not applied`() {
@@ -94,6 +78,24 @@ import Testing
     #expect(effects.batches.allSatisfy { !$0.operations.contains(AgreedOperation(.add(2))) })
   }
 
+  @Test func `each operation has its own deadline, in flight or not`() throws {
+    var booth = Booth.seated()
+    let first = state.next(applying: try #require(booth.askForRound().batches.first))
+    booth.ask(.add(1), within: .seconds(30))
+    booth.ask(.add(10), within: .milliseconds(15))
+    booth.ask(.add(100), within: .milliseconds(5))
+    #expect(booth.pass(5).outcomes == [.notApplied(.timeout)])
+    let second = first.next(applying: try #require(booth.hear(.commit(first), from: 1).batches.first))
+    #expect(booth.pass(10).outcomes == [.unknown(.timeout)] && booth.pass(20_000).answers.isEmpty)
+    #expect(booth.hear(.commit(second), from: 1).outcomes == [.done(Stamp(generation: 4, value: 46))])
+  }
+
+  @Test func `no client waits longer than two minutes`() {
+    var booth = Booth.seated()
+    booth.ask(.add(1), within: .seconds(1000))
+    #expect(booth.pass(119_999).answers.isEmpty && booth.pass(1).outcomes == [.unknown(.timeout)])
+  }
+
   @Test func `a read that fails is never unknown`() {
     var booth = Booth.seated()
     booth.ask(.read)
@@ -102,7 +104,7 @@ import Testing
 
   @Test func `a write that is applied after its deadline is not answered twice, and later ones count it`() throws {
     var booth = Booth.seated()
-    let first = state.next(applying: try #require(booth.ask(.read).batches.first))
+    let first = state.next(applying: try #require(booth.askForRound().batches.first))
     booth.ask(.add(1))
     booth.pass(5)
     booth.ask(.add(10))
@@ -130,7 +132,7 @@ import Testing
   @Test func `without a majority an operation is refused at once`() {
     var booth = Booth.seated()
     booth.bury(Peer(1), Peer(2))
-    #expect(booth.ask(.add(1)).outcomes == [.notApplied(.noMajority)] && booth.status?.missing == ["p1", "p2"])
+    #expect(booth.ask(.add(1)).outcomes == [.notApplied(.noMajority)] && booth.states == [.voting, .away, .away])
     guard case .ready = booth.stage.node.readinessState else {
       Issue.record("local reads have gone with the majority")
       return
@@ -151,7 +153,7 @@ import Testing
     #expect(booth.stage.handle(.notified(Booth.stamp, by: "", RequestID(2))).answers == [.accepted(Booth.stamp)])
   }
 
-  // MARK: Patience
+  // MARK: The takeover timeout
 
   /// The milliseconds until the voter begins a term.
   private func patience(of booth: inout Booth) throws -> Int64 {
@@ -169,15 +171,58 @@ import Testing
     #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 } && Set(waits).count > 3)
   }
 
-  @Test func `patience doubles each time that somebody else takes over`() throws {
+  /// Another voter begins the next term.
+  @discardableResult
+  private func depose(_ booth: inout Booth) throws -> Term {
+    let term = Term(counter: try #require(booth.status?.term) + 1, seat: 1, random: 0)
+    booth.hear(.prepare(term), from: 1)
+    return term
+  }
+
+  @Test func `the timeout doubles with each term that decides nothing, far beyond a slow round`() throws {
     var booth = Booth()
-    for least: Int64 in [20, 40, 80, 160, 320, 640, 1000, 1000] {
+    for least: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
       #expect((least...least * 3 / 2).contains(try patience(of: &booth)))
-      booth.hear(.prepare(Term(counter: try #require(booth.status?.term) + 1, seat: 1, random: 0)), from: 1)
+      try depose(&booth)
     }
   }
 
-  @Test func `patience is four times what the last batch took`() throws {
+  @Test(arguments: ["says so", "is gone", "is heard by nobody"])
+  func `a long timeout is cut short when it is known that nobody proposes`(proposer: String) throws {
+    var booth = Booth()
+    let term = try (0..<12).map { _ in try depose(&booth) }[11]
+    var (first, second) = (Booth.answer(1), Booth.answer(2))
+    (first.highest, first.isProposing, second.heard) = (term, false, SeatSet(bits: 0b101))
+    booth.stage.pollAnswers[Peer(1).address] = nil
+    // Another voter still hears it.
+    #expect(booth.pass(10_000).prepares.isEmpty)
+    let effects =
+      switch proposer {
+      case "says so": booth.report(first, from: Peer(1))
+      case "is gone": booth.bury(Peer(1))
+      default: booth.report(second, from: Peer(2))
+      }
+    #expect(effects.prepares.count == 1)
+  }
+
+  @Test func `a voter begins no term and answers no read before it has heard what the cluster holds`() {
+    var stage = Stage(seed: 1, name: "p0", restored: Booth.stamp, votes: Booth.record(Booth.disk(0))) {
+      $0.voters = Electorate(["p0", "p1", "p2"])
+    }
+    var peer = Peer(1)
+    peer.vouches = false
+    stage.pollAnswers[peer.address] = Booth.answer(1, Booth.state())
+    stage.join([peer])
+    var effects = [AgreedOperation(.read), AgreedOperation(.add(1))].enumerated().flatMap {
+      stage.handle(.operationRequested($1, RequestID(UInt64($0))))
+    }
+    effects += stage.pass(.milliseconds(1400))
+    #expect(effects.prepares.isEmpty && effects.answers.isEmpty)
+    effects = stage.pass(.milliseconds(110))
+    #expect(effects.prepares.count == 1 && effects.outcomes == [.done(Booth.stamp)])
+  }
+
+  @Test func `the timeout is four times what the last batch took`() throws {
     var booth = Booth.seated()
     let batch = try #require(booth.ask(.add(1)).batches.first)
     booth.pass(15)
@@ -186,23 +231,25 @@ import Testing
     #expect((60...90).contains(try patience(of: &booth)))
   }
 
-  @Test func `a voter with nothing to do says nothing`() {
+  @Test func `a voter with nothing to do only polls`() {
     var booth = Booth.seated()
     #expect(booth.pass(5000).letters.isEmpty)
   }
 
   // MARK: Reports
 
-  @Test func `a lost majority is reported once it has lasted, and so is its end`() {
+  @Test func `a lost majority is reported once it has lasted, and so is its end`() throws {
     var booth = Booth.seated()
     #expect((booth.bury(Peer(1), Peer(2)) + booth.pass(2999)).agreementReports.isEmpty)
-    #expect(booth.pass(10_000).agreementReports == [.failing(.noMajority, missing: ["p1", "p2"])])
-    #expect(booth.stage.join([Peer(21, named: "p1")]).agreementReports == [.recovered])
+    #expect(booth.pass(10_000).agreementReports == [.failing(.noMajority, voters: try #require(booth.status?.voters))])
+    #expect(booth.stage.join([Peer(21, named: "p1")]).agreementReports.isEmpty)
+    #expect(booth.report(Booth.answer(1), from: Peer(21, named: "p1")).agreementReports == [.recovered])
   }
 
   @Test func `a problem that passes quickly is not reported`() {
     var booth = Booth.seated()
     let effects = booth.bury(Peer(1), Peer(2)) + booth.pass(1000) + booth.stage.join([Peer(21, named: "p1")])
+    booth.report(Booth.answer(1), from: Peer(21, named: "p1"))
     #expect((effects + booth.pass(5000)).agreementReports.isEmpty)
   }
 

@@ -98,6 +98,99 @@ import Testing
     #expect(add(at: "c", in: &harness).outcomes == [done(2)] && add(at: "f", in: &harness).outcomes == [done(3)])
   }
 
+  @Test func `reads at any node cause no sync, nor does a voter's restart`() {
+    var harness = cluster()
+    _ = add(at: "a", in: &harness)
+    harness.run(.seconds(1))
+    let start = harness.log.count
+    harness.start("b", seeds: ["a"])
+    harness.run(.seconds(1))
+    for (number, name) in ["a", "b", "c", "f"].enumerated() {
+      harness.handle(name, .operationRequested(AgreedOperation(.read), RequestID(UInt64(number))))
+    }
+    harness.run(.seconds(5))
+    let effects = harness.log[start...].map(\.effect)
+    #expect(effects.outcomes == Array(repeating: done(1), count: 4) && effects.storedVotes.isEmpty)
+  }
+
+  @Test func `voters that are cut off from each other are known as such everywhere within ten idle seconds`() {
+    var harness = cluster()
+    harness.link(["a"], ["b", "c"], isCut: true)
+    harness.run(.seconds(10))
+    for name in ["b", "c", "f"] {
+      #expect(harness[name].agreement?.voters.map(\.state) == [.cutOff, .voting, .voting])
+    }
+    #expect(add(at: "a", in: &harness).outcomes == [.notApplied(.noMajority)])
+    #expect(add(at: "f", in: &harness).outcomes == [done(1)])
+    harness.link(["b"], ["c"], isCut: true)
+    harness.run(.seconds(10))
+    for host in harness.hosts {
+      #expect(host.node.agreement?.problem == .noMajority && host.node.agreement?.proposer == nil)
+      #expect(
+        host.node.agreement?.voters.map(\.state) == [.cutOff, .cutOff, .cutOff] && host.node.activeMembers.count == 4)
+    }
+  }
+
+  @Test func `one start on an empty directory does not stop two good disks`() {
+    var harness = cluster()
+    harness.crash("c")
+    harness.run(.seconds(3))
+    _ = add(at: "a", in: &harness)
+    let disk = harness.hosts[1].disk
+    for mounted in [nil, disk] {
+      harness.mount(mounted, on: "b")
+      harness.start("b", seeds: ["f"])
+      harness.run(.seconds(5))
+    }
+    #expect(add(at: "b", in: &harness).outcomes == [done(2)])
+  }
+
+  @Test func `a restored disk stops the writes instead of issuing numbers again, until the newest state is back`() {
+    var harness = cluster()
+    let copy = harness.hosts[1].disk
+    harness.crash("c")
+    for _ in 0..<3 { _ = add(at: "a", in: &harness) }
+    harness.run(.seconds(1))
+    harness.crash("a")
+    harness.mount(copy, on: "b")
+    for name in ["b", "c"] { harness.start(name, seeds: ["f"]) }
+    harness.run(.seconds(5))
+    #expect(add(at: "b", "c", "f", in: &harness).outcomes == Array(repeating: .notApplied(.belowKnown), count: 3))
+    harness.start("a", seeds: ["f"])
+    harness.run(.seconds(3))
+    #expect(add(at: "b", in: &harness).outcomes == [done(4)])
+  }
+
+  @Test func `a new disk is ready only with its seat, and tells others the value meanwhile`() {
+    var harness = cluster()
+    _ = add(at: "a", in: &harness)
+    for name in ["a", "c"] { harness.crash(name) }
+    harness.wipe("b")
+    harness.start("b", seeds: ["f"])
+    harness.run(.seconds(5))
+    harness.crash("f")
+    harness.start("g", seeds: ["b"])
+    harness.run(.milliseconds(100))
+    #expect(harness["b"].readinessState == .withoutSeat(.synchronised))
+    #expect(harness["g"].readinessState == .ready(.synchronised) && harness["g"].stamp.value == 43)
+    for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
+    #expect(harness.run(atMost: .seconds(5)) { $0["b"].readinessState == .ready(.synchronised) })
+    #expect(harness["b"].agreement?.voters[1].state == .voting)
+  }
+
+  @Test func `readiness needs neither the founding nor a quorum`() {
+    var harness = Harness()
+    harness.change = { $0.voters = Electorate(["a", "b", "c"]) }
+    harness.start("a")
+    harness.run(.seconds(3))
+    #expect(harness["a"].readinessState == .ready(.first))
+    harness = cluster()
+    for host in harness.hosts { harness.crash(host.name) }
+    harness.start("a")
+    harness.run(.seconds(2))
+    #expect(harness["a"].readinessState == .ready(.first))
+  }
+
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {
     let identities = [nil, Electorate(["a"]), Electorate(["b"]), Electorate(["a"], initial: Booth.stamp)].map {
       voters in

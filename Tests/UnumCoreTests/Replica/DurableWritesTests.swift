@@ -127,12 +127,27 @@ import Testing
     }
   }
 
-  @Test func `a disk that hangs counts as failed`() {
+  @Test func `a disk that hangs counts as failed until it answers, and the write that it had stays refused`() {
     var stage = stage()
     _ = stage.handle(.setRequested(5, RequestID(1)))
     #expect(stage.pass(PendingWrites.diskTimeout - .seconds(1)).answers.isEmpty)
     #expect(stage.pass(.seconds(2)).answers == [.notStored("no answer for 30 s")])
-    #expect(stage.handle(.stored).published.isEmpty)
+    let late = stage.handle(.stored)
+    #expect(late.published.isEmpty && late.answers.isEmpty && late.reports.contains(.storeRecovered))
+    #expect(stage.node.readinessState == .ready(.synchronised))
+    #expect(
+      stage.handle(.setRequested(4, RequestID(2))).contains {
+        if case .store(stamp(1, 4), _) = $0 { true } else { false }
+      })
+    #expect(stage.handle(.stored).answers == [.accepted(stamp(1, 4))])
+  }
+
+  @Test func `an error after a long silence is final`() {
+    var stage = stage()
+    _ = stage.handle(.setRequested(5, RequestID(1)))
+    stage.pass(.seconds(31))
+    #expect(stage.handle(.storeFailed("no room")).reports.contains(.storeFailed("no room")))
+    #expect(stage.handle(.stored).reports.isEmpty && stage.node.readinessState == .notStoring("no room"))
   }
 
   @Test func `the number of writes that wait for the disk is limited`() {

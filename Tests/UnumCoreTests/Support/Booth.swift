@@ -26,6 +26,14 @@ struct Booth {
     return record
   }
 
+  /// A working voter's answer to a poll. p1 proposes.
+  /// - Parameter state: what it has synced. With a blank one it confirms no poll.
+  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: AgreedState = .blank) -> PollAnswer {
+    PollAnswer(
+      nonce: nonce, identity: disk(seat), accepted: state.round == 0 ? .zero : term, round: state.round, highest: .zero,
+      disk: .working, holdsSeat: true, isProposing: seat == 1, heard: SeatSet(bits: 0b11111))
+  }
+
   var stage: Stage
   private var requests: UInt64 = 0
 
@@ -41,6 +49,8 @@ struct Booth {
       change(&$0)
     }
     stage.join((1..<size).map { Peer($0) } + [name == "p0" ? Booth.follower : Peer(10, named: "p0")])
+    guard name == "p0" else { return }
+    for seat in 1..<size { report(Booth.answer(seat), from: Peer(seat)) }
   }
 
   /// A voter that knows that it holds its seat, and has nothing to do.
@@ -50,10 +60,10 @@ struct Booth {
     return booth
   }
 
-  /// A voter that has taken over for a read, and the state that it has committed.
+  /// A voter that has taken over, and the state that it has committed.
   static func proposing(size: Int = 3) throws -> (booth: Booth, term: Term, state: AgreedState) {
     var booth = seated(size: size)
-    booth.ask(.read)
+    booth.askForRound()
     let term = try booth.takeOver()
     let promised = (1..<size).flatMap { booth.promise(term, from: $0, Booth.state(size: size)) }
     let state = try #require(promised.proposals.first)
@@ -63,6 +73,7 @@ struct Booth {
   }
 
   var status: AgreementStatus? { stage.node.agreement }
+  var states: [VoterState]? { status?.voters.map(\.state) }
 
   @discardableResult
   mutating func hear(_ message: AgreementMessage, from peer: Peer) -> [Effect] {
@@ -73,18 +84,40 @@ struct Booth {
   mutating func hear(_ message: AgreementMessage, from number: Int) -> [Effect] { hear(message, from: Peer(number)) }
 
   @discardableResult
-  mutating func ask(_ change: AgreedOperation.Change, if condition: Stamp? = nil) -> [Effect] {
+  mutating func ask(_ change: AgreedOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil)
+    -> [Effect]
+  {
     requests += 1
-    return stage.handle(.operationRequested(AgreedOperation(change, if: condition), RequestID(requests)))
+    return stage.handle(
+      .operationRequested(AgreedOperation(change, if: condition), RequestID(requests), within: timeout))
+  }
+
+  /// Asks for an operation that takes a round, and changes nothing.
+  @discardableResult
+  mutating func askForRound() -> [Effect] { ask(.set(0), if: Stamp(generation: 0, value: -1)) }
+
+  /// A voter answers a poll like this, now and from now on.
+  @discardableResult
+  mutating func report(_ answer: PollAnswer, from peer: Peer) -> [Effect] {
+    stage.pollAnswers[peer.address] = answer
+    return hear(.pollAnswer(answer), from: peer)
+  }
+
+  /// A member gossips this stamp.
+  @discardableResult
+  mutating func gossip(_ stamp: Stamp) -> [Effect] {
+    var witness = Booth.follower
+    witness.stamp = stamp
+    return stage.receive(from: witness)
   }
 
   @discardableResult
   mutating func pass(_ milliseconds: Int) -> [Effect] { stage.pass(.milliseconds(milliseconds)) }
 
-  /// Waits until the node has lost its patience, and returns its new term.
+  /// Waits until the node takes over, and returns its new term.
   mutating func takeOver() throws -> Term {
     var terms: [Term] = []
-    for _ in 0..<2000 where terms.isEmpty { terms = pass(1).prepares }
+    for _ in 0..<60_000 where terms.isEmpty { terms = pass(1).prepares }
     return try #require(terms.first)
   }
 
@@ -123,6 +156,10 @@ extension Peer {
   }
 }
 
+extension VoterView {
+  static let healthy = VoterView(states: [.voting, .voting, .voting], proposer: 1)
+}
+
 extension AgreedState {
   var holders: [UInt64] { seats.map(\.holder) }
 
@@ -139,14 +176,18 @@ extension AgreedState {
 }
 
 extension [Effect] {
-  /// The messages about agreement, and where they go.
+  /// The messages about agreement apart from polls, and where they go.
   var letters: [(message: AgreementMessage, to: Address)] {
+    allLetters.filter { if case .poll = $0.message { false } else { true } }
+  }
+
+  var allLetters: [(message: AgreementMessage, to: Address)] {
     sent.compactMap { if case .agreement(let message) = $0.message.body { (message, $0.to) } else { nil } }
   }
 
   /// What the messages hold, each once, however often and to however many it was sent.
   private func distinct<Part: Equatable>(_ part: (AgreementMessage) -> Part?) -> [Part] {
-    letters.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+    allLetters.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
   }
 
   var prepares: [Term] { distinct { if case .prepare(let term) = $0 { term } else { nil } } }
@@ -154,7 +195,10 @@ extension [Effect] {
   var votes: [VoterRecord] { distinct { if case .vote(let record) = $0 { record } else { nil } } }
   var commits: [AgreedState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
   var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
-  var tickets: [Ticket] { distinct { if case .ticket(let ticket) = $0 { ticket } else { nil } } }
+  var polls: [UInt64] { distinct { if case .poll(let nonce) = $0 { nonce } else { nil } } }
+  var pollAnswers: [PollAnswer] { distinct { if case .pollAnswer(let answer) = $0 { answer } else { nil } } }
+  var views: [VoterView] { distinct { if case .ticket(_, let view) = $0 { view } else { nil } } }
+  var tickets: [Ticket] { distinct { if case .ticket(let ticket, _) = $0 { ticket } else { nil } } }
   var forwards: [Forward] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
   var verdicts: [Verdict] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
 

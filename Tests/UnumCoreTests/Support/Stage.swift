@@ -65,6 +65,8 @@ struct Stage {
   var elsewhere: [Peer] = []
   /// Digests of peers that answer by themselves, if they differ from ours.
   var digests: [Address: UInt64] = [:]
+  /// What answering peers say to polls, apart from the nonce. The others ignore polls.
+  var pollAnswers: [Address: PollAnswer] = [:]
   /// Whether a voter's disk takes no time; otherwise the test says when it has synced.
   var syncsAtOnce = true
   /// The node was busy without end, so the test asks nothing more of it, or each millisecond would take as long again.
@@ -147,6 +149,11 @@ struct Stage {
         let message = peer.message(.nack, nonce: nonce, digest: digest)
         pending.append((time + Int64(deadline) * 800, message, peer.address))
       }
+    case .agreement(.poll(let nonce)):
+      guard var answer = pollAnswers[peer.address] else { return }
+      answer.nonce = nonce
+      pending.append(
+        (time + 2 * Stage.delay, peer.message(.agreement(.pollAnswer(answer)), digest: digest), peer.address))
     default: break
     }
   }

@@ -144,6 +144,7 @@ struct Transcript {
     case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
     case .agreement(let news): "\(news)"
     case .storeFailed(let reason): "has a disk that failed: \(reason)"
+    case .storeRecovered: "has a disk that works again"
     case .refuted(let status, let incarnation): "refutes \(status.rawValue), now #\(text(incarnation))"
     }
   }

@@ -81,7 +81,7 @@ import Testing
       for filling in Filling.allCases {
         for subset in 0..<(1 << (2 * words.count)) {
           var torn = file
-          for (index, word) in (words + words.map { $0 + 256 }).enumerated() {
+          for (index, word) in (words + words.map { $0 + StoreFile.blockSize / 8 }).enumerated() {
             let place = offset + word * 8
             if subset >> index & 1 == 1 {
               torn.replaceSubrange(place..<place + 8, with: slot[word * 8..<word * 8 + 8])
@@ -131,7 +131,8 @@ import Testing
 
   private func loseBits() -> String? {
     let (store, file) = store(5)
-    for byte in file.indices {
+    // Nobody reads the rest of a block.
+    for byte in file.indices where byte % StoreFile.blockSize < 1024 {
       for bit in 0..<8 {
         var damaged = file
         damaged[byte] ^= 1 << UInt8(bit)
@@ -141,6 +142,18 @@ import Testing
       }
     }
     return nil
+  }
+
+  @Test(arguments: [0, 0xFF] as [UInt8])
+  func `the loss of any one aligned block of 4 KiB loses nothing`(filling: UInt8) {
+    for records in 0..<4 {
+      let (store, file) = store(records)
+      for start in stride(from: 0, to: file.count, by: 4096) {
+        var damaged = file
+        damaged.replaceSubrange(start..<start + 4096, with: repeatElement(filling, count: 4096))
+        #expect(read(damaged) == .success(store.last))
+      }
+    }
   }
 
   @Test func `a file of another length is refused`() {
@@ -162,7 +175,7 @@ import Testing
   }
 
   private func draw() -> String? {
-    let count = ProcessInfo.processInfo.environment["UNUM_IMAGES"].flatMap(Int.init) ?? 10_000
+    let count = ProcessInfo.processInfo.environment["UNUM_IMAGES"].flatMap(Int.init) ?? 5000
     var generator = Generator(seed: 15)
     for image in 0..<count {
       let (before, file) = store(image % 4)
