@@ -57,6 +57,14 @@ struct QuorumMonitor: Equatable, Sendable {
   /// Whether any voter has got past the founding.
   var hasSeenFounded: Bool { entries.contains { $0?.answer.round ?? 0 > 1 } }
 
+  /// Whether any voter has accepted something later than this record has.
+  func hasSeenNewer(than record: VoterRecord) -> Bool {
+    entries.contains { entry in
+      guard let answer = entry?.answer else { return false }
+      return (answer.accepted, answer.round) > (record.accepted, record.state.round)
+    }
+  }
+
   /// - Parameter known: the latest state that we know.
   func hasQuorum(of known: AgreedState, _ roster: Roster) -> Bool {
     entries.indices.count { state(of: $0, in: known, roster) == .voting } >= majority
@@ -72,7 +80,7 @@ struct QuorumMonitor: Equatable, Sendable {
     }
     let holdsSeat = answer.round > known.round ? answer.holdsSeat : known.holder(of: seat) == answer.identity
     guard holdsSeat else { return .noSeat }
-    return seat == ownSeat && roster.hasMajority && heard.count < majority ? .cutOff : .voting
+    return roster.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
   }
 
   /// False if we know that nobody proposes in this term: its voter says so, or nobody hears that voter.

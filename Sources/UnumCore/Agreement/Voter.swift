@@ -149,13 +149,17 @@ struct Voter: Equatable, Sendable {
 
   // MARK: Time
 
-  /// Whether we want a round without any client: to get our seat, to see whether an impasse has ended, or because we
-  /// have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it would stay
-  /// hidden until the next write.
+  /// Whether we want a round without any client: to get our seat, to see whether an impasse has ended, to catch up, or
+  /// because we have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it
+  /// would stay hidden until the next write. A proposer that works and that only others hear is left alone.
   private func wantsRound(_ roster: Roster, shown: Stamp) -> Bool {
     if !submitter.isSeated || !hasHeldSeat || impasse != nil { return true }
+    if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(roster) }
     return acceptor.record.state.stamp > shown && !mayHaveProposer(roster)
   }
+
+  /// Whether we have missed a round. It may have taken our seat, so until we know we cannot say who can vote.
+  private func isBehind(shown: Stamp) -> Bool { known.stamp < shown || monitor.hasSeenNewer(than: acceptor.record) }
 
   /// Whether to begin a batch now.
   private func hasBatch(_ roster: Roster, shown: Stamp) -> Bool {
