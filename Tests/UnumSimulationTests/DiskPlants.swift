@@ -37,6 +37,21 @@ enum DiskPlants {
     onAllDisks("there is one slot", under: .brokenDisk) { bug in
       bug.disk = { _, call in if case .write(let slot, _) = call { [.write(slot, at: 0)] } else { [call] } }
     },
+    onAllDisks("both copies of a record are in one block", under: .restartOfAll, for: .seconds(200)) { bug in
+      bug.file = { _, file in
+        // The second copies would have been lost with the first.
+        let firsts = stride(from: 0, to: file.count, by: StoreFile.slotSize).map { file[$0..<$0 + StoreFile.blockSize] }
+        return firsts.flatMap { $0 + $0 }
+      }
+    },
+    onAllDisks("a sync that ends late is not noticed", .writable, under: .hangingDisk, for: .seconds(60)) { bug in
+      var failed: Set<Int> = []
+      bug.effects = { host, _, effects in
+        for case .report(.storeFailed) in effects { failed.insert(host) }
+        return effects
+      }
+      bug.event = { host, event in failed.contains(host) && event == .stored ? nil : event }
+    },
     onAllDisks("the first record is read, not the newest", under: .crash) { bug in
       bug.file = { _, file in
         let slot = file.prefix(StoreFile.slotSize)
@@ -66,10 +81,11 @@ enum DiskPlants {
   /// A bug that shows only when a machine ends at the wrong moment. All hosts have a disk and the bug, so that a few
   /// seeds are enough. A disk that has failed often leaves half of a write.
   private static func onAllDisks(
-    _ name: String, under kind: FaultKind, for duration: Duration = .seconds(40),
+    _ name: String, _ rule: Violation.Rule = .writesAreStored, under kind: FaultKind,
+    for duration: Duration = .seconds(40),
     _ plant: @escaping @Sendable (inout Mutation) -> Void
   ) -> Plant {
-    var bug = Plant(name, .writesAreStored, under: [kind, .writes], for: duration, plant)
+    var bug = Plant(name, rule, under: [kind, .writes], for: duration, plant)
     bug.disks = Array(0..<Plant.hosts)
     return bug
   }

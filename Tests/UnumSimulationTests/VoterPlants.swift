@@ -16,9 +16,9 @@ enum VoterPlants {
     plant("one voter stores no receipts", .decisionsAreFinal) { bug in
       bug.plant(votes: { for seat in $0.state.seats.indices { $0.state.seats[seat].batch = 0 } })
     },
-    plant("a seat is handed over in one round", .seatsChangeSafely) { bug in
+    plant("two seats are swapped in one round", .seatsChangeSafely) { bug in
       bug.effects = { _, _, effects in
-        effects.storing { votes in if votes.state.round == 5 { votes.state.seats[0].holder = 2 } }
+        effects.storing { votes in if votes.state.round == 5 { votes.state.seats.swapAt(0, 1) } }
       }
     },
     plant("a voter makes promises without looking at the cookie", .strangersHaveNoVote, under: [.forgedVotes]) { bug in
@@ -37,16 +37,57 @@ enum VoterPlants {
     plant("operations wait too long", .answeredInTime, under: [.operations, .outage]) { bug in
       bug.plant(setting: { $0.agreementTimeout *= 2 })
     },
-    plant("a read is answered with the first stamp", .historyIsLinearizable) { bug in
-      var reads: Set<RequestID> = []
+    plant("a read is answered with what its node showed", .historyIsLinearizable, under: [.operations, .outage]) {
+      bug in
+      var shown = Stamp.initial
+      var reads: [RequestID: Stamp] = [:]
       bug.plant { event, effects in
-        if case .operationRequested(AgreedOperation(.read), let request) = event { reads.insert(request) }
-        return effects.answering { reads.contains($0) ? .done(.initial) : $1 }
+        if case .operationRequested(AgreedOperation(.read), let request, _) = event { reads[request] = shown }
+        for case .publish(let stamp) in effects { shown = stamp }
+        return effects.answering { reads[$0].map { .done($0) } ?? $1 }
       }
     },
     plant("an unknown outcome is reported as not applied", .notAppliedIsTrue, under: [.turmoil]) { bug in
       bug.effects = { _, _, effects in
         effects.answering { _, outcome in if case .unknown(let why) = outcome { .notApplied(why) } else { outcome } }
+      }
+    },
+    plant("a restored voter answers writes with the stamp on its disk", .neverBelowShown, under: [.restoredDisk]) {
+      bug in
+      var stored: [Int: Stamp] = [:]
+      var reads: Set<RequestID> = []
+      bug.file = { host, file in
+        stored[host] = (try? StoreFile.reading(file, cluster: cluster))?.store.last.stamp
+        return file
+      }
+      bug.effects = { host, event, effects in
+        if case .operationRequested(AgreedOperation(.read), let request, _) = event { reads.insert(request) }
+        return effects.answering { request, outcome in
+          guard case .done = outcome, !reads.contains(request), let old = stored[host] else { return outcome }
+          return .done(old)
+        }
+      }
+    },
+    plant("a voter is ready without a seat", .readyOnlyWithSeat, under: [.operations, .wipedDisk]) { bug in
+      bug.effects = { _, _, effects in
+        effects.map { if case .readiness(.withoutSeat(let worth)) = $0 { .readiness(.ready(worth)) } else { $0 } }
+      }
+    },
+    plant("a read stores the votes again", .readsNeedNoSync, under: []) { bug in
+      var last: [Effect] = []
+      bug.plant { event, effects in
+        if let store = effects.last(where: { $0.votes != nil }) { last = [store] }
+        guard case .operationRequested(AgreedOperation(.read), _, _) = event else { return effects }
+        return effects + last
+      }
+    },
+    plant("each live voter is shown as voting", .votersAreShownTruly, under: []) { bug in
+      bug.status = { _, status in
+        var status = status
+        for (seat, voter) in (status.agreement?.voters ?? []).enumerated() where voter.state != .away {
+          status.agreement?.voters[seat].state = .voting
+        }
+        return status
       }
     },
     plant("a node that does not vote forwards nothing", .agreementResumes) { bug in

@@ -130,14 +130,15 @@ struct Adversary {
     let claimed = generator.chance(0.8) ? targets.address(of: voter) : ownAddress()
     let source = generator.chance(0.5) ? claimed : ownAddress()
     let incarnation = max(1, targets.incarnations.highest(of: claimed))
-    let seat = targets.hosts[host].settings.voters?.seat(of: Host.name(voter)) ?? 0
+    let voters = targets.hosts[host].settings.voters
+    let seat = voters?.seat(of: Host.name(voter)) ?? 0
     let message = Message(
       sender: Message.Sender(address: claimed, incarnation: incarnation, vouches: false), stamp: .initial,
-      digest: generator.next(), body: .agreement(agreement(from: seat, knowing: record)))
+      digest: generator.next(), body: .agreement(agreement(from: seat, of: voters?.names.count ?? 1, knowing: record)))
     return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source)
   }
 
-  private mutating func agreement(from seat: Int, knowing record: VoterRecord) -> AgreementMessage {
+  private mutating func agreement(from seat: Int, of seats: Int, knowing record: VoterRecord) -> AgreementMessage {
     let term = Term(counter: record.promised.counter + 1, seat: seat, random: generator.next())
     var next = record
     next.promised = term
@@ -146,10 +147,14 @@ struct Adversary {
     let operations = [AgreedOperation(.set(-1))]
     let ticket = Ticket(process: generator.next(), expires: Instant(microseconds: 1))
     let id = ForwardID(process: generator.next(), number: 1)
+    let view = VoterView(states: Array(repeating: .diskFailed, count: seats), proposer: nil)
+    let answer = PollAnswer(
+      nonce: generator.next(), identity: record.identity, accepted: record.accepted, round: record.state.round,
+      highest: term, disk: .failed, holdsSeat: true, isProposing: true, heard: SeatSet())
     let messages: [AgreementMessage] = [
       .prepare(term), .accept(term, next.state), .vote(next), .commit(next.state),
       .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
-      .ticketWanted, .poll(nonce: generator.next()),
+      .ticketWanted, .ticket(ticket, view), .poll(nonce: generator.next()), .pollAnswer(answer),
       .forward(Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)),
       .verdict(id, .applied(before: next.state.stamp), ticket),
     ]

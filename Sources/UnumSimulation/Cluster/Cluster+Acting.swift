@@ -133,6 +133,7 @@ extension Cluster {
     case .refuseHTTP(let host, let isRefusing): hosts[host].refusesHTTP = isRefusing
     case .breakDisk(let host): hosts[host].disk?.fail()
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull = isFull
+    case .slowDisk(let host, let delay): hosts[host].syncDelay = delay
     case .rekey(let host, let keys): hosts[host].take(keys)
     case .map(let id, let host, let mapping): mappings.begin(id, host, mapping)
     case .advertise(let host, let other): hosts[host].advertised = other.map { hosts[$0].address }
@@ -147,8 +148,12 @@ extension Cluster {
     case .noise(let host): transmit(adversary.noise(), to: host)
     case .lie(let host): transmit(adversary.lie(to: host, targets), to: host)
     case .forge(let host, let liar): forge(to: host, as: liar)
-    case .operate(let host, let change, let expectation): operate(change, if: expectation, on: host)
+    case .operate(let host, let change, let expectation, let timeout):
+      operate(change, if: expectation, within: timeout, on: host)
     case .wipe(let host): addDisk(to: host)
+    case .mount(let host, let isMounted): mount(host, isMounted)
+    case .backUp(let host): hosts[host].backup = hosts[host].disk
+    case .restore(let host): restore(host)
     case .rename(let host, let namesake): rename(host, as: namesake)
     case .ambush(let next): ambush = next
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
@@ -172,8 +177,9 @@ extension Cluster {
     case .crash(let host), .vanish(let host), .reset(let host), .forget(let host): hosts[host].activity != .down
     case .breakDisk(let host): hosts[host].activity != .down && hosts[host].disk != nil
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
+    case .slowDisk(let host, let delay): hosts[host].syncDelay != delay && (hosts[host].disk != nil || delay == .zero)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
-      .notifyNearCeiling(let host, _, _), .operate(let host, _, _), .forgeVote(let host, _):
+      .notifyNearCeiling(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
       hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered
@@ -186,10 +192,13 @@ extension Cluster {
     case .proxy(let host, let isThere): hosts[host].isBehindProxy != isThere
     case .rekey(let host, let keys): hosts[host].keys.map { $0 != keys } ?? false
     case .wipe(let host): hosts[host].activity == .down && mayUnseat(host)
+    case .mount(let host, let isMounted):
+      hosts[host].activity == .down && (hosts[host].unmounted != nil) == isMounted && host != roles?.voters.first
+    case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
     case .rename(let host, let namesake):
       hosts[host].activity == .down && (namesake == host ? hosts[host].namesake != nil : mayUnseat(namesake))
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
-      .setIdleTimeout, .slowNames, .share, .ambush:
+      .setIdleTimeout, .slowNames, .share, .ambush, .backUp:
       true
     }
   }
@@ -201,7 +210,8 @@ extension Cluster {
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .refuseHTTP,
-      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .ambush, .forgeVote:
+      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .ambush, .forgeVote,
+      .slowDisk, .mount, .backUp, .restore:
       false
     }
   }

@@ -251,7 +251,8 @@ extension Cluster {
     guard let (offset, slot) = hosts[host].store?.next(stamp, lineage, votes: votes) else { return }
     let failure = ask(.write(slot, at: offset), on: host)
     let most = hosts[host].lateness.microseconds + (diskGenerator.chance(0.01) ? 300_000 : 1000)
-    let end = time + .microseconds(50 + diskGenerator.below(Int(most)))
+    let end = time + hosts[host].syncDelay + .microseconds(50 + diskGenerator.below(Int(most)))
+    lastSync = max(lastSync, end)
     let process = hosts[host].process
     queue.add(
       failure.map { .event(.storeFailed($0), host: host, process: process) }

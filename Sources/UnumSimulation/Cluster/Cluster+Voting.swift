@@ -1,4 +1,4 @@
-// What is done only to a cluster with voters: operations, wiped disks, stolen names, ambushes and forged votes.
+// What is done only to a cluster with voters: operations, lost and restored disks, stolen names, ambushes, forged votes.
 
 internal import UnumCore
 
@@ -23,7 +23,9 @@ extension Cluster {
   /// The name of a host's process.
   func name(of host: Int) -> String { Host.name(hosts[host].namesake ?? host) }
 
-  mutating func operate(_ change: AgreedOperation.Change, if expectation: Expectation?, on host: Int) {
+  mutating func operate(
+    _ change: AgreedOperation.Change, if expectation: Expectation?, within timeout: Duration?, on host: Int
+  ) {
     let condition = expectation.map { expectation in
       switch expectation {
       case .shown: stamp(of: host)
@@ -31,7 +33,7 @@ extension Cluster {
       case .wrongValue: Stamp(generation: stamp(of: host).generation, value: -1)
       }
     }
-    handle(.operationRequested(AgreedOperation(change, if: condition), nextRequest()), on: host)
+    handle(.operationRequested(AgreedOperation(change, if: condition), nextRequest(), within: timeout), on: host)
   }
 
   /// Whether this voter may lose its seat (see `Roles`).
@@ -41,6 +43,28 @@ extension Cluster {
     guard let state = invariants.voting?.ledger.last else { return false }
     let safe = roles.voters.filter { other in other != voter && !hosts.contains { $0.namesake == other } }
     return Ledger.isQuorum(safe.compactMap(votingDisk), of: state)
+  }
+
+  mutating func mount(_ host: Int, _ isMounted: Bool) {
+    let own = isMounted ? hosts[host].unmounted : hosts[host].disk
+    replaceDisk(of: host, with: isMounted ? own : SimulatedDisk())
+    hosts[host].unmounted = isMounted ? nil : own
+  }
+
+  /// Paxos promises nothing once a disk has forgotten a vote. So we judge the history so far, and from now on leave out
+  /// the rules that need Paxos.
+  mutating func restore(_ host: Int) {
+    violation = violation ?? invariants.checkHistory(at: time)
+    invariants.ignored.formUnion(Violation.Rule.needingMemory)
+    replaceDisk(of: host, with: hosts[host].backup)
+  }
+
+  /// Whether there is room stays as it is, because the episode of a full disk ends only once.
+  private mutating func replaceDisk(of host: Int, with disk: SimulatedDisk?) {
+    let isFull = hosts[host].disk?.isFull == true
+    hosts[host].disk = disk
+    hosts[host].disk?.isFull = isFull
+    hosts[host].store = nil
   }
 
   mutating func rename(_ host: Int, as namesake: Int) {

@@ -47,6 +47,8 @@ package struct Cluster {
   var arrivals: [Network.Arrival] = []
   /// When the last of the datagrams and notifies sent so far will arrive.
   package internal(set) var lastArrival = Instant(microseconds: 0)
+  /// When the last of the syncs begun so far will end.
+  var lastSync = Instant(microseconds: 0)
   var seedGenerator: Generator
   var latenessGenerator: Generator
   var httpGenerator: Generator

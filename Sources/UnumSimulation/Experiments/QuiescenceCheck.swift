@@ -49,7 +49,7 @@ package enum QuiescenceCheck {
     let end = cluster.time + calmingTime
     let period = cluster.hosts.map(\.settings.period).min() ?? .seconds(1)
     // A ping and an ack in each period, a third datagram if the two have not met, and room for an answer to a contact.
-    let idle = cluster.running.count * (Int(3 / period.inSeconds) + 1)
+    let idle = cluster.running.count * (Int(3 / period.inSeconds) + 1) + polls(cluster)
     while cluster.violation == nil {
       let before = sentWithoutContacts(cluster)
       cluster.run(for: .seconds(1))
@@ -59,6 +59,12 @@ package enum QuiescenceCheck {
         return cluster.breaks(.stormsEnd, 0, "\(sent) datagrams in a second, and \(idle) are idle")
       }
     }
+  }
+
+  /// Each voter asks the others once a second, and each other node asks all voters every two seconds.
+  private static func polls(_ cluster: borrowing Cluster) -> Int {
+    let voters = cluster.running.count { cluster.votingDisk(of: $0) != nil }
+    return 2 * voters * (voters - 1) + (cluster.running.count - voters) * voters
   }
 
   /// Nodes contact lost members and unused addresses of their seeds for ever (see `TrafficRule`).

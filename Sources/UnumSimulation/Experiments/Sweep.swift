@@ -70,6 +70,8 @@ package struct Sweep: Sendable {
     trial.isIntroduced = false
     let share = [0.1, 0.3, 1][shape.below(3)]
     trial.kinds = FaultKind.allCases.filter { shape.chance(share) || !FaultKind.plain.contains($0) }
+    // A restored disk ends the promises of Paxos, and so most of the checks.
+    if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
     var order = Array(0..<hosts)
     shape.shuffle(&order)
     let voters = Electorate.sizes.last { $0 <= min(wanted, hosts) } ?? 1

@@ -74,10 +74,13 @@ package struct Trial: Sendable {
       roles: roles, isWantedInTheEnd: isWantedInTheEnd)
     for (time, action) in schedule.planned { cluster.schedule(action, at: time) }
     cluster.run(until: schedule.end + .microseconds(1))
+    // A sync that hangs is a fault until it ends.
+    cluster.run(until: cluster.lastSync)
     let settling = settle(&cluster, after: schedule)
     // The checks let a node leave, which may be the only voter.
     let hasMajority = VotingCheck.canDecide(cluster)
     QuiescenceCheck.run(on: &cluster)
+    QuorumCheck.run(on: &cluster, seed: seed)
     ReplayCheck.run(on: &cluster)
     return Outcome(
       violation: cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time), settling: settling,

@@ -45,47 +45,79 @@ package struct VotingTally: Equatable, Sendable {
 
 /// The rules of voters in a cluster that has come together.
 enum VotingCheck {
-  /// Whether the running voters have enough seated disks.
-  static func canDecide(_ cluster: borrowing Cluster) -> Bool {
-    guard let voters = cluster.roles?.voters else { return false }
-    let disks = cluster.running.compactMap { cluster.votingDisk(of: $0) }
-    return cluster.invariants.voting?.ledger.canDecide(with: disks, seats: voters.count) ?? false
+  /// Whether these hosts, or all that run, are a quorum of the newest state that they have. After a disk was restored,
+  /// that state may be below what nodes show, and then they must not decide.
+  static func canDecide(_ cluster: borrowing Cluster, among hosts: [Int]? = nil) -> Bool {
+    guard let roles = cluster.roles, let ledger = cluster.invariants.voting?.ledger else { return false }
+    let disks = (hosts ?? cluster.running).compactMap { cluster.votingDisk(of: $0) }
+    let state = ledger.newest(on: disks)
+    guard cluster.running.allSatisfy({ cluster.stamp(of: $0) <= max(state.stamp, roles.initial) }) else { return false }
+    return state.round == 0 ? disks.count == roles.voters.count : Ledger.isQuorum(disks, of: state)
   }
 
-  /// Adds on every node, and checks that all show the result.
+  /// Adds on every node, checks that all show the result, and reads on every node.
   static func run(on cluster: inout Cluster) {
-    let end = cluster.time + recovery
+    checkAdds(on: cluster.running, &cluster)
+    guard canDecide(cluster) else { return }
+    cluster.run(for: .milliseconds(400))
+    let disks = cluster.running.compactMap { cluster.votingDisk(of: $0) }
+    guard let decided = cluster.invariants.voting?.ledger.newest(on: disks).stamp else { return }
     for host in cluster.running {
-      var (outcome, tries) = (add(on: host, &cluster), 1)
-      while cluster.violation == nil, canDecide(cluster) {
+      if cluster.stamp(of: host) != decided {
+        cluster.breaks(.agreementResumes, host, "shows \(cluster.stamp(of: host)), and the disks have \(decided)")
+      }
+      if case .ready = cluster.nodes[host].readinessState { continue }
+      cluster.breaks(.readyInTheEnd, host, "serves writes, and is not ready")
+    }
+    checkReads(&cluster)
+  }
+
+  /// An add succeeds on each of these hosts, as long as they can decide.
+  /// - Parameter timeout: one that is long enough for the first try.
+  static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
+    let end = cluster.time + recovery
+    for host in hosts {
+      for tries in 1... {
+        let outcome = ask(.add(1), on: host, within: timeout, &cluster)
+        guard cluster.violation == nil, canDecide(cluster, among: hosts) else { return }
         if case .done = outcome { break }
-        if cluster.time >= end, tries >= leastTries {
+        if cluster.time >= end, tries >= leastTries || timeout != nil {
           let why = outcome?.inWords ?? "no answer"
           return cluster.breaks(.agreementResumes, host, "an add on a quiet network fails: \(why)")
         }
         cluster.run(for: .milliseconds(100))
-        (outcome, tries) = (add(on: host, &cluster), tries + 1)
       }
-    }
-    guard canDecide(cluster) else { return }
-    cluster.run(for: .milliseconds(400))
-    guard let decided = cluster.invariants.voting?.ledger.stamp else { return }
-    for host in cluster.running where cluster.stamp(of: host) != decided {
-      cluster.breaks(.agreementResumes, host, "shows \(cluster.stamp(of: host)), and the disks have decided \(decided)")
     }
   }
 
-  /// Time to find out that a duplicate name is gone, and for a takeover and a new seat at the longest patience.
+  private static func checkReads(_ cluster: inout Cluster) {
+    // A voter stores the stamp that it shows a moment after the last round.
+    while cluster.violation == nil, cluster.time < cluster.lastSync + .milliseconds(200) {
+      cluster.run(for: .milliseconds(200))
+    }
+    let lastSync = cluster.lastSync
+    for host in cluster.running {
+      let outcome = ask(.read, on: host, &cluster)
+      if outcome != .done(cluster.stamp(of: host)) {
+        cluster.breaks(.agreementResumes, host, "a read on a quiet network fails: \(outcome?.inWords ?? "no answer")")
+      }
+      if cluster.lastSync != lastSync { cluster.breaks(.readsNeedNoSync, host, "a read makes a disk sync") }
+    }
+  }
+
+  /// Time to find out that a duplicate name is gone, and for a takeover and a new seat.
   private static let recovery: Duration = .seconds(5)
   /// Even then, a slow sync may outlast a short timeout.
   private static let leastTries = 4
 
   /// Waits for the answer, or until it is overdue.
-  private static func add(on host: Int, _ cluster: inout Cluster) -> AgreedOutcome? {
+  private static func ask(
+    _ change: AgreedOperation.Change, on host: Int, within timeout: Duration? = nil, _ cluster: inout Cluster
+  ) -> AgreedOutcome? {
     guard cluster.violation == nil, let entry = cluster.invariants.voting?.history.entries.count else { return nil }
-    cluster.perform(.operate(host, .add(1), if: nil))
+    cluster.perform(.operate(host, change, if: nil, within: timeout))
     guard canDecide(cluster) else { return nil }
-    let end = cluster.time + cluster.hosts[host].settings.agreementTimeout * 2 + .seconds(2)
+    let end = cluster.time + (timeout ?? cluster.hosts[host].settings.agreementTimeout) * 2 + .seconds(2)
     // `run` moves the time to its end, so we take short steps.
     while cluster.violation == nil, cluster.time < end, cluster.invariants.owesAnswer(host) {
       cluster.run(for: .milliseconds(5))

@@ -54,6 +54,8 @@ package enum Action: Equatable, Sendable {
   case breakDisk(Int)
   /// The host's disk has no room from now on, or has room again.
   case fillDisk(Int, Bool)
+  /// Each sync that the host's disk begins from now on takes this much longer. Zero ends that.
+  case slowDisk(Int, Duration)
   /// The host has these keys from now on, and its process learns of them; for a host that has some.
   case rekey(Int, KeyRing<SimulatedKey>)
   /// From now on the host's datagrams come from an address other than the one where it is reached.
@@ -86,10 +88,16 @@ package enum Action: Equatable, Sendable {
 
   // Only with voters.
 
-  /// A client asks for an operation.
-  case operate(Int, AgreedOperation.Change, if: Expectation?)
+  /// A client asks for an operation, perhaps with a timeout of its own.
+  case operate(Int, AgreedOperation.Change, if: Expectation?, within: Duration? = nil)
   /// The host gets an empty disk; for a voter that is down.
   case wipe(Int)
+  /// The host gets an empty directory in place of its disk, or its disk again; for a voter that is down.
+  case mount(Int, Bool)
+  /// Somebody copies a voter's disk.
+  case backUp(Int)
+  /// The last copy replaces the disk; for a voter that is down.
+  case restore(Int)
   /// The host's next process has an empty disk and this host's name, which may be its own again; for a host that is
   /// down.
   case rename(Int, as: Int)

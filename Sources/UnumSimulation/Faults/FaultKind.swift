@@ -8,13 +8,13 @@ package enum FaultKind: String, CaseIterable, Sendable {
   // Processes and machines.
   case crash, crashOfMany, vanish, restartOfAll, restartInThePast, move, renumbering, leave, duplicateAddress, upgrade
   case pause, longPause, busyHost, clockJump, clockDrift, refusedHTTP, resets, halfOpen, idleTimeout, proxy
-  case brokenDisk, fullDisk, rotation, overload
+  case brokenDisk, fullDisk, slowDisk, hangingDisk, rotation, overload
   // The world outside.
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.
   case writes, notifies, highNotifies, copies
   // Only with voters.
-  case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes
+  case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
 
   /// The kinds that a cluster without voters can meet.
   package static let plain = Array(allCases.prefix { $0 != .operations })
@@ -23,7 +23,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
   var endsProcesses: Bool {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,
-      .upgrade, .brokenDisk, .fullDisk, .renumbering, .turmoil, .powerCut, .wipedDisk, .duplicateName:
+      .upgrade, .brokenDisk, .fullDisk, .renumbering, .turmoil, .powerCut, .wipedDisk, .duplicateName, .emptyStart,
+      .restoredDisk:
       true
     default: false
     }

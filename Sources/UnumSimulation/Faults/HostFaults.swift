@@ -38,6 +38,7 @@ enum HostFaults {
     case .overload: planOverload(&episodes)
     case .duplicateAddress: planDuplicates(&episodes)
     case .brokenDisk, .fullDisk: planDisks(kind, &episodes)
+    case .slowDisk, .hangingDisk: planSlowDisks(kind, &episodes)
     case .rotation: planRotations(&episodes)
     default: planRestarts(kind, &episodes)
     }
@@ -119,6 +120,18 @@ enum HostFaults {
       }
       episodes.add(.crash(host), at: end)
       episodes.add(.start(host), at: end)
+    }
+  }
+
+  /// Syncs of 0.1 to 3 s, on one disk or on all; or one sync that succeeds after its node has given up on it.
+  private static func planSlowDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
+    episodes.plan(every: kind == .slowDisk ? 20 : 60, lasting: 5) { episodes, begin, end in
+      let milliseconds = kind == .slowDisk ? 100 + episodes.generator.below(2900) : 31_000
+      let isShared = kind == .slowDisk && episodes.generator.chance(0.5)
+      for host in isShared ? Array(0..<episodes.hosts) : [episodes.generator.below(episodes.hosts)] {
+        episodes.add(.slowDisk(host, .milliseconds(milliseconds)), at: begin)
+        episodes.add(.slowDisk(host, .zero), at: end)
+      }
     }
   }
 

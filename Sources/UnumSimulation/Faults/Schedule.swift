@@ -56,12 +56,13 @@ package struct Schedule: Sendable {
       PathFaults.plan(kind, &episodes)
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .duplicateAddress, .upgrade,
       .pause, .longPause, .busyHost, .clockJump, .clockDrift, .refusedHTTP, .resets, .halfOpen, .idleTimeout, .proxy,
-      .brokenDisk, .fullDisk, .rotation, .renumbering, .overload:
+      .brokenDisk, .fullDisk, .slowDisk, .hangingDisk, .rotation, .renumbering, .overload:
       HostFaults.plan(kind, &episodes)
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
       OutsideFaults.plan(kind, &episodes)
-    case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes:
+    case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
+      .restoredDisk:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
       VoterFaults.plan(kind, roles, &episodes)
     }
@@ -74,7 +75,7 @@ package struct Schedule: Sendable {
       switch action {
       case .crash(let host), .vanish(let host), .pause(let host), .leave(let host), .breakDisk(let host):
         episodes.addBurst(around: time, on: episodes.generator.chance(0.5) ? host : nil)
-      case .impair: episodes.addBurst(around: time)
+      case .impair, .slowDisk: episodes.addBurst(around: time)
       default: break
       }
     }
@@ -87,7 +88,8 @@ package struct Schedule: Sendable {
     for (index, (_, action)) in planned.enumerated() {
       switch action {
       case .set(let host, _): planned[index].action = .set(host, next())
-      case .operate(let host, .set, let condition): planned[index].action = .operate(host, .set(next()), if: condition)
+      case .operate(let host, .set, let condition, let timeout):
+        planned[index].action = .operate(host, .set(next()), if: condition, within: timeout)
       default: break
       }
     }

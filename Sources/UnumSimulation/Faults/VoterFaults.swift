@@ -1,4 +1,4 @@
-// What happens only to clusters with voters: their clients, lost disks, stolen names, and faults in quick succession.
+// What happens only to clusters with voters: their clients, lost and restored disks, stolen names, and faults in quick succession.
 //
 // A round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. Left to
 // chance they would nearly always meet idle voters. So clients come just before faults, power cuts wait for a vote, and
@@ -34,6 +34,9 @@ enum VoterFaults {
           episodes.add(.forgeVote(host, as: episodes.pick(roles.voters)), at: begin)
         }
       }
+    case .voterPartition: episodes.plan(every: 8, lasting: 3) { $0.addVoterPartition(roles, from: $1, to: $2) }
+    case .emptyStart: episodes.plan(every: 8, lasting: 1) { $0.addEmptyStart(roles, from: $1, to: $2) }
+    case .restoredDisk: episodes.plan(every: 4, lasting: 2) { $0.addRestore(roles, from: $1, to: $2) }
     default: preconditionFailure("\(kind) needs no voters")
     }
   }
@@ -57,7 +60,8 @@ extension Episodes {
         generator.chance(0.02) ? .add(.max) : pick([.read, .set(0), .add(1), .add(1)])
       let condition: Expectation? = generator.chance(0.25) ? pick([.shown, .shown, .committed, .wrongValue]) : nil
       let start = self.time(within: .milliseconds(4), of: time - .milliseconds(3))
-      add(.operate(host, change, if: condition), at: min(start, end))
+      let timeout: Duration? = generator.chance(0.2) ? .milliseconds(pick([1, 30, 500, 15_000])) : nil
+      add(.operate(host, change, if: condition, within: timeout), at: min(start, end))
     }
   }
 
@@ -78,16 +82,48 @@ extension Episodes {
     add(.start(host), at: end)
   }
 
+  /// A voter starts once without its disk, and then with it again.
+  fileprivate mutating func addEmptyStart(_ roles: Roles, from begin: Instant, to end: Instant) {
+    let voter = pick(roles.voters)
+    addRestart(of: voter, after: .mount(voter, false), at: begin)
+    addRestart(of: voter, after: .mount(voter, true), at: end)
+  }
+
+  /// A voter forgets some writes. A minority has missed them, and the others that know of them may be away then.
+  fileprivate mutating func addRestore(_ roles: Roles, from begin: Instant, to end: Instant) {
+    var voters = roles.voters
+    generator.shuffle(&voters)
+    let restored = voters.removeLast()
+    let behind = Array(voters.prefix(voters.count / 2))
+    let middle = begin + (end - begin) / 2
+    add(.backUp(restored), at: begin)
+    addCut(Impairment.partition([behind, roles.voters.filter { !behind.contains($0) }]), from: begin, to: middle)
+    addRestart(of: restored, after: .restore(restored), at: middle)
+    for voter in voters.dropFirst(behind.count) where generator.chance(0.8) {
+      add(.crash(voter), at: middle)
+      add(.start(voter), at: end)
+    }
+    for _ in 0..<8 { addBurst(around: time(within: end - begin + .microseconds(1), of: begin)) }
+  }
+
+  private mutating func addRestart(of host: Int, after change: Action, at time: Instant) {
+    for action in [.crash(host), change, .start(host)] { add(action, at: time) }
+  }
+
+  /// Some voters cannot reach each other, and stay members because the other nodes reach them all.
+  fileprivate mutating func addVoterPartition(_ roles: Roles, from begin: Instant, to end: Instant) {
+    var groups: [[Int]] = [[], [], []]
+    for voter in roles.voters where generator.chance(0.8) { groups[generator.below(groups.count)].append(voter) }
+    addCut(Impairment.partition(groups), from: begin, to: end)
+  }
+
   /// A host that does not vote runs under a voter's name for a while. Often the voter is cut off meanwhile, with
   /// operations on their way, so that it loses its seat without hearing of it.
   fileprivate mutating func addTwin(_ roles: Roles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
     let (host, voter) = (pick(roles.followers), pick(Array(roles.voters.dropFirst())))
-    for (name, time) in [(voter, begin), (host, end)] {
-      add(.crash(host), at: time)
-      add(.rename(host, as: name), at: time)
-      add(.start(host), at: time)
-    }
+    addRestart(of: host, after: .rename(host, as: voter), at: begin)
+    addRestart(of: host, after: .rename(host, as: host), at: end)
     guard generator.chance(0.6) else { return }
     let others = (0..<hosts).filter { $0 != voter }
     // Its last batch gets out, and the commit does not get back.

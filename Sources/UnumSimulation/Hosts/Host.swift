@@ -37,6 +37,11 @@ package struct Host: Sendable {
   var isInRunQueue = false
   /// The disk where its processes store the value; nil if there is none.
   var disk: SimulatedDisk?
+  /// Its disk while that is not mounted, and the last copy that somebody has made.
+  var unmounted: SimulatedDisk?
+  var backup: SimulatedDisk?
+  /// How much longer than usual a sync takes.
+  var syncDelay = Duration.zero
   /// The state of the file that its process writes there.
   var store: StoreFile?
   /// Its HTTP port refuses connections, while datagrams pass.

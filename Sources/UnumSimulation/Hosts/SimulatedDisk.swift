@@ -1,8 +1,8 @@
 // What a machine's disk holds of its node's file, and what is left after a power cut.
 //
 // Each eight bytes of unsynced data either survive or do not: disks promise no more. The same goes for the name of a
-// new file, until its directory is synced. Now and then a bit is lost as well. The file and its recovery are the real
-// ones (`StoreFile`).
+// new file, until its directory is synced. Now and then a bit or a whole block is lost as well. The file and its
+// recovery are the real ones (`StoreFile`).
 
 internal import UnumCore
 
@@ -61,7 +61,10 @@ struct SimulatedDisk: Sendable {
       if file == nil { (file, isNamed) = ([], false) }
       written.append((offset, bytes))
     case (.sync, .sound):
-      file = content
+      // In place: to copy the file for each sync would be a tenth of the work of a trial with voters.
+      guard var synced = file.take() else { break }
+      for (offset, bytes) in written { SimulatedDisk.put(bytes, at: offset, into: &synced) }
+      file = synced
       written = []
     case (.sync, .failing):
       health = .forgetful
@@ -75,7 +78,7 @@ struct SimulatedDisk: Sendable {
   /// The power is cut.
   mutating func cut(using generator: inout Generator) {
     guard var left = file else { return }
-    if generator.chance(0.2), !left.isEmpty { left[generator.below(left.count)] ^= 1 << UInt8(generator.below(8)) }
+    if generator.chance(0.4), !left.isEmpty { SimulatedDisk.damage(&left, using: &generator) }
     for (offset, bytes) in written {
       // Often all of the write survives, or none of it.
       let share = Double(generator.below(5)) / 4
@@ -85,6 +88,13 @@ struct SimulatedDisk: Sendable {
     }
     written = []
     file = isNamed || generator.chance(0.5) ? left : nil
+  }
+
+  /// Flips a bit, or fills an aligned block of 4 KiB with zeros.
+  private static func damage(_ file: inout [UInt8], using generator: inout Generator) {
+    let place = generator.below(file.count)
+    guard generator.chance(0.5) else { return file[place] ^= 1 << UInt8(generator.below(8)) }
+    put(repeatElement(0, count: 4096), at: place / 4096 * 4096, into: &file)
   }
 
   /// A file grows when something is written past its end.

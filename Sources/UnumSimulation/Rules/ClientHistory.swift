@@ -44,7 +44,7 @@ package struct ClientHistory: Sendable {
       }
     }
 
-    fileprivate var hasWritten: Bool { if case .done = outcome { operation.change != .read } else { false } }
+    var hasWritten: Bool { if case .done = outcome { operation.change != .read } else { false } }
   }
 
   /// More than the adds of any trial.

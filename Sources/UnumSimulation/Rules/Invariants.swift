@@ -17,7 +17,8 @@ struct Invariants {
     /// Whether the process advertises another's address. It may say what it likes about itself only if the address is
     /// its own.
     var isImpostor = false
-    var isVoter = false
+    /// The identity of its disk, if it votes.
+    var votingDisk: UInt64?
     /// How many voters there are, if a majority of copies means one of them: in a cluster without a size.
     var countedVoters: Int?
     var answers = AnswerRules()
@@ -59,7 +60,7 @@ struct Invariants {
   /// A new process begins with nothing.
   mutating func started(_ host: Int, _ node: Node, _ settings: Settings, isImpostor: Bool, at time: Instant) {
     processes[host] = Process(
-      settings: settings, isImpostor: isImpostor, isVoter: node.votes != nil,
+      settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
       countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
       vouching: VouchingRule(from: time, settings),
       traffic: TrafficRule(settings),
@@ -95,7 +96,7 @@ struct Invariants {
   mutating func checkStart(of host: Int, with stamp: Stamp, at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
     disks[host].checkStart(stamp, &findings)
-    voting?.started(host, with: stamp, &findings)
+    voting?.started(host, with: stamp, at: time, &findings)
     return violation(findings, host, at: time)
   }
 
@@ -143,9 +144,9 @@ struct Invariants {
     var findings = Findings(ignoring: ignored)
     noteOwnIncarnation(of: node, host)
     let (held, released) = (published(host), processes[host].settings.released)
-    voting?.check(step, &findings)
+    voting?.check(step, shown: held, disk: processes[host].votingDisk, &findings)
     // What a voter shows is on a majority of disks, which need not include its own.
-    if !processes[host].isVoter { disks[host].check(step, &findings) }
+    if processes[host].votingDisk == nil { disks[host].check(step, &findings) }
     processes[host].answers.check(step, held: held, &history, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
     receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)

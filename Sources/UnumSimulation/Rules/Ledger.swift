@@ -26,6 +26,7 @@ struct Ledger {
   private var seatings: [UInt64: Set<[UInt64]>] = [:]
   /// What each disk has, by its identity.
   private var records: [UInt64: VoterRecord] = [:]
+  private var seated: Set<UInt64> = []
   private var stamps: Set<Stamp>
   /// The committed state of the highest round; nil before the founding.
   private(set) var last: AgreedState?
@@ -40,11 +41,13 @@ struct Ledger {
 
   func isCommitted(_ stamp: Stamp) -> Bool { stamps.contains(stamp) }
 
-  /// Whether these disks are enough for the newest state that any of them has.
-  func canDecide(with disks: [UInt64], seats: Int) -> Bool {
+  /// Whether any round after the founding gives this disk a seat.
+  func hasSeated(_ disk: UInt64) -> Bool { seated.contains(disk) }
+
+  /// The newest state that any of these disks has.
+  func newest(on disks: [UInt64]) -> AgreedState {
     let newest = disks.compactMap { records[$0] }.max { ($0.accepted, $0.state.round) < ($1.accepted, $1.state.round) }
-    guard let state = newest?.state, state.round > 0 else { return disks.count == seats }
-    return Ledger.isQuorum(disks, of: state)
+    return newest?.state ?? .blank
   }
 
   static func isQuorum(_ disks: [UInt64], of state: AgreedState) -> Bool {
@@ -85,10 +88,12 @@ struct Ledger {
       findings.broken(
         .decisionsAreFinal, "round \(state.round) decides \(state.stamp) after round \(old.round) with \(old.stamp)")
     }
+    stamp = max(stamp, state.stamp)
     guard isLater || last == nil else { return }
     if term != oldTerm { takeovers += 1 }
     if state.holders != old.holders { reseatings += 1 }
-    (last, lastTerm, stamp) = (state, term, state.stamp)
+    last = state
+    lastTerm = term
   }
 
   /// Any quorum of a state must meet any quorum of the next. Schedules that break this and also lose a write are too
@@ -96,6 +101,7 @@ struct Ledger {
   private mutating func checkSeats(of state: AgreedState, in ballot: Ballot, _ findings: inout Findings) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }
+    seated.formUnion(state.holders)
     if last == nil { findings.broken(.seatsChangeSafely, "round \(state.round) begins before the founding is decided") }
     guard let before = proposals[Ballot(term: ballot.term, round: state.round - 1)] else {
       if seatings[state.round - 1]?.contains(state.holders) != true {
@@ -108,6 +114,10 @@ struct Ledger {
       || !changes.isEmpty && !before.isCommitted
     {
       findings.broken(.seatsChangeSafely, "round \(state.round) changes the seats too fast")
+    }
+    for (holder, next) in changes where next == Seat.vacant {
+      if Ledger.isQuorum(before.disks.filter { $0 != holder }, of: before.state) { continue }
+      findings.broken(.seatsChangeSafely, "round \(state.round) vacates a seat that the round before has needed")
     }
   }
 }

@@ -87,7 +87,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// A term has one proposer and one state for each round, and no commit contradicts another.
     case decisionsAreFinal
     /// Nothing follows the founding before all voters have it. Then a round vacates or fills one seat at most, on top
-    /// of a commit of its own term.
+    /// of a commit of its own term; and it vacates a seat only if a quorum has stored that commit without it.
     case seatsChangeSafely
     /// A stranger's message about agreement changes nothing, and gets no vote in answer.
     case strangersHaveNoVote
@@ -97,6 +97,11 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case historyIsLinearizable
     /// Such an order needs no operation of which a client heard that it was not applied.
     case notAppliedIsTrue
+    /// A write gets a higher generation than its node showed when the client asked, and a read no lower stamp. This
+    /// holds even after a disk was restored from a copy.
+    case neverBelowShown
+    /// A voter that knows of a write, or has just started in a founded cluster, is not ready before its disk has had a seat.
+    case readyOnlyWithSeat
 
     // After the faults, within a bound.
 
@@ -128,8 +133,14 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case stormsEnd
     /// Any node accepts a write, and the write stays.
     case writable
-    /// If enough seated disks have survived, operations succeed on every node, and all show the last commit.
+    /// If a quorum of the newest state's seats can talk, operations succeed on every node that reaches them, and all show
+    /// the last commit.
     case agreementResumes
+    /// While nobody writes, a read makes no disk sync.
+    case readsNeedNoSync
+    /// Within ten seconds each node of an idle cluster says who can vote, why the others cannot, and whether a write
+    /// could be agreed.
+    case votersAreShownTruly
     /// If the cluster has a size and more than half of its nodes run, each of them confirms a majority for its write.
     case majorityIsReached
     /// Every node learns that every other holds what it holds.
@@ -140,6 +151,11 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case goodbyeIsHeard
     /// Replaying what a process saw in its last minute ends in the same node.
     case replaysAreExact
+
+    /// The rules that hold only as long as no disk forgets a vote.
+    static let needingMemory: Set<Rule> = [
+      .votesAreKept, .decisionsAreFinal, .seatsChangeSafely, .historyIsLinearizable, .notAppliedIsTrue,
+    ]
   }
 
   package var rule: Rule

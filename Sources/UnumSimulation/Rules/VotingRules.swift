@@ -13,6 +13,8 @@ struct VotingRules {
     var request: RequestID
     var entry: Int
     var deadline: Instant
+    /// What its node showed before it came.
+    var shown: Stamp
   }
 
   private(set) var ledger: Ledger
@@ -25,12 +27,13 @@ struct VotingRules {
   private var processes: [Int]
   private var authors: [[UInt64]: Int] = [:]
   private let cluster: UInt64
-  /// How long an answer may take.
-  private let limit: Duration
+  private let settings: Settings
+  /// When each host's process started, and whether it says that it is ready.
+  private var starts: [Int: Instant] = [:]
+  private var ready: Set<Int> = []
 
   init(initial: Stamp, hosts: Int, _ settings: Settings) {
-    // Nodes that do not vote wait a quarter longer. A timer may be late by just less than a stall, and clocks drift.
-    limit = (settings.agreementTimeout * 5 / 4 + settings.stallThreshold) * 1.01
+    self.settings = settings
     (processes, cluster) = (Array(repeating: 0, count: hosts), Hash.of(settings.clusterIdentity))
     ledger = Ledger(initial: initial)
     history = ClientHistory(initial: initial)
@@ -38,8 +41,10 @@ struct VotingRules {
   }
 
   /// A process starts. The clients of the one before never get an answer.
-  mutating func started(_ host: Int, with stamp: Stamp, _ findings: inout Findings) {
+  mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout Findings) {
     (waiting[host], processes[host]) = ([], tick())
+    starts[host] = time
+    ready.remove(host)
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
   }
 
@@ -49,11 +54,16 @@ struct VotingRules {
     history.entries.append(.init(AgreedOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
   }
 
-  mutating func check(_ step: Step, _ findings: inout Findings) {
+  /// - Parameters:
+  ///   - shown: the stamp that was published before this step.
+  ///   - disk: the identity of the node's disk, if it votes.
+  mutating func check(_ step: Step, shown: Stamp, disk: UInt64?, _ findings: inout Findings) {
     checkTime(step, &findings)
+    if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
     switch step.event {
-    case .setRequested(let value, let request): begin(AgreedOperation(.set(value)), request, step)
-    case .operationRequested(let operation, let request, _): begin(operation, request, step)
+    case .setRequested(let value, let request): begin(AgreedOperation(.set(value)), request, within: nil, shown, step)
+    case .operationRequested(let operation, let request, let timeout):
+      begin(operation, request, within: timeout, shown, step)
     default: break
     }
     for effect in step.effects {
@@ -78,6 +88,17 @@ struct VotingRules {
     findings.broken(.onlyCommittedIsShown, "shows \(stamp), and the disks have decided \(ledger.stamp)")
   }
 
+  /// A voter that has never had a seat may be ready only if it has waited in vain for a sign of the founding. We look
+  /// when its timers run, which a node may put off while more datagrams wait.
+  private mutating func checkUnready(_ step: Step, _ findings: inout Findings) {
+    for case .readiness(let state) in step.effects {
+      if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
+    }
+    guard step.event == .timePassed, ready.contains(step.host), ledger.last != nil else { return }
+    let isYoung = step.time - starts[step.host, default: step.time] < settings.agreementTimeout * 0.99
+    if isYoung || step.stamp > history.initial { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
+  }
+
   /// Two processes with one term rarely get as far as two proposals for one round, so we check the cause. Decoding is
   /// slow, so we look only at steps that store a promise, as a proposer does when it begins.
   private mutating func checkTerms(in step: Step, _ findings: inout Findings) {
@@ -98,18 +119,23 @@ struct VotingRules {
         waiting[step.host][index].deadline = waiting[step.host][index].deadline + stall * 1.01
       }
     }
-    let late = step.time - waiting[step.host][0].deadline
+    let late = step.time - waiting[step.host].reduce(step.time) { min($0, $1.deadline) }
     if late > .zero { findings.broken(.answeredInTime, "an answer is \(late.inWords) late") }
   }
 
-  private mutating func begin(_ operation: AgreedOperation, _ request: RequestID, _ step: Step) {
-    waiting[step.host].append(Waiting(request: request, entry: history.entries.count, deadline: step.time + limit))
+  private mutating func begin(
+    _ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?, _ shown: Stamp, _ step: Step
+  ) {
+    // A timer may be late by just less than a stall, and clocks drift.
+    let deadline = step.time + ((timeout ?? settings.agreementTimeout) + settings.stallThreshold) * 1.01
+    waiting[step.host].append(Waiting(request: request, entry: history.entries.count, deadline: deadline, shown: shown))
     history.entries.append(.init(operation, start: tick()))
   }
 
   private mutating func end(_ request: RequestID, with answer: Answer, _ step: Step, _ findings: inout Findings) {
     guard let index = waiting[step.host].firstIndex(where: { $0.request == request }) else { return }
-    let entry = waiting[step.host].remove(at: index).entry
+    let asked = waiting[step.host].remove(at: index)
+    let entry = asked.entry
     history.entries[entry].end = tick()
     switch answer {
     case .agreed(let outcome): history.entries[entry].outcome = outcome
@@ -121,6 +147,9 @@ struct VotingRules {
     guard let stamp = history.entries[entry].stamp else { return }
     if stamp > ledger.stamp {
       findings.broken(.onlyCommittedIsShown, "answers \(stamp), and the disks have decided \(ledger.stamp)")
+    }
+    if history.entries[entry].hasWritten ? stamp.generation <= asked.shown.generation : stamp < asked.shown {
+      findings.broken(.neverBelowShown, "answers \(stamp), and showed \(asked.shown) before the client asked")
     }
     if stamp > step.stamp { findings.broken(.answersAreTrue, "answers \(stamp), and still shows \(step.stamp)") }
   }

@@ -37,6 +37,7 @@ extension Action {
     case .refuseHTTP(let host, let isRefusing): "n\(host)'s HTTP port \(isRefusing ? "refuses" : "listens")"
     case .breakDisk(let host): "n\(host)'s disk fails"
     case .fillDisk(let host, let isFull): "n\(host)'s disk \(isFull ? "is full" : "has room again")"
+    case .slowDisk(let host, let delay): "n\(host)'s syncs take \(delay.inWords) longer than usual"
     case .rekey(let host, let keys):
       "n\(host) has the keys \(keys.keys.map { "\($0.number)" }.joined(separator: " and ")) (\(keys.mode))"
     case .map(let id, let host, let mapping): "\(id.inWords): n\(host) is behind a gateway (\(mapping))"
@@ -54,9 +55,13 @@ extension Action {
     case .noise(let host): "the adversary sends n\(host) random bytes"
     case .lie(let host): "the adversary sends n\(host) a well-formed lie"
     case .forge(let host, let liar): "the adversary sends n\(host) a lie from n\(liar)'s address"
-    case .operate(let host, let change, let expectation):
+    case .operate(let host, let change, let expectation, let timeout):
       "a client asks n\(host) to \(AgreedOperation(change).inWords)" + (expectation.map { " if \($0.inWords)" } ?? "")
+        + (timeout.map { " within \($0.inWords)" } ?? "")
     case .wipe(let host): "n\(host)'s disk is wiped"
+    case .mount(let host, let isMounted): "n\(host) has \(isMounted ? "its disk again" : "an empty directory")"
+    case .backUp(let host): "n\(host)'s disk is copied"
+    case .restore(let host): "n\(host)'s disk is put back from the copy"
     case .rename(let host, let namesake): "n\(host) will run as n\(namesake), with an empty disk"
     case .ambush(let ambush?): "a power cut waits for \(ambush.votes + 1) more votes"
     case .ambush(nil): "no power cut waits"

@@ -1,0 +1,109 @@
+// The end of a trial with voters: one fault that lasts, in an idle cluster. Every node must say who can still vote, and a
+// bare quorum must write.
+//
+// The faults of a schedule overlap and end within seconds, so nothing can be demanded of what nodes say meanwhile.
+
+internal import UnumCore
+
+/// The rules of voters under one lasting fault.
+struct QuorumCheck {
+  /// The running voters, in groups that cannot reach each other. Other nodes reach them all.
+  private var groups: [[Int]]
+  /// The voters whose disks do not work.
+  private var disks: [Int: VoterState] = [:]
+
+  /// The seed chooses the fault.
+  static func run(on cluster: inout Cluster, seed: UInt64) {
+    guard cluster.violation == nil, let roles = cluster.roles else { return }
+    guard VotingCheck.canDecide(cluster) else { return checkProblemIsShown(&cluster) }
+    var generator = Generator(seed: seed, for: "quorum")
+    var voters = roles.voters.filter(cluster.running.contains)
+    generator.shuffle(&voters)
+    let quorum = Array(voters.prefix(roles.electorate.majority))
+    let followers = roles.followers.filter(cluster.running.contains)
+    var check = QuorumCheck(groups: [voters])
+    switch generator.below(8) {
+    case 0: check.disks = [voters[0]: .diskFailed]
+    case 1: check.disks = [voters[0]: .diskHung]
+    case 2, 3: check.groups = voters.map { [$0] }
+    default: check.groups = [quorum, Array(voters.dropFirst(quorum.count))]
+    }
+    check.begin(&cluster)
+    demand(&cluster, check.isTrue)
+    let working = check.groups[0].filter { check.disks[$0] == nil }
+    guard cluster.violation == nil, VotingCheck.canDecide(cluster, among: working) else { return }
+    if generator.chance(0.5), working == quorum { startOnceWithoutDisk(working[0], &cluster) }
+    VotingCheck.checkAdds(on: working + followers, &cluster)
+    if generator.chance(0.1) { checkSlowDisks(working, &cluster) }
+  }
+
+  private func begin(_ cluster: inout Cluster) {
+    cluster.perform(.impair(FaultID(kind: FaultKind.allCases.count, episode: 0), Impairment.partition(groups)))
+    for (host, state) in disks {
+      cluster.perform(state == .diskHung ? .slowDisk(host, .seconds(3600)) : .breakDisk(host))
+      cluster.perform(.operate(host, .add(1), if: nil))
+      // A sync counts as hung after eight seconds.
+      cluster.run(for: .seconds(state == .diskHung ? 8 : 1))
+    }
+  }
+
+  /// The quorum needs this voter's seat, so the empty disk must not cost it that.
+  private static func startOnceWithoutDisk(_ voter: Int, _ cluster: inout Cluster) {
+    for isMounted in [false, true] {
+      for action in [.crash(voter), .mount(voter, isMounted), .start(voter)] as [Action] { cluster.perform(action) }
+      cluster.run(for: .seconds(1))
+    }
+  }
+
+  /// With syncs of three seconds, a client that waits long enough is served.
+  private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
+    for voter in voters { cluster.perform(.slowDisk(voter, .seconds(3))) }
+    VotingCheck.checkAdds(on: voters, timeout: Settings.longestAgreementTimeout, &cluster)
+  }
+
+  // MARK: What nodes say
+
+  private static func checkProblemIsShown(_ cluster: inout Cluster) {
+    demand(&cluster) { _, status, _ in status.problem != nil }
+  }
+
+  /// Waits until each node says the truth.
+  private static func demand(_ cluster: inout Cluster, _ isTrue: (_ host: Int, AgreementStatus, [Member]) -> Bool) {
+    let end = cluster.time + .seconds(10)
+    for host in cluster.running {
+      while cluster.violation == nil {
+        let view = cluster.status(of: host)
+        guard let status = view.agreement, !isTrue(host, status, view.members) else { break }
+        if cluster.time >= end { return cluster.breaks(.votersAreShownTruly, host, "shows \(status.inWords)") }
+        cluster.run(for: .milliseconds(250))
+      }
+    }
+  }
+
+  /// A node that does not vote sees what the first group sees, which is the best.
+  private func isTrue(at host: Int, _ status: AgreementStatus, _ members: [Member]) -> Bool {
+    let group = groups.first { $0.contains(host) } ?? groups[0]
+    let hasQuorum = 2 * group.count { disks[$0] == nil } > status.voters.count
+    guard status.problem == (hasQuorum ? nil : .noMajority) else { return false }
+    if let proposer = status.proposer, !hasQuorum || !group.map(Host.name).contains(proposer) { return false }
+    let isSplit = groups.count { !$0.isEmpty } > 1
+    let listed = status.voters.filter { voter in members.contains { $0.name == voter.name && $0.status.isActive } }
+    return status.voters.allSatisfy { shown in
+      guard let voter = groups.joined().first(where: { Host.name($0) == shown.name }) else {
+        return shown.state == .away
+      }
+      if !isSplit || hasQuorum && group.contains(voter) { return shown.state == disks[voter] ?? .voting }
+      // Voters that cannot reach each other may find each other dead, and then it is the others who are missing.
+      guard groups.joined().contains(host) else { return shown.state != .voting || !hasQuorum }
+      guard listed.contains(shown) else { return shown.state == .away }
+      return shown.state == (group.contains(voter) && 2 * listed.count < status.voters.count ? .voting : .cutOff)
+    }
+  }
+}
+
+extension AgreementStatus {
+  fileprivate var inWords: String {
+    let states = voters.map { "\($0.name) \($0.state)" }.joined(separator: ", ")
+    return "\(states); proposer \(proposer ?? "none"); problem \(problem.map { "\($0)" } ?? "none")"
+  }
+}
