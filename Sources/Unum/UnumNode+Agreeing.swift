@@ -12,28 +12,39 @@ extension UnumNode {
   /// - Parameters:
   ///   - amount: what to add; it may be negative.
   ///   - expected: the stamp that must be the present one; nil if any will do.
+  ///   - timeout: how long to wait for the voters, two minutes at most; nil for two seconds.
   /// - Returns: the new stamp. No other caller, on any node, gets the same one.
-  /// - Throws: a ``WriteError``. After ``WriteError/unknown(reason:)``, a second try may add twice.
+  /// - Throws: a ``WriteError``. After ``WriteError/unknown(reason:)``, a second try is safe only with the same `expected`.
   @discardableResult
-  public func add(_ amount: Int64, ifCurrent expected: Stamp? = nil) async throws(WriteError) -> Stamp {
-    try await perform(AgreedOperation(.add(amount), if: expected), by: .application).mapError(\.error).get()
+  public func add(_ amount: Int64, ifCurrent expected: Stamp? = nil, timeout: Duration? = nil) async throws(WriteError)
+    -> Stamp
+  {
+    try await perform(AgreedOperation(.add(amount), if: expected), by: .application, within: timeout).mapError(\.error)
+      .get()
   }
 
   /// Writes a value only if nobody has written since you read it. It needs ``Configuration/voters``.
   /// - Parameters:
   ///   - value: what to write.
   ///   - expected: the stamp that must be the present one.
+  ///   - timeout: how long to wait for the voters, two minutes at most; nil for two seconds.
   /// - Returns: the new stamp, once a majority of the voters has it on disk.
   /// - Throws: ``WriteError/conditionFailed(current:)`` with the present stamp, or another ``WriteError``.
   @discardableResult
-  public func set(_ value: Int64, ifCurrent expected: Stamp) async throws(WriteError) -> Stamp {
-    try await perform(AgreedOperation(.set(value), if: expected), by: .application).mapError(\.error).get()
+  public func set(_ value: Int64, ifCurrent expected: Stamp, timeout: Duration? = nil) async throws(WriteError) -> Stamp
+  {
+    try await perform(AgreedOperation(.set(value), if: expected), by: .application, within: timeout).mapError(\.error)
+      .get()
   }
 
   /// Asks the voters for the stamp. Unlike ``current``, it is never behind a write that any node has confirmed.
-  /// - Throws: ``WriteError/noVoters``, ``WriteError/notApplied(reason:)`` or ``WriteError/overloaded``.
-  public func readLinearizable() async throws(WriteError) -> Stamp {
-    try await perform(AgreedOperation(.read), by: nil).mapError(\.error).get()
+  ///
+  /// While nobody writes, it takes one round trip between the voters, and waits for no disk.
+  /// - Parameter timeout: how long to wait for the voters, two minutes at most; nil for two seconds.
+  /// - Throws: ``WriteError/noVoters``, ``WriteError/invalidTimeout(_:)``, ``WriteError/notApplied(reason:)`` or
+  ///   ``WriteError/overloaded``.
+  public func readLinearizable(timeout: Duration? = nil) async throws(WriteError) -> Stamp {
+    try await perform(AgreedOperation(.read), by: nil, within: timeout).mapError(\.error).get()
   }
 }
 
@@ -53,38 +64,48 @@ extension UnumNode {
   package var hasVoters: Bool { !configuration.voters.isEmpty }
 
   /// Carries out an operation. Without voters, only a plain write can be one.
-  /// - Parameter writer: whom the history names; nil for a read.
-  package func perform(_ operation: AgreedOperation, by writer: History.Source?) async -> OperationResult {
+  /// - Parameters:
+  ///   - writer: whom the history names; nil for a read.
+  ///   - timeout: how long to wait for the voters; nil for the usual time.
+  package func perform(_ operation: AgreedOperation, by writer: History.Source?, within timeout: Duration? = nil) async
+    -> OperationResult
+  {
     await waitBrieflyForStart()
-    return await withCheckedContinuation { answer in perform(operation, by: writer) { answer.resume(returning: $0) } }
+    return await withCheckedContinuation { answer in
+      perform(operation, by: writer, within: timeout) { answer.resume(returning: $0) }
+    }
   }
 
   /// The same without a task. It calls back once, on any thread.
   package func perform(
-    _ operation: AgreedOperation, by writer: History.Source?, completion: @escaping @Sendable (OperationResult) -> Void
+    _ operation: AgreedOperation, by writer: History.Source?, within timeout: Duration? = nil,
+    completion: @escaping @Sendable (OperationResult) -> Void
   ) {
     guard hasVoters else {
-      guard case .set(let value) = operation.change, operation.condition == nil else {
+      guard case .set(let value) = operation.change, operation.condition == nil, timeout == nil else {
         return completion(.failure(OperationFailure(.noVoters)))
       }
       guard let agent = writingAgent else { return completion(result(.notReady(readiness), of: operation)) }
       return agent.set(value, by: writer) { completion($0.stamp.mapError { OperationFailure($0) }) }
     }
+    if let timeout, timeout <= .zero || timeout > Settings.longestAgreementTimeout {
+      return completion(.failure(OperationFailure(.invalidTimeout(timeout))))
+    }
     guard let agent = writingAgent else { return completion(result(.notReady(readiness), of: operation)) }
     var possible = operation
     // No datagram may carry a higher generation, and a condition on the highest fails just as well.
     possible.condition?.generation = min(operation.condition?.generation ?? 0, Wire.maximumGeneration)
-    agent.perform(possible, by: writer) { [self] in completion(result($0, of: operation)) }
+    agent.perform(possible, by: writer, within: timeout) { [self] in completion(result($0, of: operation)) }
   }
 
   /// Nil if the disk has failed. The core would refuse too, but in the same words as a write that the failure
   /// interrupted.
-  private var writingAgent: Agent? { if case .notStoring = readiness { nil } else { agent } }
+  private var writingAgent: Agent? { readiness.hasDiskFailed ? nil : agent }
 
   private func result(_ answer: Answer, of operation: AgreedOperation) -> OperationResult {
     let error: WriteError
     switch (answer, operation.change) {
-    case (.agreed(let outcome), _): return outcome.result(missing: agent?.missingVoters ?? [])
+    case (.agreed(let outcome), _): return outcome.result(agent?.agreement)
     case (.notReady(let state), .read): error = .notApplied(reason: "this node is not ready: \(state.inWords)")
     // The agent gives this answer to all that still wait when it stops.
     case (.notStored(let reason), .read): error = .notApplied(reason: reason)
@@ -96,17 +117,23 @@ extension UnumNode {
 }
 
 extension AgreedOutcome {
-  /// - Parameter missing: the voters that no active member has the name of.
-  func result(missing: @autoclosure () -> [String]) -> UnumNode.OperationResult {
+  /// - Parameter status: who can vote, for the words of a failure.
+  func result(_ status: @autoclosure () -> AgreementStatus?) -> UnumNode.OperationResult {
     switch self {
     case .done(let stamp): .success(stamp)
     case .conditionFailed(let stamp): .failure(OperationFailure(.conditionFailed(current: stamp)))
     case .overflow(let stamp): .failure(OperationFailure(.overflow(current: stamp)))
     case .notApplied(let problem):
-      .failure(OperationFailure(.notApplied(reason: problem.inWords(missing: missing())), problem: problem))
+      .failure(OperationFailure(.notApplied(reason: problem.inWords(status())), problem: problem))
     case .unknown(let problem):
-      .failure(OperationFailure(.undecided(because: problem.inWords(missing: missing())), problem: problem))
+      .failure(OperationFailure(.undecided(because: problem.inWords(status())), problem: problem))
     }
+  }
+}
+
+extension AgreementProblem {
+  fileprivate func inWords(_ status: AgreementStatus?) -> String {
+    inWords(status?.voters ?? [], proposer: status?.proposer)
   }
 }
 

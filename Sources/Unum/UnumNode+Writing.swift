@@ -15,6 +15,8 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
   case noSize
   /// Nothing was done, because that needs ``UnumNode/Configuration/voters``.
   case noVoters
+  /// Nothing was done, because the time to wait for the voters must be above zero and at most two minutes.
+  case invalidTimeout(Duration)
   /// Nothing was written, because this is the present stamp, and not the one that the write depends on.
   case conditionFailed(current: Stamp)
   /// Nothing was written, because the sum with this stamp's value does not fit into 64 bits.
@@ -28,8 +30,9 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
   case tooFewCopies(Receipt)
   /// The value was written, and a concurrent write has replaced it.
   case overwritten(Receipt)
-  /// The value was written, or may have been, and the node cannot tell what became of it, for this reason. Read the
-  /// value before you write again.
+  /// The value was written, or may have been, and the node cannot tell what became of it, for this reason. A read
+  /// cannot tell either, because the write may still take effect afterwards. Only a write with a condition is safe to
+  /// repeat, with the same condition.
   case unknown(reason: String)
 
   /// What happened and what to do, in whole sentences.
@@ -44,7 +47,11 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
     case .noSize:
       "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or for all."
     case .noVoters:
-      "Nothing was done: adding, conditional writes and linearizable reads need voters. Start the cluster with some."
+      "Nothing was done: adding, conditional writes, linearizable reads and their timeouts need voters. Start the "
+        + "cluster with some."
+    case .invalidTimeout(let timeout):
+      "Nothing was done: with voters, a timeout is above 0 and at most \(Settings.longestAgreementTimeout.inWords), "
+        + "and \(timeout) is not."
     case .conditionFailed(let current):
       "Nothing was written, because the condition does not hold: the value is \(current.inWords). Try again with "
         + "\(current.text) if you still want to write."
@@ -61,7 +68,8 @@ public enum WriteError: Error, Equatable, Sendable, CustomStringConvertible {
     case .overwritten(let receipt):
       "The value \(receipt.stamp.value) was written here, as generation \(receipt.stamp.generation), but a concurrent write "
         + "has replaced it. Read the value, and write again if you still want yours."
-    case .unknown(let reason): "\(reason). Read the value before you write again."
+    case .unknown(let reason):
+      "\(reason). Sending it again is safe only if it has a condition, and keeps the same one; otherwise both may take effect."
     }
   }
 
@@ -89,11 +97,14 @@ extension UnumNode {
   ///
   /// With ``Configuration/voters``, it returns once a majority of them has the value on disk, and only a later write
   /// can replace it.
+  /// - Parameters:
+  ///   - value: what to write.
+  ///   - timeout: how long to wait for the voters, two minutes at most; nil for two seconds. It needs voters.
   /// - Returns: the new stamp, which ``current`` shows from now on, unless there is a greater one.
   /// - Throws: a ``WriteError``.
   @discardableResult
-  public func set(_ value: Int64) async throws(WriteError) -> Stamp {
-    try await perform(AgreedOperation(.set(value)), by: .application).mapError(\.error).get()
+  public func set(_ value: Int64, timeout: Duration? = nil) async throws(WriteError) -> Stamp {
+    try await perform(AgreedOperation(.set(value)), by: .application, within: timeout).mapError(\.error).get()
   }
 
   /// Writes a value, and waits until enough members hold it. Without voters this is not consensus: a concurrent write
@@ -101,7 +112,8 @@ extension UnumNode {
   /// - Parameters:
   ///   - value: what to write.
   ///   - goal: how many members must hold it, this node included. A member with a disk counts once it is on that disk.
-  ///   - timeout: how long to wait for them, an hour at most. Cancellation ends the wait early.
+  ///   - timeout: how long to wait for them, an hour at most. With voters it includes the wait for those, and is two
+  ///     minutes at most. Cancellation ends the wait for copies early.
   /// - Returns: who holds it, and how long that took.
   /// - Throws: a ``WriteError``. Three of its cases mean that the value was written all the same.
   @discardableResult
@@ -118,7 +130,7 @@ extension UnumNode {
   /// Takes a stamp that a client has seen on another node, so that ``current`` is never older than that, and the next
   /// write comes after it. With voters, a node that is behind asks them instead.
   /// - Throws: ``WriteError/aboveCeiling(_:)`` for a generation that no node can have made, or
-  ///   ``WriteError/notReady(reason:)``. With voters, what ``readLinearizable()`` throws, or
+  ///   ``WriteError/notReady(reason:)``. With voters, what ``readLinearizable(timeout:)`` throws, or
   ///   ``WriteError/notAgreed(current:)`` for a stamp that is ahead of theirs.
   public func merge(_ stamp: Stamp) async throws(WriteError) {
     guard hasVoters else { return try await merge(stamp, via: nil) }
@@ -144,14 +156,15 @@ extension UnumNode {
     guard goal != .majority || knowsMajority else { return .failure(OperationFailure(.noSize)) }
     let began = Instant.sinceBoot
     let stamp: Stamp
-    switch await perform(write, by: writer) {
+    switch await perform(write, by: writer, within: hasVoters ? timeout : nil) {
     case .success(let written): stamp = written
     case .failure(let failure): return .failure(failure)
     }
     if goal == .majority, configuration.size == nil, let voters = agent?.configuration.settings.voters {
       return .success(Receipt(agreed: stamp, by: voters, after: .sinceBoot - began))
     }
-    let answer = await copies(of: stamp, goal, within: min(max(timeout, .zero), .seconds(3600)), until: withdrawal)
+    let left = hasVoters ? timeout - (.sinceBoot - began) : timeout
+    let answer = await copies(of: stamp, goal, within: min(max(left, .zero), .seconds(3600)), until: withdrawal)
     if case .copied(let receipt) = answer { return .success(receipt) }
     let why = answer == .overloaded ? "too many clients wait for copies to say more" : "this node has stopped"
     return .failure(
@@ -210,7 +223,7 @@ extension Answer {
     switch self {
     case .accepted(let stamp): .success(stamp)
     case .copied(let receipt): .success(receipt.stamp)
-    case .agreed(let outcome): outcome.result(missing: []).mapError(\.error)
+    case .agreed(let outcome): outcome.result(nil).mapError(\.error)
     case .notAgreed(let current): .failure(.notAgreed(current: current))
     case .aboveCeiling(let ceiling): .failure(.aboveCeiling(ceiling))
     case .overloaded: .failure(.overloaded)

@@ -19,7 +19,7 @@ public final class UnumNode: Service {
   public enum State: Equatable, Sendable {
     /// It is waiting to hear the cluster's value, usually for milliseconds.
     case starting
-    /// It has the cluster's value, or is the first node.
+    /// It has the cluster's value, or is the first node. A voter with a new disk may still be waiting for its seat.
     case ready
     /// It is ready, but cut off: it knows of other nodes, and none is active. Its value may be out of date.
     case alone
@@ -174,7 +174,7 @@ extension UnumNode {
   /// Returns once the node is ``State/ready`` or ``State/alone``. In a running cluster that takes milliseconds, and
   /// three seconds if no seed answers. With a size and without a value, it takes until a majority has met.
   /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
-  public func waitUntilReady() async throws { try await wait { agent != nil && shown.readiness.isReady } }
+  public func waitUntilReady() async throws { try await wait { agent != nil && shown.readiness.serving != nil } }
 
   private func wait(until condition: () -> Bool) async throws {
     let changes = changes(of: .readiness)
@@ -205,7 +205,7 @@ extension UnumNode {
 
   package var readiness: ReadinessState { shown.readiness }
 
-  /// Whether the node is ready, or was when its stop began. It goes on gossiping while it drains.
+  /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { shown.knowsValue }
 
   /// The last values that the node held, in the order of their stamps.
@@ -244,8 +244,7 @@ extension UnumNode.State {
   fileprivate init(_ readiness: ReadinessState) {
     switch readiness {
     case .starting: self = .starting
-    case .ready(.synchronised), .ready(.first): self = .ready
-    case .ready(.alone): self = .alone
+    case .ready(let worth), .withoutSeat(let worth): self = worth == .alone ? .alone : .ready
     case .unreachable, .heldBack, .withoutMajority, .notStoring: self = .unready(reason: readiness.inWords)
     case .leaving: self = .leaving
     }

@@ -21,8 +21,8 @@ public enum ClientError: Error, CustomStringConvertible {
   case overflow(Stamp, NodeRefusal)
   /// The value was written, but too few members confirmed it in time, or a concurrent write replaced it.
   case unconfirmed(Receipt, NodeRefusal)
-  /// The value may have been written. Read it before you write again: a second write could undo somebody else's,
-  /// and a second add could count twice.
+  /// The value may have been written, or may still be, even after a read has not shown it. Only a write with a
+  /// condition is safe to repeat, with the same condition: any other could undo somebody else's, or count twice.
   case unknown(NodeFailure)
   /// The task was cancelled. Nothing was written.
   case cancelled
@@ -58,8 +58,12 @@ public enum ClientError: Error, CustomStringConvertible {
     case .refused(let refusal), .conditionFailed(_, let refusal), .overflow(_, let refusal),
       .unconfirmed(_, let refusal):
       refusal.detail
+    // A node's own words end with the same advice.
+    case .unknown(let failure) where failure.refusal?.reason == "unknown":
+      "the outcome of the write is unknown (\(failure))"
     case .unknown(let failure):
-      "the outcome of the write is unknown (\(failure)); read the value before you write again"
+      "the outcome of the write is unknown (\(failure)); sending it again is safe only if it has a condition, and keeps "
+        + "the same one"
     case .cancelled: "the request was cancelled"
     }
   }

@@ -158,16 +158,38 @@ public struct MemberList: Decodable, Equatable, Sendable {
 
   /// The voters, as the node that answers sees them.
   public struct Agreement: Decodable, Equatable, Sendable {
-    /// Their names.
-    public let voters: [String]
-    /// Those that no active member has.
-    public let missing: [String]
-    /// Those that several active members have.
+    /// Each voter, in the order of their names.
+    public let voters: [Voter]
+    /// The names that several active members have.
     public let duplicated: [String]
-    /// Who proposes, or did last. Only voters know.
+    /// Who proposes; nil without a majority, and from a proposer's end until the next write.
     public let proposer: String?
     /// Why the node's writes would fail now, as the `reason` of their 503; nil if it sees no reason.
     public let problem: String?
+  }
+
+  /// One of the names in the list of voters.
+  public struct Voter: Decodable, Equatable, Sendable {
+    /// Whether a voter can vote now, or why not.
+    public enum State: String, Decodable, Sendable {
+      /// It answers the other voters, with a working disk that holds its seat.
+      case voting
+      /// No active member has its name.
+      case away
+      /// It is an active member, but the other voters get no answer from it.
+      case cutOff = "cut_off"
+      /// Its disk has reported an error.
+      case diskFailed = "disk_failed"
+      /// A sync of its disk has been under way for seconds.
+      case diskHung = "disk_hung"
+      /// Its disk is new, or the voters have not all met yet.
+      case noSeat = "no_seat"
+    }
+
+    /// Its name.
+    public let name: String
+    /// What the voters have measured. At another node than this voter, it may be a few seconds old.
+    public let state: State
   }
 
   /// A member, as the node that answers sees it. What that node does not know is nil.

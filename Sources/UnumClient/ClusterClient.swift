@@ -65,14 +65,15 @@ public final class ClusterClient: Sendable {
   ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first value decides.
   ///   - session: what an earlier client has seen.
   ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
-  ///     holds back a write for up to 4 s after its start.
-  ///   - httpClient: makes the connections. Redirects are never followed, whatever it says. The shared one retries a
+  ///     holds back a write for up to 4 s after its start. The timeout of a call is added to this.
+  ///   - httpClient: makes the connections; nil for one like `HTTPClient.shared`, but without its read timeout of 90 s,
+  ///     which would end long waits early. Redirects are never followed, whatever it says. The default retries a
   ///     failed connection, so a dead address or a bad certificate costs 2 s, and the error does not say why. To avoid
   ///     both, pass one without `retryConnectionEstablishment`.
   /// - Throws: ``ClientError/invalid(_:)``.
   public init(
     addresses: [String], token: String? = nil, authorities: String? = nil, cluster: String? = nil,
-    session: ClusterSession? = nil, timeout: Duration = .seconds(5), httpClient: HTTPClient = .shared
+    session: ClusterSession? = nil, timeout: Duration = .seconds(5), httpClient: HTTPClient? = nil
   ) throws(ClientError) {
     guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
     guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
@@ -83,10 +84,20 @@ public final class ClusterClient: Sendable {
     }
     nodes = try addresses.map(Endpoint.init)
     tls = try authorities.map(Self.trusting)
-    (self.token, statedCluster, self.timeout, self.httpClient) = (token, cluster, timeout, httpClient)
-    loop = httpClient.eventLoopGroup.any()
+    self.token = token
+    statedCluster = cluster
+    self.timeout = timeout
+    self.httpClient = httpClient ?? Self.defaultHTTPClient
+    loop = self.httpClient.eventLoopGroup.any()
     seen = NIOLockedValueBox(session)
   }
+
+  /// It lasts as long as the process. Each exchange has a deadline of its own.
+  private static let defaultHTTPClient: HTTPClient = {
+    var configuration = HTTPClient.Configuration.singletonConfiguration
+    configuration.timeout.read = nil
+    return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+  }()
 
   /// A client of one address, with another's token, authorities and connections, and without its session.
   package init(of address: String, like other: ClusterClient) throws(ClientError) {
@@ -121,10 +132,14 @@ public final class ClusterClient: Sendable {
   }
 
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
+  /// - Parameter timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
+  ///   Nil for two seconds.
   /// - Throws: as ``get()`` does; ``ClientError/refused(_:)`` also if the cluster has no voters.
-  public func readLinearizable() async throws(ClientError) -> Stamp {
-    try await first { node throws(NodeFailure) in
-      let answer = try await ask(node, Call("get", query: ["linearizable": ""]))
+  public func readLinearizable(timeout: Duration? = nil) async throws(ClientError) -> Stamp {
+    var call = Call("get", query: ["linearizable": ""])
+    call.query["timeout"] = timeout?.asParameter
+    return try await first { node throws(NodeFailure) in
+      let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
       let stamp: Stamp = try answer.decoded()
       keep(answer.head.session(at: stamp))
       return stamp
@@ -137,10 +152,14 @@ public final class ClusterClient: Sendable {
   /// - Parameters:
   ///   - value: what to write.
   ///   - condition: write only if this is the present stamp. That needs voters.
+  ///   - timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
+  ///     Nil for two seconds. Any other needs voters.
   /// - Throws: ``ClientError/unknown(_:)`` if it may have been written. After any other error it was not.
   @discardableResult
-  public func set(_ value: Int64, ifCurrent condition: Stamp? = nil) async throws(ClientError) -> Stamp {
-    try await write("set/\(value)", if: condition, query: [:], within: timeout) { $0 }
+  public func set(_ value: Int64, ifCurrent condition: Stamp? = nil, timeout: Duration? = nil) async throws(ClientError)
+    -> Stamp
+  {
+    try await write("set/\(value)", if: condition, query: [:], timeout: timeout) { $0 }
   }
 
   /// Writes a value, and waits until enough members hold it.
@@ -148,7 +167,8 @@ public final class ClusterClient: Sendable {
   ///   - value: what to write.
   ///   - condition: write only if this is the present stamp. That needs voters.
   ///   - goal: how many members; a majority needs nodes that know the cluster's size, or voters.
-  ///   - timeout: how long the node waits for them, in whole milliseconds; five minutes at most.
+  ///   - timeout: how long the node waits for them, in whole milliseconds; five minutes at most. With voters it
+  ///     includes the wait for those, and is two minutes at most.
   /// - Throws: ``ClientError/unconfirmed(_:_:)`` if it was written, but too few hold it or another write replaced it;
   ///   ``ClientError/unknown(_:)`` if nobody can tell. After any other error it was not written.
   @discardableResult
@@ -162,10 +182,14 @@ public final class ClusterClient: Sendable {
   /// - Parameters:
   ///   - amount: what to add; it may be negative.
   ///   - condition: add only if this is the present stamp.
+  ///   - timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
+  ///     Nil for two seconds.
   /// - Throws: ``ClientError/unknown(_:)`` if it may have been added. After any other error it was not.
   @discardableResult
-  public func add(_ amount: Int64, ifCurrent condition: Stamp? = nil) async throws(ClientError) -> Stamp {
-    try await write("add/\(amount)", if: condition, query: [:], within: timeout) { $0 }
+  public func add(_ amount: Int64, ifCurrent condition: Stamp? = nil, timeout: Duration? = nil)
+    async throws(ClientError) -> Stamp
+  {
+    try await write("add/\(amount)", if: condition, query: [:], timeout: timeout) { $0 }
   }
 
   /// Adds to the value, and then waits and throws as ``set(_:ifCurrent:waitFor:timeout:)`` does. That needs voters.
@@ -185,15 +209,14 @@ public final class ClusterClient: Sendable {
       case .all: "all"
       case .count(let count): "\(count)"
       }
-    let query = ["wait": wait, "timeout": time.asParameter]
-    return try await write(path, if: condition, query: query, within: timeout + time) { (receipt: Receipt) in
+    return try await write(path, if: condition, query: ["wait": wait], timeout: time) { (receipt: Receipt) in
       receipt.stamp
     }
   }
 
   /// Every write goes through here. It reaches a second node only if the first certainly has not applied it.
   private func write<Result: Decodable>(
-    _ path: String, if condition: Stamp?, query: [String: String], within time: Duration, stamp: (Result) -> Stamp
+    _ path: String, if condition: Stamp?, query: [String: String], timeout: Duration?, stamp: (Result) -> Stamp
   ) async throws(ClientError) -> Result {
     var failures: [NodeFailure] = []
     // A hung node, or a proxy before a dead one, would leave the write unknown. So a read finds them first.
@@ -208,7 +231,8 @@ public final class ClusterClient: Sendable {
       do throws(NodeFailure) {
         var call = Call(path, query: query.merging(sessionQuery) { $1 }, isWrite: true)
         call.condition = condition
-        let answer = try await ask(node, call, within: time)
+        call.query["timeout"] = timeout?.asParameter
+        let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
         let result: Result = try answer.decoded()
         keep(answer.head.session(at: stamp(result)))
         prefer(node)

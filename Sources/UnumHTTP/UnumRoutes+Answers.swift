@@ -58,12 +58,13 @@ extension UnumRoutes {
   @discardableResult
   private func catchUp(for call: Call) async throws(Refusal) -> Stamp? {
     let (seen, isLinearizable) = (try call.stamp("seen"), try call.isLinearizable())
+    let timeout = try call.timeout(hasVoters: node.hasVoters)
     guard node.hasVoters || isLinearizable else {
       try await mergeSeen(call)
       return nil
     }
     guard isLinearizable || !call.route.isWrite && seen.map({ $0 > node.current }) == true else { return nil }
-    return try await node.perform(AgreedOperation(.read), by: nil).mapError(Refusal.init).get()
+    return try await node.perform(AgreedOperation(.read), by: nil, within: timeout).mapError(Refusal.init).get()
   }
 
   /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
@@ -196,14 +197,19 @@ extension UnumRoutes {
 extension UnumRoutes {
   private func write(_ call: Call) async throws(Refusal) -> Reply {
     let (write, copies) = (try await call.write(hasVoters: node.hasVoters), try call.copies())
+    let timeout = try call.timeout(hasVoters: node.hasVoters)
     // The node checks this too, but by then `seen=` would be merged.
-    guard copies?.goal != .majority || node.knowsMajority else { throw Refusal(.noSize) }
+    guard copies != .majority || node.knowsMajority else { throw Refusal(.noSize) }
     let seat = copies == nil ? nil : try seat(for: call)
     try await catchUp(for: call)
     let writer = History.Source.client(writer(of: call))
-    guard let copies, let seat else { return written(await node.perform(write, by: writer), call.format) }
+    guard let copies, let seat else {
+      return written(await node.perform(write, by: writer, within: timeout), call.format)
+    }
     return await seat.wait {
-      switch await node.perform(write, by: writer, waitFor: copies.goal, timeout: copies.time, until: seat.dismissal) {
+      switch await node.perform(
+        write, by: writer, waitFor: copies, timeout: timeout ?? WaitTime.usual, until: seat.dismissal)
+      {
       case .success(let copied): receipt(copied, call.format)
       case .failure(let failure): written(.failure(failure), call.format)
       }

@@ -199,9 +199,12 @@ class Connection:
 
 
 class Node:
-    """A running `unum serve`. `tokens` and `keys` are the texts of its files, and `files` is its limit of open files."""
+    """A running `unum serve`. `tokens` and `keys` are the texts of its files, and `files` is its limit of open files.
 
-    def __init__(self, directory, *options, name, tokens=None, keys=None, disk=False, files=None):
+    `wrapper` is a command that runs it, and keeps its process id.
+    """
+
+    def __init__(self, directory, *options, name, tokens=None, keys=None, disk=False, files=None, wrapper=()):
         directory.mkdir()
         self.directory, self.connections = directory, []
         command = [PROGRAM, "serve", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", name, *options]
@@ -212,7 +215,8 @@ class Node:
         limit = ["prlimit", f"--nofile={files}"] * bool(files)
         with open(directory / "log", "w") as log:
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *limit, *command], env=ENVIRONMENT, stdin=subprocess.DEVNULL, stderr=log)
+                ["setpriv", "--pdeathsig", "KILL", *limit, *wrapper, *command], env=ENVIRONMENT, stdin=subprocess.DEVNULL,
+                stderr=log)
         ports = until(lambda: re.search(r"UDP (\S+), HTTP 127.0.0.1:(\d+)", self.log()) or self.process.poll())
         assert self.process.poll() is None, self.log()
         self.address, self.port = ports[1], int(ports[2])

@@ -258,6 +258,13 @@ def test_troubleshooting_has_every_reason_why_voters_do_not_agree():
     assert listed("Troubleshooting.md", "503") == reasons
 
 
+def test_the_guide_and_openapi_have_every_state_of_a_voter(start):
+    voter = start("--voters", "a", name="a", disk=True)
+    states = set(re.findall(r'^unum_voter_state.*state="(\w+)"', voter.ask("GET /metrics").text, re.M))
+    schema = voter.ask("GET /openapi.json").json["components"]["schemas"]["agreement"]["properties"]["voters"]["items"]
+    assert listed("Voters.md", "state") == set(schema["properties"]["state"]["enum"]) == states
+
+
 def test_the_changelog_and_the_image_have_the_version():
     version = unum("--version").strip()
     assert f"## {version}" in (ROOT / "CHANGELOG.md").read_text()

@@ -17,7 +17,7 @@ from loopback import ROOT, meanwhile, run, tool, until
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
-VOTERS_ALERTS = {"UnumMajorityLost", "UnumAgreementFailing"}
+VOTERS_ALERTS = {"UnumMajorityLost", "UnumAgreementFailing", "UnumVoterCannotVote"}
 GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
 
 
@@ -165,7 +165,7 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
         for graph in GRAPHS:
             print(graph["expr"])
             until(lambda: prometheus.shows(graph), within=60)
-    # A disk that failed is used again only after a restart.
+    # A disk that has reported an error is used again only after a restart.
     nodes[3].start()
     until(lambda: not prometheus.firing(), within=90)
     # Only a bug in the program can raise this one.
@@ -173,17 +173,23 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
 
 
 @pytest.mark.slow
-def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_return_without_their_disks(network, tmp_path):
-    nodes = network.cluster(3, "--voters", "h1,h2,h3", disks=True)
+def test_the_alerts_of_voters_fire_when_two_of_three_are_killed_and_when_they_return_with_old_disks(network, tmp_path):
+    one, two, three, follower = nodes = network.cluster(4, "--voters", "h1,h2,h3", disks=True)
     network.join("10.0.0.100/24")
+    until(lambda: all(node.write(1) and node.is_ready() for node in nodes))
     prometheus = Prometheus(network, len(nodes))
-    until(lambda: all(node.write(1) for node in nodes))
-    prometheus.expected.add("UnumMembersDiffer")
-    for node in nodes[1:]:
-        node.kill()
-        shutil.rmtree(tmp_path / node.host.name)
-    prometheus.expect("UnumDown", "UnumMajorityLost")
-    for node in nodes[1:]:
-        node.start()
+    prometheus.expected |= {"UnumMembersDiffer", "UnumDown", "UnumMajorityLost", "UnumVoterCannotVote"}
+    three.kill()
+    shutil.copytree(tmp_path / "h2", tmp_path / "copy")
+    until(lambda: one.write(2))
+    until(lambda: follower.value() == "2")
+    one.kill()
+    two.kill()
+    prometheus.expect("UnumDown", "UnumMajorityLost", "UnumVoterCannotVote")
+    shutil.copytree(tmp_path / "copy", tmp_path / "h2", dirs_exist_ok=True)
+    two.start()
+    until(lambda: two.value() == "2")
+    three.start()
     prometheus.expect("UnumAgreementFailing")
-    until(lambda: "UnumMajorityLost" not in prometheus.firing())
+    one.start()
+    until(lambda: prometheus.firing() <= {"UnumSuspicions"}, within=60)

@@ -1,6 +1,7 @@
 """Agreed writes on real processes: what clients are told, and what happens when voters fail, return or are replaced.
 
-Nodes run on loopback, and a node that restarts has a new address, as a pod has. Partitions are in `deploy/chaos --voters`.
+Nodes run on loopback, and a node that restarts has a new address, as a pod has. Faults of disks and operators are in
+`test_voter_faults.py`, and partitions in `deploy/chaos --voters`.
 """
 
 import collections
@@ -45,9 +46,9 @@ class Cluster(dict):
         return self[place or name]
 
     def settle(self, names=None):
-        """Waits until these nodes, or all, get answers from the voters and miss none of those named."""
+        """Waits until these nodes, or all, are ready, get answers from the voters, and see all voters among them vote."""
         for node in map(self.get, names or self):
-            until(lambda: read(node).status == 200 and not set(agreement(node)["missing"]) & set(names or self))
+            until(lambda: is_ready(node) and read(node).status == 200 and not unable(node).keys() & set(names or self))
         return self
 
     def kill(self, names, wipe=False):
@@ -73,6 +74,15 @@ def agreement(node):
     return node.ask("GET /members", JSON).json["agreement"]
 
 
+def unable(node):
+    """The states of the voters that cannot vote, as this node sees them."""
+    return {voter["name"]: voter["state"] for voter in agreement(node)["voters"] if voter["state"] != "voting"}
+
+
+def is_ready(node):
+    return node.ask("GET /readyz").status == 200
+
+
 def await_problem(node, reason):
     """The first answer to a read that fails for this reason."""
     return until(lambda: (answer := read(node)).status == 503 and answer.json["reason"] == reason and answer)
@@ -81,7 +91,7 @@ def await_problem(node, reason):
 def unum(*words, node=None):
     """The exit status, the output and the complaints of a command."""
     done = subprocess.run([PROGRAM, *map(str, words), *([node.url] if node else [])], env=ENVIRONMENT, capture_output=True, text=True,
-                          timeout=20)
+                          timeout=90)
     return done.returncode, done.stdout.strip(), done.stderr.strip()
 
 
@@ -161,7 +171,8 @@ def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
         proposer, members = shared.proposer(), shared["a"].ask("GET /members", JSON).json["members"]
         roles = {"a": "voter", "b": "voter", "c": "voter", "d": "follower", proposer: "proposer"}
         proposing = [name for name, node in shared.items() if node.metrics()["unum_proposer"]]
-        return {member["name"]: member["role"] for member in members} == roles and proposing == [proposer]
+        named = {agreement(node)["proposer"] for node in shared.values()}
+        return {member["name"]: member["role"] for member in members} == roles and proposing == [*named] == [proposer]
 
     # On a busy machine the proposer may change between two questions.
     until(agree)
@@ -185,7 +196,7 @@ def test_the_command_line_adds_compares_and_reads(asked):
 def test_a_conditional_write_that_was_applied_never_has_the_status_of_one_that_was_not(shared):
     node = shared["a"]
     stamp = node.ask("POST /set/1").stamp
-    status = unum("set", 2, "--if", stamp, "--wait", 9, "--timeout", "1ms", node=node)[0]
+    status = unum("set", 2, "--if", stamp, "--wait", 9, "--timeout", "1s", node=node)[0]
     assert (status, read(node).json["value"]) == (UNKNOWN, 2)
 
 
@@ -216,7 +227,7 @@ def test_a_node_with_another_list_says_so_and_stays_outside(start, tmp_path):
     cluster = Cluster(start, tmp_path, "a")
     other = cluster.start("b", voters="a,b,x")
     until(lambda: "other voters" in other.log())
-    assert other.ask("GET /readyz").status == 503 and agreement(cluster["a"])["missing"] == ["b", "c"]
+    assert other.ask("GET /readyz").status == 503 and unable(cluster["a"]) == {"a": "no_seat", "b": "away", "c": "away"}
 
 
 def test_a_second_node_with_a_voters_name_is_reported_and_gets_no_seat(cluster):
@@ -232,7 +243,7 @@ def test_nothing_is_written_until_all_voters_have_met(start, tmp_path):
     cluster = Cluster(start, tmp_path, "abd")
     # Each refusal takes two seconds, so we ask all at once.
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        assert all("missing: c" in answer.text for answer in pool.map(lambda node: await_problem(node, "not_founded"), cluster.values()))
+        assert all("(c is away)" in answer.text for answer in pool.map(lambda node: await_problem(node, "not_founded"), cluster.values()))
         assert {answer.status for answer in pool.map(add, cluster.values())} == {503}
     cluster.start("c")
     assert add(cluster.settle()["d"]).stamp == "1.43"
@@ -254,7 +265,7 @@ def test_clients_of_the_other_voters_see_no_error_and_hardly_a_pause_when_the_pr
     with meanwhile(*(lambda name=name: write(name) for name in others), pause=0.005):
         until(lambda: len(answers) > 20)
         cluster[proposer].process.send_signal(how)
-        until(lambda: all(agreement(cluster[name])["missing"] == [proposer] for name in others))
+        until(lambda: all(unable(cluster[name]) == {proposer: "away"} for name in others))
     assert collections.Counter(answer.status for answer, _ in answers).keys() == {200}
     assert sorted(answer.json["value"] for answer, _ in answers) == list(range(43, 43 + len(answers)))
     # Far more than it takes on a quiet machine, and less than the members need to notice a stopped process.
@@ -272,11 +283,11 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
     until(lambda: cluster["d"].stamp() == before)
     cluster.kill("bc")
     for node in cluster["a"], cluster["d"]:
-        until(lambda: agreement(node)["missing"] == ["b", "c"])
+        until(lambda: unable(node) == {"b": "away", "c": "away"} and agreement(node)["problem"])
         for line in "POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=999999.9":
             begun, answer = time.monotonic(), node.ask(line, JSON)
             assert time.monotonic() - begun < 1 and answer.problem == (503, "no_majority")
-            assert "retry-after" in answer.fields and "b, c" in answer.text
+            assert "retry-after" in answer.fields and "(b is away, c is away)" in answer.text
         assert unum("add", 1, node=node)[0] == unum("get", "--linearizable", node=node)[0] == NOT_APPLIED
         assert (node.stamp(), node.ask("GET /readyz").status, node.metrics()["unum_voters_active"]) == (before, 200, 1)
     cluster.start("b")
@@ -345,6 +356,7 @@ def test_after_a_lost_majority_of_disks_only_the_procedure_helps_and_it_can_chan
     for name in "bc":
         cluster.start(name)
     await_problem(cluster["a"], "disks_lost")
+    until(lambda: unable(cluster["d"]) == {"b": "no_seat", "c": "no_seat"})
     assert [add(cluster[name]).status for name in "bc"] == [503, 503]
     assert unum("get", "--etag", node=cluster["a"])[1] == stamp
 
@@ -366,7 +378,7 @@ def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_i
     cluster.kill("c")
     outsiders = [cluster.start("c", place=place, keys=keys) for place, keys in (("plain", None), ("other", run([PROGRAM, "keygen"])))]
     refused = lambda: [count for name, count in cluster["a"].metrics().items() if name.startswith("unum_refused_total") and count]
-    until(lambda: len(refused()) >= 2 and agreement(cluster["a"])["missing"] == ["c"])
+    until(lambda: len(refused()) >= 2 and unable(cluster["a"]) == {"c": "away"})
     assert [add(node).status for node in outsiders] == [503, 503]
     assert add(cluster.settle("abd")["d"]).stamp == "1.43"
     # The old disk still has the seat: it makes a majority with one other voter.

@@ -125,9 +125,13 @@ import UnumCore
       member(pair.0, number + 1, "alive", "current").replacing("{", with: "{\"role\":\"\(pair.1)\",")
     }
     let agreement =
-      #","agreement":{"voters":["a","b","c"],"missing":["c"],"duplicated":["b"],"proposer":"a","problem":"no_seat"}"#
+      #","agreement":{"voters":[{"name":"a","state":"voting"},{"name":"b","state":"voting"},"#
+      + #"{"name":"c","state":"disk_hung"}],"duplicated":["b"],"proposer":"a","problem":"no_seat"}"#
     let lines = try picture(members, more: agreement).lines(rows: 24, columns: 80, at: .now)
-    #expect(lines[3...4] == ["Voters: a, b, c", "WRITES FAIL: no seat. Missing: c. Several members are named b"])
+    #expect(
+      lines[3...4] == [
+        "Voters: a (proposes), b (voting), c (disk hung)", "WRITES FAIL: no seat. Several members are named b",
+      ])
     for (name, role) in [("NAME", "ROLE"), ("a", "proposer"), ("b", "voter"), ("x", "follower")] {
       #expect(lines.contains { $0.hasPrefix("\(name) ") && $0.contains(" \(role) ") }, "\(lines)")
     }

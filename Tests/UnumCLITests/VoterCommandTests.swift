@@ -27,7 +27,8 @@ import Testing
     for (line, status, output) in [
       ("add -3", 0, "7\n"), ("get --etag", 0, "8.7\n"), ("set 1 --if 7.10", 4, ""), ("add 1 --if 8.6", 4, ""),
       ("add \(Int64.max)", 4, ""), ("set -1 --if 8.7", 0, "-1\n"), ("add 3 --if 9.-1 --wait all", 0, "2\n"),
-      ("get --linearizable --etag", 0, "10.2\n"),
+      ("get --linearizable --etag --timeout 2m", 0, "10.2\n"), ("add 1 --etag --timeout 1m", 0, "11.3\n"),
+      ("set 5 --if 11.3 --etag --wait all --timeout 1m", 0, "12.5\n"),
     ] {
       let outcome = try await run("\(line) \(node.http)")
       #expect(outcome.status == status && outcome.standardOutput == output, "\(line): \(outcome)")
@@ -40,7 +41,7 @@ import Testing
   @Test(.enabled(if: TestMachine.isLinux, "needs /dev/full"))
   func `an add that was applied never has the status of one that was not`() async throws {
     let node = try await voter(initial: "0")
-    #expect(try await run("add 1 --wait 2 --timeout 1ms \(node.http)").status == 3)
+    #expect(try await run("add 1 --wait 2 --timeout 3s \(node.http)").status == 3)
     let script = "exec \"$0\" add 1 \(node.http) > /dev/full"
     #expect(try await Running.run(["-c", script, Running.unum], program: "/bin/bash").status == 3)
     #expect(try await node.get("/get") == "2")
@@ -51,7 +52,7 @@ import Testing
     let lonely = try await RunningNode("a", options: ["--voters", "a,bert,carl", "--data", directory.path])
     for (node, words) in [(plain, "--voters"), (lonely, "bert")] {
       try await node.waitUntilReady()
-      for line in ["add 1", "set 1 --if 0.42", "get --linearizable"] {
+      for line in ["add 1", "set 1 --timeout 1s", "set 1 --if 0.42", "get --linearizable"] {
         let outcome = try await run("\(line) \(node.http)")
         #expect(outcome.status == 1 && outcome.standardError.contains(words), "\(line): \(outcome)")
       }
@@ -61,6 +62,9 @@ import Testing
 
   @Test(arguments: [
     ("add x", "as in unum add 5"), ("set 5 --if 5", "--if 5: not a stamp"), ("get --etag --json", "--etag or --json"),
+    ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "at most 120 s"),
+    ("set 1 --timeout 0", "--timeout 0: "), ("get --timeout 1s", "add --linearizable"),
+    ("health 127.0.0.1", "only for --voter"),
     ("--name a --voters a,b,c", "--data"), ("local --voters a,b,c", "give 1, 3 or 5"),
     ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", "more than once"),
     ("local --nodes 2 --voters 3", "more voters than nodes"),

@@ -25,6 +25,15 @@ import UnumCore
     #expect(node.requests.map { $0.contains("If-Match: \"3.-5\"\r\n") } == [false, true, true])
   }
 
+  @Test func `a timeout goes to the node`() async throws {
+    let node = try await FakeNode(.value(5))
+    try await client(node.address).add(2, timeout: .seconds(100))
+    try await client(node.address).set(7, timeout: .milliseconds(1500))
+    _ = try await client(node.address).readLinearizable(timeout: .seconds(3))
+    let targets = ["/add/2?timeout=100000ms", "/set/7?timeout=1500ms", "/get?linearizable=&timeout=3000ms"]
+    #expect(node.requests.map { String($0.split(separator: " ")[1]) } == targets)
+  }
+
   @Test(arguments: [
     FakeNode.Reply.problem(504, "unknown"), .problem(500, "internal"), .close(""), .stranger(503), .stranger(412),
     .node(200, "6"), .close(FakeNode.Reply.head(503, "Content-Length: 99\r\n")),
@@ -38,7 +47,7 @@ import UnumCore
     }
   }
 
-  @Test(arguments: ["no_majority", "not_founded", "no_seat", "disks_lost", "timeout"])
+  @Test(arguments: ["no_majority", "not_founded", "no_seat", "disks_lost", "below_known", "timeout"])
   func `a write that was not applied goes to the next node, with its condition`(reason: String) async throws {
     let (first, second) = (try await FakeNode(.problem(503, reason)), try await FakeNode(.value(5)))
     #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).value == 5)

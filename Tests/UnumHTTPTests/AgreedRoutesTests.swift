@@ -94,7 +94,7 @@ private struct TestServer {
     #expect(try await one.ask("POST /add/-9", "If-Match: *").has(200, "-2", tag: "3.-2"))
     #expect(try await one.ask("POST /add/\(Int64.min)").has(409, "does not fit", tag: "3.-2"))
     #expect(try await one.ask("GET /get?linearizable").has(200, "-2", tag: "3.-2"))
-    #expect(try await one.ask("POST /add/1?wait=majority", json).has(200, #""on_disk":1"#, tag: "4.-1"))
+    #expect(try await one.ask("POST /add/1?wait=majority&timeout=60s", json).has(200, #""on_disk":1"#, tag: "4.-1"))
     #expect(try await one.ask("POST /add/1?wait=all&timeout=60s", json).has(200, #""copies":2"#, tag: "5.0"))
     try await other.stop()
     try await voter.stop()
@@ -110,6 +110,10 @@ private struct TestServer {
     #expect(try await one.ask("POST /set/1", #"If-Match: "0.42", "1.5""#).has(400, "one ETag"))
     #expect(try await one.ask("POST /set/1", #"If-Match: "0.42""#, #"If-Match: "1.5""#).has(400, "one ETag"))
     #expect(try await one.ask("GET /get?linearizable=yes").has(400, "true, false or empty"))
+    #expect(try await one.ask("POST /add/1?timeout=121s").has(400, "at most 120 s"))
+    #expect(try await one.ask("POST /set/1?wait=all&timeout=0").has(400, "above 0"))
+    #expect(try await one.ask("GET /get?linearizable&timeout=soon").has(400, "at most 120 s"))
+    #expect(try await one.ask("GET /get?timeout=1s").has(400, "only with linearizable"))
     let failed = try await one.ask("POST /set/1", #"If-Match: "0.1""#, json)
     #expect(failed.has(412, #""condition_failed""#, tag: "0.42") && failed.body.contains(#""value":42"#))
     #expect(try await one.ask("POST /notify/9/9", json).has(409, #""not_agreed""#, tag: "0.42"))
@@ -134,6 +138,8 @@ private struct TestServer {
     #expect(try await one.ask("POST /add/1").has(400, "--voters"))
     #expect(try await one.ask("POST /set/1", "If-Match: *").has(400, "--voters"))
     #expect(try await one.ask("GET /get?linearizable").has(400, "--voters"))
+    #expect(try await one.ask("GET /get?linearizable&timeout=1s").has(400, "--voters"))
+    #expect(try await one.ask("POST /set/1?timeout=1s").has(400, "--voters"))
     #expect(try await one.ask("GET /get?linearizable=false").has(200, "42", tag: "0.42"))
     for path in ["/metrics", "/members", "/members?format=json", "/"] {
       #expect(try await !one.ask("GET \(path)").body.contains(/agree|voter|role|\/add/.ignoresCase()), "\(path)")
@@ -146,7 +152,8 @@ private struct TestServer {
     try await eventually("it knows") { try await one.ask("GET /members", json).body.contains(#""problem":"n"#) }
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
       let answer = try await one.ask(line)
-      #expect(answer.has(503, "(missing: b, c)") && answer.head.contains(/Retry-After: 1/.ignoresCase()), "\(answer)")
+      #expect(
+        answer.has(503, "(b is away, c is away)") && answer.head.contains(/Retry-After: 1/.ignoresCase()), "\(answer)")
     }
     #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_founded""#))
     #expect(try await one.ask("GET /get").has(200, "42", tag: "0.42"))
@@ -175,8 +182,15 @@ private struct TestServer {
     _ = try await voter.ask("POST /add/1", #"If-Match: "9.9""#)
     let members = try await voter.ask("GET /members", json).body
     #expect(members.contains(/"name":"a","role":"proposer"/) && members.contains(/"name":"d","role":"follower"/))
-    #expect(members.contains(#""agreement":{"duplicated":[],"missing":[],"problem":null,"proposer":"a","round":"#))
-    #expect(try await voter.ask("GET /members").has(200, "\nThe voters are a; a proposes.\n"))
+    #expect(members.contains(#""agreement":{"duplicated":[],"problem":null,"proposer":"a","round":"#))
+    for one in [voter, other] {
+      try await eventually("it knows who votes and proposes") {
+        try await one.ask("GET /members").has(200, "\nThe voters are a; all can vote; a proposes.\n")
+      }
+      #expect(try await one.ask("GET /members", json).has(200, #""voters":[{"name":"a","state":"voting"}]"#))
+      let page = try MetricsPage(await one.ask("GET /metrics").body)
+      #expect(["voting", "away"].map { page.value("unum_voter_state", ["voter": "a", "state": $0]) } == [1, 0])
+    }
     #expect(try await voter.ask("GET /", "Accept: text/html").has(200, "a (proposer)"))
     let page = try MetricsPage(await voter.ask("GET /metrics").body)
     #expect(["unum_voters", "unum_voters_active", "unum_proposer"].allSatisfy { page.value($0) == 1 })

@@ -13,4 +13,10 @@ import UnumCore
     state.show(.ready(.alone))
     #expect(state.readiness == .leaving)
   }
+
+  @Test func `a voter without its seat knows the value, and is not ready`() {
+    var state = PublishedState()
+    state.show(.withoutSeat(.synchronised))
+    #expect(state.knowsValue && !state.readiness.isReady)
+  }
 }

@@ -71,7 +71,7 @@ import UnumCore
     await #expect(throws: WriteError.notAgreed(current: first)) {
       try await a.node.merge(Stamp(generation: 9, value: 9))
     }
-    #expect(try await a.node.set(7, waitFor: .majority).onDisk == 1)
+    #expect(try await a.node.set(7, waitFor: .majority, timeout: .seconds(60)).onDisk == 1)
     try await stop(a)
     #expect(log.all.first?.hasSuffix("voters a: this node votes") == true)
     #expect(
@@ -95,8 +95,22 @@ import UnumCore
     await #expect(throws: WriteError.noVoters) { try await one.node.add(1) }
     await #expect(throws: WriteError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
     await #expect(throws: WriteError.noVoters) { try await one.node.readLinearizable() }
+    await #expect(throws: WriteError.noVoters) { try await one.node.set(1, timeout: .seconds(1)) }
     #expect(one.node.current == .initial)
     try await one.stop()
+  }
+
+  @Test(arguments: [Duration.zero, .seconds(-1), .seconds(121)])
+  func `a timeout that the voters do not take is refused`(timeout: Duration) async throws {
+    let a = try await start("a", of: ["a"])
+    let refusal = WriteError.invalidTimeout(timeout)
+    await #expect(throws: refusal) { try await a.node.add(1, timeout: timeout) }
+    await #expect(throws: refusal) { try await a.node.set(1, timeout: timeout) }
+    await #expect(throws: refusal) { try await a.node.set(1, ifCurrent: .initial, timeout: timeout) }
+    await #expect(throws: refusal) { try await a.node.set(1, waitFor: .all, timeout: timeout) }
+    await #expect(throws: refusal) { try await a.node.readLinearizable(timeout: timeout) }
+    #expect(try await a.node.add(1, timeout: .seconds(120)).generation == 1)
+    try await stop(a)
   }
 
   // MARK: Voters that are missing
@@ -105,11 +119,11 @@ import UnumCore
     let log = Log()
     let a = try await start("a", log: log)
     let b = try await start("b", joining: a)
-    try await eventually("it names c") { log.contains("have not all met yet, which they must do once (missing: c)") }
+    try await eventually("it names c") { log.contains("have not all met yet, which they must do once (c is away)") }
     let c = try await start("c", joining: a)
     try await waitUntilAgreeing(a)
     try await stop(b, c)
-    let reason = "no majority of the voters is active (missing: b, c)"
+    let reason = "no majority of the voters can vote (b is away, c is away)"
     try await eventually("it names both") { log.contains(reason) }
     await #expect(throws: WriteError.notApplied(reason: reason)) { try await a.node.add(1) }
     try await stop(a)

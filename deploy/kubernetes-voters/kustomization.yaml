@@ -3,7 +3,9 @@
 #   kubectl apply -k deploy/kubernetes-voters
 #
 # A StatefulSet gives a voter what it needs: a name and a disk that outlive the pod. The probes stay as they are. A pod
-# is ready without a majority of the voters, so the service still answers plain reads then.
+# is ready without a majority of the voters, so the service still answers plain reads then. Only a pod with a new
+# disk is not ready until the others have given it its seat, so a rollout cannot replace two disks at once. The pods of
+# a new cluster still meet, because they start in parallel, and the seeds' name includes those that are not ready.
 #
 # For a key, name ../kubernetes-sealed under `resources`. Without one, any member can claim the seat of a voter that is
 # away.

@@ -21,8 +21,10 @@ groups:
       - alert: UnumDiskFailed
         expr: unum_disk_failed == 1
         annotations:
-          summary: "The disk of {{ $labels.instance }} failed"
-          description: "It takes no more writes; reads and gossip continue. Repair the disk, then restart the node."
+          summary: "The disk of {{ $labels.instance }} failed or hangs"
+          description: >-
+            It takes no writes; reads and gossip continue. Repair the disk. After an error, restart the node too; a disk
+            that only hangs is used again as soon as it answers.
       - alert: UnumAddressRefused
         expr: unum_advertised_address_refused == 1
         for: 1m
@@ -45,14 +47,21 @@ groups:
         expr: unum_voters_active < unum_voters / 2
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} reaches no majority of the voters"
-          description: "It refuses writes, but answers /get. Bring back the voters that its /members calls missing."
+          summary: "{{ $labels.instance }} reaches no majority of voters that can vote"
+          description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
       - alert: UnumAgreementFailing
         expr: unum_agreement_failing == 1 and unum_voters_active > unum_voters / 2
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} reaches a majority of the voters, but cannot write"
-          description: "Its log says why: a voter has never come, disks were lost, or two nodes have one voter's name."
+          description: "Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy."
+      - alert: UnumVoterCannotVote
+        # Writes may still work, but the next fault stops them. All nodes report each voter, and one alert is enough.
+        expr: max by (job, namespace, voter, state) (unum_voter_state{state!="voting"}) == 1
+        for: 1m
+        annotations:
+          summary: "Voter {{ $labels.voter }} cannot vote: {{ $labels.state }}"
+          description: "At least one node sees it so. Voters.md says what to do for each state."
       - alert: UnumCopiesBehind
         expr: unum_members_convergence{copy="behind"} > 0
         for: 1m

@@ -37,10 +37,10 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a}
             exp_annotations:
-              summary: "The disk of a failed"
+              summary: "The disk of a failed or hangs"
               description: >-
-                It takes no more writes; reads and gossip continue. Repair the disk, then restart the
-                node.
+                It takes no writes; reads and gossip continue. Repair the disk. After an error, restart the node too;
+                a disk that only hangs is used again as soon as it answers.
       - {eval_time: 8m, alertname: UnumDiskFailed, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -177,7 +177,7 @@ tests:
               summary: "A replay on a ended in a different state from the node"
               description: "This is a bug in Unum. Please report it, with what /trace says."
       - {eval_time: 80m, alertname: UnumReplayDiffers, exp_alerts: []}
-  # Of three voters one is away, then two, and then all are back, but with empty disks.
+  # Of three voters one is away, then two, and then all are back, but hold an older value than was shown.
   - interval: 1m
     input_series:
       - {series: 'unum_voters{instance="a"}', values: '3x20'}
@@ -190,8 +190,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a}
             exp_annotations:
-              summary: "a reaches no majority of the voters"
-              description: "It refuses writes, but answers /get. Bring back the voters that its /members calls missing."
+              summary: "a reaches no majority of voters that can vote"
+              description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
       - {eval_time: 8m, alertname: UnumAgreementFailing, exp_alerts: []}
       - {eval_time: 13m, alertname: UnumMajorityLost, exp_alerts: []}
       - eval_time: 13m
@@ -201,5 +201,21 @@ tests:
             exp_annotations:
               summary: "a reaches a majority of the voters, but cannot write"
               description: >-
-                Its log says why: a voter has never come, disks were lost, or two nodes have one voter's name.
+                Its log says why: its disk has no seat yet, or a voter's disk was restored from a copy.
       - {eval_time: 18m, alertname: UnumAgreementFailing, exp_alerts: []}
+  # The disk of b hangs for a while, and two nodes say so.
+  - interval: 1m
+    input_series:
+      - {series: 'unum_voter_state{instance="a",voter="a",state="voting"}', values: '1x14'}
+      - {series: 'unum_voter_state{instance="a",voter="b",state="voting"}', values: '0x4 1x10'}
+      - {series: 'unum_voter_state{instance="a",voter="b",state="disk_hung"}', values: '1x4 0x10'}
+      - {series: 'unum_voter_state{instance="d",voter="b",state="disk_hung"}', values: '1x4 0x10'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: UnumVoterCannotVote
+        exp_alerts:
+          - exp_labels: {voter: b, state: disk_hung}
+            exp_annotations:
+              summary: "Voter b cannot vote: disk_hung"
+              description: "At least one node sees it so. Voters.md says what to do for each state."
+      - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}

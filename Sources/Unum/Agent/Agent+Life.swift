@@ -226,6 +226,6 @@ extension Agent {
           name: "unum_seed_lookup_failures_total", help: "Look-ups of a seed that gave no address.",
           value: Double(workers.resolver.failures)))
     }
-    return metrics + tracer.metrics + (disk?.metrics ?? [])
+    return metrics + tracer.metrics + (disk?.metrics(hasFailed: shown.readiness.hasDiskFailed) ?? [])
   }
 }

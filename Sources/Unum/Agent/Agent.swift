@@ -66,9 +66,10 @@ final class Agent: Sendable {
 
   /// Only with voters.
   func perform(
-    _ operation: AgreedOperation, by writer: History.Source?, completion: @escaping @Sendable (Answer) -> Void
+    _ operation: AgreedOperation, by writer: History.Source?, within timeout: Duration?,
+    completion: @escaping @Sendable (Answer) -> Void
   ) {
-    request(completion, writer: writer) { .operationRequested(operation, $0) }
+    request(completion, writer: writer) { .operationRequested(operation, $0, within: timeout) }
   }
 
   func notify(
@@ -87,8 +88,8 @@ final class Agent: Sendable {
     withdrawal.whenWithdrawn { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
 
-  /// The voters that no active member has the name of.
-  var missingVoters: [String] { core.withLockedValue { $0.node?.agreement }?.missing ?? [] }
+  /// Who can vote now; nil without voters, and before `begin`.
+  var agreement: AgreementStatus? { core.withLockedValue { $0.node?.agreement } }
 
   /// The node's whole state; nil before `begin`. It takes time in proportion to the members.
   func status() -> StatusSnapshot? {

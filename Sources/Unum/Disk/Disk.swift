@@ -213,12 +213,14 @@ extension Disk {
   }
 
   /// Counters for `/metrics`.
-  var metrics: [Metric] {
-    let (syncs, hasFailed) = state.withLockedValue { ($0.syncs, $0.failure != nil) }
+  /// - Parameter hasFailed: the node's verdict, because only the node knows that it has given up waiting for a sync.
+  func metrics(hasFailed: Bool) -> [Metric] {
+    let syncs = state.withLockedValue { $0.syncs }
     return [
       Metric(name: "unum_disk_sync_seconds", help: "How long it took to put a stamp on the disk.", syncs),
       Metric(
-        name: "unum_disk_failed", help: "Whether the disk failed, so that this node takes no writes.", isCounter: false,
+        name: "unum_disk_failed", help: "Whether the disk failed or hangs, so that this node takes no writes.",
+        isCounter: false,
         value: hasFailed ? 1 : 0),
     ]
   }

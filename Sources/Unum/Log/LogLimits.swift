@@ -136,9 +136,9 @@ extension LogLimits {
       case .sizeTooSmall: self = .sizeTooSmall
       case .agreement(.proposing): self = .proposing
       case .agreement(.duplicateName): self = .duplicateName
-      case .agreement(.seated), .agreement(.failing), .agreement(.recovered), .agreement(.strayStamp): return nil
+      case .agreement(.seated), .agreement(.failing), .agreement(.recovered): return nil
       case .stampGivenUp, .withoutMajority, .answersOnlyHTTP, .ready, .summary, .seedUnresolved, .noSeedAnswered,
-        .heldBack, .goesOn, .storeFailed:
+        .heldBack, .goesOn, .storeFailed, .storeRecovered:
         return nil
       }
     }

@@ -1,32 +1,56 @@
-// What the log and the errors say about the voters. Wherever voters are missing, the words name them.
+// What the log, the errors and `/members` say about the voters. All of it comes from the states that the voters measure.
 
 import Logging
 package import UnumCore
 
+extension VoterStatus {
+  /// Why this voter cannot vote, as a clause; nil if it can.
+  package var obstacle: String? {
+    let name = ForeignText.name(name)
+    return switch state {
+    case .voting: nil
+    case .away: "\(name) is away"
+    case .cutOff: "\(name) is cut off"
+    case .diskFailed: "the disk of \(name) has failed"
+    case .diskHung: "the disk of \(name) hangs"
+    case .noSeat: "\(name) has no seat"
+    }
+  }
+}
+
 extension AgreementProblem {
   /// The problem, as a clause without a full stop.
-  /// - Parameter missing: the voters that no active member has the name of.
-  package func inWords(missing: [String]) -> String {
-    let words =
-      switch self {
-      case .noMajority: "no majority of the voters is active"
-      case .notFounded: "the voters have not all met yet, which they must do once"
-      case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
-      case .disksLost: "too many voters have lost their disks, which no waiting mends"
-      case .timeout: "the voters did not answer in time"
-      }
-    return missing.isEmpty ? words : "\(words) (missing: \(LogText.list(missing)))"
+  package var inWords: String {
+    switch self {
+    case .noMajority: "no majority of the voters can vote"
+    case .notFounded: "the voters have not all met yet, which they must do once"
+    case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
+    case .disksLost: "too many voters have lost their disks, which no waiting mends"
+    case .timeout: "the voters did not answer in time"
+    case .belowKnown: "the voters that answer hold an older value than nodes have shown"
+    }
+  }
+
+  /// The same, followed by the voters that cannot vote, and the one that proposes.
+  func inWords(_ voters: [VoterStatus], proposer: String? = nil) -> String {
+    // Before the founding nobody has a seat, and that would hide who is missing.
+    let obstacles = voters.filter { self != .notFounded || $0.state != .noSeat }.compactMap(\.obstacle)
+    let details = obstacles + (proposer.map { ["\(ForeignText.name($0)) proposes"] } ?? [])
+    return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
   }
 
   fileprivate var remedy: String {
     switch self {
-    case .noMajority: "start the missing voters, or mend the network between them"
+    case .noMajority: "start those that are away, let UDP pass between the voters, or repair their disks"
     case .notFounded: "start a node with each --name in --voters, and check --join"
     case .noSeat: "that takes a majority of the others, and no second node with its name"
     case .disksLost:
       "stop the writers, and start all nodes on empty directories with --initial <generation>.<value>, both above any "
         + "that can have been issued"
     case .timeout: "check their disks, and UDP between them"
+    case .belowKnown:
+      "a disk was restored from a copy, all were emptied, or a member lies. Start the voters that are away; if that "
+        + "does not help, \(AgreementProblem.disksLost.remedy)"
     }
   }
 }
@@ -39,16 +63,11 @@ extension LogText {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
     case .proposing(let term): LogLine(.info, "Voters: this node proposes, in term \(term)")
-    case .failing(let problem, let missing):
+    case .failing(let problem, let voters):
       LogLine(
         problem == .notFounded || problem == .noSeat ? .warning : .error,
-        "Voters: writes and linearizable reads fail, because \(problem.inWords(missing: missing)); \(problem.remedy)")
+        "Voters: writes and linearizable reads fail, because \(problem.inWords(voters)); \(problem.remedy)")
     case .recovered: LogLine(.notice, "Voters: writes and linearizable reads work now")
-    case .strayStamp(let shown, let agreed):
-      LogLine(
-        .error,
-        "Voters: /get shows \(shown.text), but the voters hold \(agreed.text), so they have begun anew on empty disks "
-          + "or a member lies; \(AgreementProblem.disksLost.remedy)")
     case .duplicateName(let name, let addresses):
       LogLine(
         .error,

@@ -81,6 +81,7 @@ package struct LogText: Sendable {
     case .sizeTooSmall(let size): LogText.sizeLine(size)
     case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
     case .storeFailed(let reason): LogText.diskLine(reason)
+    case .storeRecovered: LogLine(.notice, "The disk has answered at last: this node takes writes again")
     case .agreement(let report): LogText.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
@@ -259,8 +260,8 @@ extension LogText {
   private static func diskLine(_ reason: String) -> LogLine {
     LogLine(
       .critical,
-      "The disk failed (\(reason)): this node takes no more writes; reads and gossip continue. Repair the disk, then restart "
-        + "the node")
+      "The disk failed (\(reason)): this node takes no writes; reads and gossip continue. Repair the disk. If it has "
+        + "reported an error, restart the node too; a disk that only hangs is used again as soon as it answers")
   }
 }
 

@@ -6,6 +6,17 @@ extension ReadinessState {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 
+  /// How the node came by its value, if it serves clients. A voter without its seat does, although it is not ready.
+  package var serving: Readiness? {
+    switch self {
+    case .ready(let readiness), .withoutSeat(let readiness): readiness
+    case .starting, .unreachable, .heldBack, .withoutMajority, .notStoring, .leaving: nil
+    }
+  }
+
+  /// Whether the disk has reported an error, or hangs.
+  var hasDiskFailed: Bool { if case .notStoring = self { true } else { false } }
+
   /// The reason, as a clause without a full stop.
   package var inWords: String {
     switch self {
@@ -17,7 +28,8 @@ extension ReadinessState {
     case .heldBack(let obstacle): obstacle.inWords
     case .withoutMajority(let met, let needed):
       "it started without a value, and has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)"
-    case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes until it is restarted"
+    case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
+    case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
     case .leaving: "leaving the cluster"
     case .ready(.synchronised): "has the cluster's value"
     case .ready(.first): "it is the first node, with no other to join"

@@ -8,7 +8,7 @@ import UnumCore
 struct PublishedState {
   var stamp = Stamp.initial
   private(set) var readiness = ReadinessState.starting
-  /// Whether the node is ready, or was when its stop began.
+  /// Whether the node serves clients, or did when its stop began.
   private(set) var knowsValue = false
   /// How often the members have changed.
   var memberChanges: UInt64 = 0
@@ -19,7 +19,7 @@ struct PublishedState {
   mutating func show(_ readiness: ReadinessState) {
     guard self.readiness != .leaving else { return }
     self.readiness = readiness
-    if readiness != .leaving { knowsValue = readiness.isReady }
+    if readiness != .leaving { knowsValue = readiness.serving != nil }
   }
 
   /// Keeps a line of the log for a while.

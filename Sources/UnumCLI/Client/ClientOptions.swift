@@ -47,6 +47,12 @@ struct ClientOptions: ParsableArguments {
     }
   }
 
+  /// Refuses `--etag` beside `--json`.
+  func check(etag: Bool) throws(ConfigurationError) {
+    guard etag, json else { return }
+    throw ConfigurationError(given: "--etag", problem: "the JSON has the stamp too", remedy: "give --etag or --json")
+  }
+
   /// The value, or with `--json` all that the node said about it.
   func line(_ stamp: Stamp, _ answer: some Encodable) -> String { json ? JSON.text(answer) : "\(stamp.value)" }
 }
@@ -149,6 +155,17 @@ extension Quantity {
       throw ConfigurationError(
         given: "\(flag) \(text)", problem: "not a time of at most \(longest.inWords)",
         remedy: "give one such as 500ms or 30s")
+    }
+    return time
+  }
+
+  /// The `--timeout` of an operation that waits only for the voters.
+  static func timeForVoters(_ text: String) throws(ConfigurationError) -> Duration {
+    let time = try time("--timeout", text, atMost: Settings.longestAgreementTimeout)
+    guard time >= .milliseconds(1) else {
+      throw ConfigurationError(
+        given: "--timeout \(text)", problem: "no voter can answer in that time", remedy: "give one such as 500ms or 30s"
+      )
     }
     return time
   }

@@ -171,16 +171,23 @@ struct ClusterPicture: Sendable {
 }
 
 extension MemberList.Agreement {
-  /// Who votes, and in a second line what is wrong, if anything is.
+  /// Who can vote and who proposes, and in a second line what is wrong, if anything is.
   fileprivate var lines: [String] {
-    func listed(_ names: [String]) -> String { names.map { ForeignText.name($0) }.joined(separator: ", ") }
+    let states = voters.map { voter in
+      let isProposer = voter.name == proposer && voter.state == .voting
+      return "\(ForeignText.name(voter.name)) (\(isProposer ? "proposes" : voter.state.inWords))"
+    }
     let troubles = [
       problem.map { "WRITES FAIL: \($0.replacing("_", with: " "))" },
-      missing.isEmpty ? nil : "Missing: \(listed(missing))",
-      duplicated.isEmpty ? nil : "Several members are named \(listed(duplicated))",
+      duplicated.isEmpty ? nil : "Several members are named \(LogText.list(duplicated))",
     ].compactMap(\.self)
-    return ["Voters: \(listed(voters))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
+    return ["Voters: \(states.joined(separator: ", "))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
   }
+}
+
+extension MemberList.Voter.State {
+  /// As people read it.
+  var inWords: String { rawValue.replacing("_", with: " ") }
 }
 
 extension MemberList.Member {

@@ -12,15 +12,20 @@ struct GetCommand: AsyncParsableCommand {
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
   @Flag(help: "Ask the voters, so that the value is never behind.") var linearizable = false
+  @Option(help: ArgumentHelp("How long to wait for the voters, up to 2m; 2s if unset.", valueName: "time"))
+  var timeout: String?
   @Flag(help: "Print the stamp, <generation>.<value>, as --if and --initial take it.") var etag = false
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
-    if etag, options.json {
-      throw ConfigurationError(given: "--etag", problem: "the JSON has the stamp too", remedy: "give --etag or --json")
+    try options.check(etag: etag)
+    if let timeout, !linearizable {
+      throw ConfigurationError(
+        given: "--timeout \(timeout)", problem: "a plain read waits for nobody", remedy: "add --linearizable")
     }
+    let time = try timeout.map(Quantity.timeForVoters)
     try await options.withClient(addresses) { client in
-      let stamp = try await linearizable ? client.readLinearizable() : client.get()
+      let stamp = try await linearizable ? client.readLinearizable(timeout: time) : client.get()
       try options.sessionFile?.merge(client.session)
       try Terminal.answer(etag ? stamp.text : options.line(stamp, stamp))
     }

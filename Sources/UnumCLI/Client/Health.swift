@@ -11,21 +11,52 @@ import UnumClient
 import UnumCore
 import UnumHTTP
 
-/// Asks the local node's `/readyz`.
+/// Asks the local node's `/readyz`, or runs a `SeatCheck`.
 struct Health: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "health",
-    abstract: "Ask the node on this machine whether it is ready.",
-    discussion: "Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.")
+    abstract: "Ask the node on this machine whether it is ready, or a voter whether it holds its seat.",
+    discussion: """
+      Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
+
+      With --voter it is 0 only if that voter is ready, holds its seat, and reaches a majority of the voters. The voter \
+      itself is asked; any node can say where it is. UNUM_ADDR and UNUM_TOKEN_FILE then work as for unum get.
+      """)
 
   /// Named like the node's own option, so that one environment serves both.
   @Option(
     help: ArgumentHelp(
       "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.named("http").defaultText)]", valueName: "ip:port"))
   var http: String?
+  @Option(help: ArgumentHelp("Check that the voter with this name holds its seat.", valueName: "name"))
+  var voter: String?
+  @Argument(
+    help: ArgumentHelp("With --voter: nodes to ask, in place of the one on this machine.", valueName: "address"),
+    completion: .nothing)
+  var addresses: [String] = []
+  @OptionGroup var trust: TrustOptions
 
   func run() async throws {
+    if let address = addresses.first, voter == nil || http != nil {
+      throw ConfigurationError(
+        given: address, problem: "addresses are only for --voter, in place of --http", remedy: "give one or the other")
+    }
+    if let voter { try await checkSeat(of: voter) } else { try await checkReadiness() }
+  }
+
+  private func checkSeat(of name: String) async throws {
+    let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
+    let asked = isLocal ? ["\(try Health.target(.ofProcess(["http": http])))"] : addresses
+    try await ClusterClient.run(asked, trust: trust) { client in
+      let obstacle = try await SeatCheck(name: name, client: client).obstacle()
+      Health.say(obstacle.map { "not voting: \($0)" } ?? "voting: \(ForeignText.name(name)) holds its seat")
+      if obstacle != nil { throw ExitCode.failure }
+    }
+  }
+
+  private func checkReadiness() async throws {
     let target = try Health.target(.ofProcess(["http": http]))
+    try trust.checkIsUsed(for: ["\(target)"])
     do {
       let client = try ClusterClient(
         addresses: ["\(target)"], timeout: Health.timeLimit, httpClient: HTTPClient.ofProcess.get())

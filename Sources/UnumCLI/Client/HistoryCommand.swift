@@ -101,7 +101,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
 extension MemberList.Member {
   /// Where to ask it; nil if other machines cannot reach that.
-  fileprivate func url(securePort: UInt16?) -> String? {
+  func url(securePort: UInt16?) -> String? {
     guard let httpPort, let host = address.lastIndex(of: ":").map({ address[..<$0] }) else { return nil }
     return securePort.map { "https://\(host):\($0)" } ?? "\(host):\(httpPort)"
   }

@@ -12,8 +12,8 @@ struct SetCommand: AsyncParsableCommand {
     discussion: """
       \(ClientOptions.statuses)
 
-      It is 3 if nobody can tell whether the value was written: read it before you write \
-      again. With --wait it is also 1 if a concurrent write has replaced the value, or if \
+      It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
+      repeat, with the same stamp. With --wait it is also 1 if a concurrent write has replaced the value, or if \
       too few members confirm in time; then the value is written anyway. With --if that is \
       3 instead, and 4 means that the condition does not hold.
       """)
@@ -36,7 +36,7 @@ struct AddCommand: AsyncParsableCommand {
       \(ClientOptions.statuses)
 
       It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
-      try could count twice. It is 4 if the condition does not hold, or the sum does not fit into 64 bits.
+      try could count twice, unless both have the same --if. It is 4 if the condition does not hold, or the sum does not fit into 64 bits.
       """)
 
   @Argument(
@@ -55,14 +55,17 @@ struct WriteOptions: ParsableArguments {
 
   @Option(
     name: .customLong("if"),
-    help: ArgumentHelp("Write only if the voters hold this stamp, from unum get --etag.", valueName: "stamp"))
+    help: ArgumentHelp("Write only if the voters hold this stamp, from --etag.", valueName: "stamp"))
   var condition: String?
   @Option(
     help: ArgumentHelp("Wait until this many members hold it: majority, all or a number.", valueName: "members"),
     completion: .list(["majority", "all"]))
   var wait: String?
-  @Option(help: ArgumentHelp("How long to wait for them, such as 500ms; 2s if unset.", valueName: "time"))
+  @Option(
+    help: ArgumentHelp(
+      "How long to wait for the voters and for --wait together, such as 500ms; 2s if unset.", valueName: "time"))
   var timeout: String?
+  @Flag(help: "Print the new stamp, <generation>.<value>, as --if takes it.") var etag = false
   @OptionGroup var options: ClientOptions
 
   /// A write whose words have all been understood.
@@ -71,7 +74,7 @@ struct WriteOptions: ParsableArguments {
     var number: Int64
     var condition: Stamp?
     var goal: CopyGoal?
-    var time: Duration
+    var time: Duration?
 
     /// Scripts repeat such a write after status 1, so that status must never stand for one that was taken.
     var needsVoters: Bool { verb == .add || condition != nil }
@@ -85,9 +88,8 @@ struct WriteOptions: ParsableArguments {
         given: words.first ?? "", problem: "not a value",
         remedy: "give a 64-bit integer first, as in unum \(verb.rawValue) 5")
     }
-    let write = try Write(
-      verb: verb, number: number, condition: stamp(), goal: goal(),
-      time: Quantity.time("--timeout", timeout ?? "2s", atMost: WaitTime.longest))
+    try options.check(etag: etag)
+    let write = try Write(verb: verb, number: number, condition: stamp(), goal: goal(), time: time())
     try await options.withClient(Array(words.dropFirst())) { client in
       let line: String
       do {
@@ -111,14 +113,18 @@ struct WriteOptions: ParsableArguments {
   }
 
   private func goal() throws(ConfigurationError) -> CopyGoal? {
-    guard let wait else {
-      guard let timeout else { return nil }
-      throw ConfigurationError(given: "--timeout \(timeout)", problem: "nothing to wait for", remedy: "add --wait")
-    }
+    guard let wait else { return nil }
     guard let goal = ["majority": CopyGoal.majority, "all": .all][wait] ?? Int(wait).map(CopyGoal.count) else {
       throw ConfigurationError(given: "--wait \(wait)", problem: "not understood", remedy: "give majority, all or 3")
     }
     return goal
+  }
+
+  /// Only the node knows whether it has voters, and it refuses a time that does not suit it.
+  private func time() throws(ConfigurationError) -> Duration? {
+    guard let timeout else { return nil }
+    return try wait == nil
+      ? Quantity.timeForVoters(timeout) : Quantity.time("--timeout", timeout, atMost: WaitTime.longest)
   }
 
   /// Sends the write, and returns the line to print.
@@ -127,18 +133,19 @@ struct WriteOptions: ParsableArguments {
     guard let goal = write.goal else {
       let stamp =
         switch write.verb {
-        case .set: try await client.set(number, ifCurrent: condition)
-        case .add: try await client.add(number, ifCurrent: condition)
+        case .set: try await client.set(number, ifCurrent: condition, timeout: write.time)
+        case .add: try await client.add(number, ifCurrent: condition, timeout: write.time)
         }
-      return options.line(stamp, stamp)
+      return etag ? stamp.text : options.line(stamp, stamp)
     }
+    let time = write.time ?? WaitTime.usual
     do throws(ClientError) {
       let receipt =
         switch write.verb {
-        case .set: try await client.set(number, ifCurrent: condition, waitFor: goal, timeout: write.time)
-        case .add: try await client.add(number, ifCurrent: condition, waitFor: goal, timeout: write.time)
+        case .set: try await client.set(number, ifCurrent: condition, waitFor: goal, timeout: time)
+        case .add: try await client.add(number, ifCurrent: condition, waitFor: goal, timeout: time)
         }
-      return options.line(receipt.stamp, receipt)
+      return etag ? receipt.stamp.text : options.line(receipt.stamp, receipt)
     } catch {
       guard case .unconfirmed = error, write.needsVoters else { throw error }
       error.report(asJSON: options.json)

@@ -73,17 +73,25 @@ extension JSON {
 
   /// The voters, in `/members`.
   struct Agreement: Encodable {
-    let voters: [String]
-    let missing: [String]
+    struct Voter: Encodable {
+      let name: String
+      let state: String
+    }
+
+    let voters: [Voter]
     let duplicated: [String]
     @OrNull var proposer: String?
     @OrNull var problem: String?
     let term: UInt64
     let round: UInt64
+    let summary: String
 
     init(_ status: AgreementStatus) {
-      (voters, missing, duplicated) = (status.voters, status.missing, status.duplicated)
-      (term, round) = (status.term, status.round)
+      voters = status.voters.map { Voter(name: $0.name, state: $0.state.word) }
+      duplicated = status.duplicated
+      term = status.term
+      round = status.round
+      summary = status.summary
       proposer = status.proposer
       problem = status.problem?.word
     }

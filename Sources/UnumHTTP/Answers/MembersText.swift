@@ -19,18 +19,8 @@ enum MembersText {
     return Table.aligned(rows) + "\n" + lines.joined()
   }
 
-  /// One line: who votes, who proposes, and what is wrong. Empty without voters.
-  static func voters(_ status: StatusSnapshot) -> String {
-    guard let agreement = status.agreement else { return "" }
-    let clauses = [
-      "The voters are \(LogText.list(agreement.voters))",
-      agreement.proposer.map { "\(ForeignText.name($0)) proposes" },
-      agreement.missing.isEmpty ? nil : "missing: \(LogText.list(agreement.missing))",
-      agreement.duplicated.isEmpty ? nil : "several live members are named \(LogText.list(agreement.duplicated))",
-      agreement.problem.map { "writes fail, because \($0.inWords(missing: []))" },
-    ]
-    return clauses.compactMap(\.self).joined(separator: "; ") + ".\n"
-  }
+  /// One line about the voters; empty without any.
+  static func voters(_ status: StatusSnapshot) -> String { status.agreement.map { $0.summary + "\n" } ?? "" }
 
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
   private static func row(_ member: Member) -> [String] {
@@ -72,12 +62,40 @@ enum MembersText {
 }
 
 extension AgreementStatus {
-  /// What a member does. One that is gone proposes nothing, even if it was the last to do so.
+  /// The names of the voters that can vote now.
+  var voting: [String] { voters.filter { $0.state == .voting }.map(\.name) }
+
+  /// One sentence: who can vote, why the others cannot, who proposes, and whether writes fail.
+  var summary: String {
+    let able = voting.count == voters.count ? "all" : voting.isEmpty ? "none" : LogText.list(voting)
+    var clauses = ["The voters are \(LogText.list(voters.map(\.name)))", "\(able) can vote"]
+    clauses += voters.compactMap(\.obstacle)
+    if let proposer { clauses.append("\(ForeignText.name(proposer)) proposes") }
+    if !duplicated.isEmpty { clauses.append("several live members are named \(LogText.list(duplicated))") }
+    if let problem { clauses.append("writes fail, because \(problem.inWords)") }
+    return clauses.joined(separator: "; ") + "."
+  }
+
+  /// What a member does. The list also has earlier processes with the proposer's name, which are gone.
   func role(of member: Member) -> String {
-    guard voters.contains(member.name) else { return "follower" }
+    guard voters.contains(where: { $0.name == member.name }) else { return "follower" }
     // A term names a seat, and not which of two namesakes began it.
     guard !duplicated.contains(member.name) else { return "voter" }
     return member.name == proposer && [.alive, .suspect].contains(member.status) ? "proposer" : "voter"
+  }
+}
+
+extension VoterState {
+  /// Its name in `/members` and in metrics.
+  var word: String {
+    switch self {
+    case .voting: "voting"
+    case .away: "away"
+    case .cutOff: "cut_off"
+    case .diskFailed: "disk_failed"
+    case .diskHung: "disk_hung"
+    case .noSeat: "no_seat"
+    }
   }
 }
 

@@ -89,7 +89,13 @@ enum MetricsText {
 
   private static func writeVoters(_ status: AgreementStatus, own: Member?, to page: inout Page) {
     page.gauge("unum_voters", "How many voters the cluster has.", status.voters.count)
-    page.gauge("unum_voters_active", "Voters that are active members.", status.voters.count - status.missing.count)
+    page.gauge("unum_voters_active", "Voters that can vote now.", status.voting.count)
+    page.family("unum_voter_state", "gauge", "1 for the state that each voter is in: it votes, or why it cannot.")
+    for voter in status.voters {
+      for state in VoterState.allCases {
+        page.sample([("voter", voter.name), ("state", state.word)], voter.state == state ? 1 : 0)
+      }
+    }
     page.gauge(
       "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
       status.problem == nil ? 0 : 1)

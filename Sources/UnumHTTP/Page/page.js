@@ -88,7 +88,8 @@ async function write(event) {
     if (answer.ok) field.value = "";
   } catch {
     receipt.className = "bad";
-    receipt.textContent = "The node did not answer, so nobody knows whether it took the value.";
+    receipt.textContent = "The node did not answer, so nobody knows whether it took the value. "
+      + (button === "swap" ? "It is safe to press the same button again." : "If you write again, both may take effect.");
   }
   look();
 }
@@ -195,24 +196,9 @@ function row(member) {
 function showVoters(agreement) {
   for (const id of ["swap", "add", "read"]) the(id).hidden = !agreement;
   document.querySelector("label[for=new]").textContent = agreement ? "Number" : "New value";
-  the("voters").textContent = agreement ? votersText(agreement) : "";
-  the("voters").className = agreement?.problem || agreement?.duplicated.length ? "bad" : "";
-}
-
-const problems = {
-  no_majority: "no majority of the voters is active",
-  not_founded: "the voters have not all met yet, which they must do once",
-  no_seat: "the voter has a new disk, and the others have not given it its seat yet",
-  disks_lost: "too many voters have lost their disks", timeout: "the voters did not answer in time",
-};
-
-function votersText({ voters, proposer, missing, duplicated, problem }) {
-  return [
-    `The voters are ${voters.join(", ")}`, proposer && `${proposer} proposes`,
-    missing.length && `missing: ${missing.join(", ")}`,
-    duplicated.length && `several live members are named ${duplicated.join(", ")}`,
-    problem && `writes fail, because ${problems[problem] ?? problem}`,
-  ].filter(Boolean).join("; ") + ".";
+  the("voters").textContent = agreement?.summary ?? "";
+  const isBad = agreement?.problem || agreement?.duplicated.length || agreement?.voters.some(voter => voter.state !== "voting");
+  the("voters").className = isBad ? "bad" : "";
 }
 
 function show(answer) {

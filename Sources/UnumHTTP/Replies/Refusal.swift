@@ -60,6 +60,7 @@ struct Refusal: Error, Sendable {
         .badRequest, "no_voters",
         "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
           + "any time. Start the nodes with --voters (VOTERS), or use plain /set and /get.")
+    case .invalidTimeout: self = .badRequest(error.description)
     case .conditionFailed(let stamp): self.init(.preconditionFailed, "condition_failed", error, current: stamp)
     case .overflow(let stamp): self.init(.conflict, "overflow", error, current: stamp)
     case .notAgreed(let stamp): self.init(.conflict, "not_agreed", error, current: stamp)
@@ -91,6 +92,7 @@ extension AgreementProblem {
     case .noSeat: "no_seat"
     case .disksLost: "disks_lost"
     case .timeout: "timeout"
+    case .belowKnown: "below_known"
     }
   }
 }

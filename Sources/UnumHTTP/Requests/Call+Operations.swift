@@ -1,4 +1,4 @@
-// Reads from a request what the node is to do: a write with its condition, or a linearizable read.
+// Reads from a request what the node is to do: a write with its condition, or a linearizable read, and how long that may take.
 
 import HTTPTypes
 import Hummingbird
@@ -35,6 +35,23 @@ extension Call {
           + "\(ForeignText.visible(tags.joined(separator: ", "))) is not.")
     }
     return stamp
+  }
+
+  /// How long the node may wait for other nodes, which are the voters and then the holders of copies; nil if the client
+  /// does not say.
+  func timeout(hasVoters: Bool) throws(Refusal) -> Duration? {
+    guard let time = try time("timeout", longest: hasVoters ? Settings.longestAgreementTimeout : WaitTime.longest)
+    else { return nil }
+    guard try isLinearizable() || route.isWrite else {
+      throw .badRequest(
+        "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
+    }
+    guard !route.isWrite || hasVoters || self["wait"] != nil else {
+      throw .badRequest(
+        "Nothing was written: without --voters (VOTERS), timeout= is only for copies; say how many too, as in wait=majority."
+      )
+    }
+    return time
   }
 
   /// Whether the client wants a read that is never behind.

@@ -135,18 +135,12 @@ extension Call {
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
   }
 
-  /// How many members must hold a write before it is answered, and how long to wait for them; nil for none.
-  func copies() throws(Refusal) -> (goal: CopyGoal, time: Duration)? {
-    let goal = try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
+  /// How many members must hold a write before it is answered; nil for none.
+  func copies() throws(Refusal) -> CopyGoal? {
+    try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
       text == "majority"
         ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
     }
-    let time = try time("timeout")
-    guard goal != nil || time == nil else {
-      throw .badRequest("Nothing was written: timeout= is for copies; say how many too, as in wait=majority.")
-    }
-    // Two seconds are short enough for people to wait, and long enough to notice dead members.
-    return goal.map { ($0, time ?? .seconds(2)) }
   }
 
   func notify() throws(Refusal) -> Notify {

@@ -19,7 +19,7 @@ extension UnumRoutes {
     case watch
     /// `/livez`: whether the process runs.
     case livez
-    /// `/readyz`: whether the node has the cluster's value.
+    /// `/readyz`: whether the node has the cluster's value and, if it votes, has got its seat.
     case readyz
     /// `/metrics`: figures for Prometheus.
     case metrics
@@ -74,7 +74,7 @@ extension Route {
   /// some to their notifies.
   var parameters: [String]? {
     switch self {
-    case .get: ["seen", "after", "wait", "linearizable"]
+    case .get: ["seen", "after", "wait", "linearizable", "timeout"]
     case .set, .add: ["seen", "wait", "timeout"]
     case .watch: ["seen", "after", "members", "log", "state", "flags"]
     case .trace: ["last", "about"]

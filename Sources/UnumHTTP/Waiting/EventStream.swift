@@ -120,5 +120,5 @@ extension Stamp {
 
 extension ReadinessState {
   /// The value of `Unum-State`.
-  var word: String { self == .ready(.alone) ? "alone" : isReady ? "ready" : "unready" }
+  var word: String { serving.map { $0 == .alone ? "alone" : "ready" } ?? "unready" }
 }

@@ -1,0 +1,84 @@
+// `unum health --voter`: whether a named voter holds its seat. A script that replaces voters waits for this.
+//
+// Only that voter's own word counts. For some seconds after a replacement, other nodes may still report what they knew
+// of the old process. And its word counts only after a linearizable read there, which shows that it knows the seats that
+// a majority has agreed on.
+
+import Unum
+import UnumClient
+
+/// One check of one voter.
+struct SeatCheck {
+  let name: String
+  /// A client of the nodes that the user has named.
+  let client: ClusterClient
+
+  private struct Obstacle: Error {
+    let words: String
+  }
+
+  private var shownName: String { ForeignText.name(name) }
+
+  /// Why the voter does not hold its seat, or why nobody can tell; nil if it does.
+  /// - Throws: `ClientError.refused` if a node refuses the request itself, as for want of a token.
+  func obstacle() async throws -> String? {
+    do {
+      try await check(at: find())
+      return nil
+    } catch let obstacle as Obstacle {
+      return obstacle.words
+    } catch ClientError.unavailable(let failures) {
+      return failures.map(\.description).joined(separator: "; ")
+    }
+  }
+
+  /// A client of the voter itself: one of the given nodes, or else the active member with its name.
+  private func find() async throws -> ClusterClient {
+    for address in client.addresses {
+      let one = try ClusterClient(of: address, like: client)
+      if let list = try? await one.members(), isOwn(list) { return one }
+    }
+    let list = try await client.members()
+    _ = try state(in: list)
+    guard let member = list.members.first(where: { $0.isActive && $0.name == name }) else {
+      throw Obstacle(words: "\(shownName) is away")
+    }
+    // The member list has no ports for TLS, and a token that was meant for TLS must not travel without it.
+    guard let address = member.url(securePort: nil), !client.addresses.contains(where: { $0.hasPrefix("https://") })
+    else {
+      throw Obstacle(words: "the address at which to ask \(shownName) is not known; add it to the command")
+    }
+    return try ClusterClient(of: address, like: client)
+  }
+
+  private func check(at voter: ClusterClient) async throws {
+    // The first look only gives a better reason than the read would.
+    try await requireVoting(at: voter)
+    _ = try await voter.readLinearizable()
+    try await requireVoting(at: voter)
+    _ = try await voter.readiness()
+  }
+
+  private func requireVoting(at voter: ClusterClient) async throws {
+    let list = try await voter.members()
+    guard isOwn(list) else {
+      throw Obstacle(words: "another node than \(shownName) answers at \(voter.addresses.joined())")
+    }
+    let state = try state(in: list)
+    guard state == .voting else { throw Obstacle(words: "\(shownName) reports its own state as \(state.inWords)") }
+  }
+
+  private func isOwn(_ list: MemberList) -> Bool { list.members.contains { $0.isSelf && $0.name == name } }
+
+  private func state(in list: MemberList) throws -> MemberList.Voter.State {
+    guard let agreement = list.agreement else { throw Obstacle(words: "the cluster has no voters (VOTERS)") }
+    guard let voter = agreement.voters.first(where: { $0.name == name }) else {
+      throw Obstacle(
+        words: "\(shownName) is not among the voters, which are \(LogText.list(agreement.voters.map(\.name)))")
+    }
+    guard !agreement.duplicated.contains(name) else {
+      throw Obstacle(words: "several live members are named \(shownName); stop all but one")
+    }
+    return voter.state
+  }
+}
