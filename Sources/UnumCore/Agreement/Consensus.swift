@@ -26,9 +26,6 @@ struct Consensus: Equatable, Sendable {
   private var dueAt: Instant
   /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
   private var vouches = false
-  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its first
-  /// moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next one.
-  private(set) var awaitsSeat = false
 
   init(_ voters: Electorate, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
     (roster, settledAt, dueAt) = (Roster(voters), context.time + context.settings.agreementTimeout, context.time)
@@ -38,11 +35,16 @@ struct Consensus: Equatable, Sendable {
     }
     guard let votes else { preconditionFailure("a voter has a disk") }
     voter = Voter(seat: seat, of: voters, votes, shown: shown, at: context.time, using: &generator)
-    awaitsSeat = voter?.hasHeldSeat == false
   }
 
   private func problem(shown: Stamp) -> AgreementProblem? {
     voter?.problem(roster, shown: shown) ?? forwarder?.survey.problem
+  }
+
+  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its first
+  /// moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next one.
+  func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
+    voter?.hasHeldSeat == false && (now < settledAt || voter?.isFounded(roster, shown: shown) == true)
   }
 
   private var view: VoterView {
@@ -98,7 +100,7 @@ struct Consensus: Equatable, Sendable {
     switch (message, roster.voters.seat(of: context.members[member].name)) {
     case (.ticketWanted, _):
       voter?.measure(roster, at: context.time)
-      guard let ticket = voter?.desk.ticket(problem(shown: shown), context) else { return }
+      guard let ticket = voter?.ticket(roster, shown: shown, context) else { return }
       mail.send(.ticket(ticket, view), toNode: incoming.sender)
     case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &mail)
     case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
@@ -194,7 +196,6 @@ struct Consensus: Equatable, Sendable {
     deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
     let problem = problem(shown: shown)
     if problem == nil { settledAt = min(settledAt, now) }
-    if let voter { awaitsSeat = !voter.hasHeldSeat && (now < settledAt || voter.isFounded(roster, shown: shown)) }
     reports.advance(problem.map { .failing($0, voters: voters) }, roster, at: now, into: &outbox)
     roster.questionNames(context, into: &outbox)
     let role = voter?.deadline(roster, shown: shown, vouches: vouches, now: now) ?? forwarder?.deadline ?? now
@@ -255,7 +256,7 @@ struct Consensus: Equatable, Sendable {
     switch order.owner {
     case .forwarder(let id, let node):
       voter?.desk.note(verdict, on: id)
-      guard let ticket = voter?.desk.ticket(problem(shown: shown), context) else { return }
+      guard let ticket = voter?.ticket(roster, shown: shown, context) else { return }
       mail.send(.verdict(id, verdict, ticket), toNode: node)
     case .client(let request):
       let outcome = order.operations[0].outcome(of: verdict)

@@ -4,7 +4,7 @@
 // A quorum is a majority of the seats of the very state that it is about, counted by disk and not by name. Seats change
 // as in Schultz et al. 2021 ("Design and analysis of a logless dynamic reconfiguration protocol", section 3): one at a
 // time, so that old and new majorities overlap, and only after this term has committed a round. To replace a disk is
-// two such changes. `Tests/Models` shows what goes wrong with each shortcut.
+// two such changes, after a round which shows that the others can do without it. `Tests/Models` shows what goes wrong with each shortcut.
 //
 // Paxos assumes that a disk never forgets. One that was restored from a backup has, and a majority may then offer a state
 // that is older than what clients have seen. So we build on no state whose stamp is below the one that the node shows:
@@ -13,6 +13,7 @@
 /// Turns batches into rounds, until somebody begins a higher term.
 struct Proposer: Equatable, Sendable {
   private struct Promise: Equatable, Sendable {
+    /// Of the sender's name. Its disk may not hold it.
     let seat: Int
     let record: VoterRecord
   }
@@ -94,8 +95,13 @@ struct Proposer: Equatable, Sendable {
   // MARK: Rounds
 
   /// Begins a round if there is a reason, and asks again if an answer is late.
-  /// - Parameter shown: the stamp that the node shows.
-  mutating func advance(_ roster: Roster, shown: Stamp, at now: Instant, into mail: inout Mail) -> Hindrance? {
+  /// - Parameters:
+  ///   - shown: the stamp that the node shows.
+  ///   - hasQuorum: whether a quorum answers now. A round may have taken so long that its first voters are gone.
+  mutating func advance(_ roster: Roster, shown: Stamp, hasQuorum: Bool, at now: Instant, into mail: inout Mail)
+    -> Hindrance?
+  {
+    if !hasQuorum { vacatable = SeatSet() }
     let hindrance = proposal == nil ? hindrance(roster, shown: shown) : nil
     guard hindrance != .overtaken else { return hindrance }
     if proposal == nil, hindrance == nil, let state = isPreparing ? first(roster) : following(roster, into: &mail) {

@@ -68,15 +68,15 @@ struct Submitter: Equatable, Sendable {
   }
 
   /// Takes a later commit than the last. If our seat has moved in it, that decides the batch.
-  mutating func learn(_ state: AgreedState, at now: Instant, into mail: inout Mail) {
+  mutating func learn(_ state: AgreedState, endsImpasse: Bool, at now: Instant, into mail: inout Mail) {
     let after = batch?.after ?? committed.round
     let receipt = state.seats[seat]
     committed = state
     guard isSeated, receipt.round > after else { return }
     if let batch { decide(batch, by: receipt, into: &mail) }
     if let waitingSince {
-      // The wait for a seat says nothing about how long a round takes.
-      let taken = after == 0 ? .zero : now - waitingSince
+      // The wait for a seat, or for the end of an impasse, says nothing about how long a round takes.
+      let taken = after == 0 || endsImpasse ? .zero : now - waitingSince
       takeoverTimeout = min(max(taken * 4, Submitter.shortestTimeout), Submitter.longestTimeout)
     }
     waitingSince = nil
@@ -113,7 +113,7 @@ struct Submitter: Equatable, Sendable {
 
   /// Longer than a busy machine makes a process wait, and short enough that no client notices a proposer's death.
   private static let shortestTimeout: Duration = .milliseconds(20)
-  /// A new term may take four syncs to decide a batch, and a disk that is slower than this counts as failed.
+  /// A new term may take four syncs to decide a batch, and a node gives up on a disk that is slower than this.
   private static let longestTimeout = PendingWrites.diskTimeout * 4
   /// Time for two round trips around the world, in which we would hear of another voter's takeover.
   private static let timeoutWithoutProposer: Duration = .seconds(1)

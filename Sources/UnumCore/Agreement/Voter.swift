@@ -41,9 +41,9 @@ struct Voter: Equatable, Sendable {
 
   private var holdsSeat: Bool { known.holder(of: seat) == identity }
 
-  /// Whether anything shows that the voters have all met.
+  /// Whether anything shows that the voters have all met, and finished the founding.
   func isFounded(_ roster: Roster, shown: Stamp) -> Bool {
-    submitter.committed.round > 0 || known.round > 1 || shown > roster.voters.initial || monitor.hasSeenFounded
+    known.round > 1 || shown > roster.voters.initial || monitor.hasSeenFounded
   }
 
   func problem(_ roster: Roster, shown: Stamp) -> AgreementProblem? {
@@ -56,6 +56,12 @@ struct Voter: Equatable, Sendable {
   /// Whether operations would wait in vain.
   func refusesAtOnce(_ problem: AgreementProblem) -> Bool {
     problem.isLasting || problem == .notFounded && !monitor.canBeginRound
+  }
+
+  /// A voter whose own disk does not work could serve a forwarder, but would need a round for each read.
+  func ticket(_ roster: Roster, shown: Stamp, _ context: Context) -> Ticket {
+    let hasDisk = acceptor.health(at: context.time) == .working
+    return desk.ticket(problem(roster, shown: shown) ?? (hasDisk ? nil : .timeout), context)
   }
 
   func view(_ roster: Roster) -> VoterView {
@@ -86,6 +92,8 @@ struct Voter: Equatable, Sendable {
 
   mutating func refuseWaiting(because problem: AgreementProblem, into mail: inout Mail) {
     submitter.orders.refuseWaiting(because: problem, into: &mail)
+    // A poll changes nothing, so its reads need not wait for it.
+    poller.reads.retryBatch()
     poller.reads.refuseWaiting(because: problem, into: &mail)
   }
 
@@ -117,8 +125,8 @@ struct Voter: Equatable, Sendable {
       monitor.note(answer, from: sender, roster, at: now)
       switch poller.receive(answer, from: sender, of: roster.addresses.count, at: now, into: &mail) {
       case .committed(let state):
-        impasse = nil
         learn(state, isOurs: false, at: now, into: &mail, &outbox)
+        impasse = nil
       case .belowKnown: impasse = .belowKnown
       case nil: break
       }
@@ -132,7 +140,7 @@ struct Voter: Equatable, Sendable {
     outbox.tell(.agreed(state.stamp, isOurs: isOurs))
     guard state.round > submitter.committed.round else { return }
     let wasSeated = submitter.isSeated
-    submitter.learn(state, at: now, into: &mail)
+    submitter.learn(state, endsImpasse: impasse != nil, at: now, into: &mail)
     impasse = nil
     if submitter.isSeated, state.round > 1 { hasHeldSeat = true }
     if submitter.isSeated, !wasSeated { outbox.report(.agreement(.seated)) }
@@ -213,7 +221,9 @@ struct Voter: Equatable, Sendable {
   mutating func propose(
     _ roster: Roster, shown: Stamp, at now: Instant, using generator: inout Generator, into mail: inout Mail
   ) {
-    switch proposer?.advance(roster, shown: shown, at: now, into: &mail) {
+    guard proposer != nil else { return }
+    let hasQuorum = monitor.hasQuorum(of: known, roster)
+    switch proposer?.advance(roster, shown: shown, hasQuorum: hasQuorum, at: now, into: &mail) {
     case .overtaken: beginTerm(shown: shown, at: now, using: &generator, into: &mail)
     case .impasse(let problem): impasse = problem
     case nil: break

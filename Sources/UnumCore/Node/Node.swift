@@ -207,8 +207,9 @@ package struct Node: Equatable, Sendable {
   /// Brings all parts up to date with what one of them has done.
   private mutating func catchUp() {
     passOnNews()
+    let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
     presence.announce(
-      diskFailure: replica.diskFailure, awaitsSeat: consensus?.awaitsSeat ?? false, context, into: &outbox)
+      diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
     replica.releaseWrites(readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
     passOnNews()
   }

@@ -37,7 +37,7 @@ package struct Settings: Equatable, Sendable {
   package var voters: Electorate?
   /// How long an operation waits for the voters: several takeovers, even across the world. A client may ask for another time.
   package var agreementTimeout: Duration = .seconds(2)
-  /// The most that a client may ask for: enough for a new term on the slowest disks that do not count as failed.
+  /// The most that a client may ask for: enough for several takeovers on disks that take seconds for each sync.
   package static let longestAgreementTimeout: Duration = .seconds(120)
 
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.

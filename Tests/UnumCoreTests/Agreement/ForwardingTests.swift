@@ -112,6 +112,12 @@ import Testing
     #expect(try ticket(from: &booth).problem != nil && booth.status?.problem == nil)
   }
 
+  @Test func `a voter whose disk has failed sends followers to the others`() throws {
+    var booth = Booth.seated()
+    _ = booth.stage.handle(.storeFailed("no room"))
+    #expect(try ticket(from: &booth).problem != nil)
+  }
+
   @Test func `a ticket says why it would be of no use`() throws {
     var booth = Booth(.blank)
     #expect(try ticket(from: &booth).problem == .notFounded)

@@ -50,14 +50,14 @@ import Testing
     for seat in [1, 2] {
       #expect(effects.batches.isEmpty)
       var answer = Booth.answer(seat, nonce: nonce, state)
-      switch difference {
-      case "round": answer.round += 1
-      case "term": answer.accepted.counter += 1
-      default: answer.identity = seat == 1 ? 777 : Booth.disk(0)
+      switch (difference, seat) {
+      case ("term", _): answer.accepted.counter -= 1
+      case ("disk", 1): answer.identity = 777
+      default: answer.round -= 1
       }
       effects = booth.hear(.pollAnswer(answer), from: seat)
     }
-    #expect(effects.outcomes.allSatisfy { $0 == .notApplied(.noMajority) })
+    #expect(effects.outcomes.isEmpty)
     #expect(effects.batches.map(\.operations) == [[.init(.read)]])
   }
 
@@ -65,8 +65,8 @@ import Testing
   func `a read does not wait long for a third voter that could decide its poll`(isGone: Bool) throws {
     var (booth, nonce) = try reading()
     if isGone { booth.bury(Peer(2)) }
-    let differing = booth.hear(.pollAnswer(Booth.answer(1, nonce: nonce, Booth.state(round: 6))), from: 1)
-    #expect((isGone ? differing : booth.pass(10)).batches.count == 1)
+    let differing = booth.hear(.pollAnswer(Booth.answer(1, nonce: nonce, Booth.state(round: 4))), from: 1)
+    #expect((isGone ? differing : booth.pass(10)).batches.map(\.operations) == [[.init(.read)]])
   }
 
   @Test func `a poll is sent again to those that have not answered`() throws {
@@ -110,6 +110,18 @@ import Testing
     booth.report(Booth.answer(2, next), from: Peer(2))
     let effects = booth.pass(1100)
     #expect(effects.published == [next.stamp] && effects.batches.isEmpty)
+  }
+
+  @Test func `a voter that is behind the stamp that it shows asks for a round`() {
+    var booth = Booth.seated()
+    #expect(booth.gossip(Stamp(generation: 13, value: 55)).batches.map(\.operations) == [[]])
+  }
+
+  @Test func `a read that is waiting for its poll is refused when the quorum is lost`() {
+    var booth = Booth.seated()
+    booth.stage.pollAnswers = [:]
+    booth.ask(.read, within: .seconds(60))
+    #expect(booth.pass(4500).outcomes == [.notApplied(.noMajority)])
   }
 
   // MARK: Who can vote

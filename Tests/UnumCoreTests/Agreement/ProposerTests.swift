@@ -146,10 +146,9 @@ import Testing
     #expect(booth.status?.problem == nil)
   }
 
-  @Test func `a proposer that has come to show a later stamp than its own prepares anew for the next write`() throws {
+  @Test func `a proposer that has come to show a later stamp than its own prepares anew`() throws {
     var (booth, term, _) = try Booth.proposing()
-    #expect((booth.gossip(later.stamp) + booth.pass(100)).prepares.isEmpty)
-    let effects = booth.ask(.add(1))
+    let effects = booth.gossip(later.stamp) + booth.ask(.add(1))
     #expect(effects.proposals.isEmpty && effects.prepares.map(\.counter) == [term.counter + 1])
   }
 
@@ -224,6 +223,19 @@ import Testing
     var (booth, term, _) = try Booth.proposing()
     let trial = try #require(booth.claim(by: Peer(2), disk: newDisk).proposals.first)
     let effects = booth.store(trial, in: term, from: 2)
+    #expect(effects.commits == [trial] && effects.proposals.isEmpty)
+  }
+
+  @Test func `a seat is not vacated if those that did without it have gone since`() throws {
+    var (booth, term, _) = try Booth.proposing(size: 5)
+    booth.bury(Peer(2))
+    var answer = Booth.answer(1)
+    answer.identity = newDisk
+    booth.report(answer, from: Peer(1))
+    let trial = try #require(booth.claim(by: Peer(1), disk: newDisk).proposals.first)
+    booth.store(trial, in: term, from: 3)
+    booth.bury(Peer(3))
+    let effects = booth.store(trial, in: term, from: 4)
     #expect(effects.commits == [trial] && effects.proposals.isEmpty)
   }
 

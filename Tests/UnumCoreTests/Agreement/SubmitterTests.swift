@@ -222,6 +222,19 @@ import Testing
     #expect(effects.prepares.count == 1 && effects.outcomes == [.done(Booth.stamp)])
   }
 
+  @Test func `an impasse does not count as the time of a round`() throws {
+    var booth = Booth.seated()
+    let later = Booth.state(round: 15, stamp: Stamp(generation: 13, value: 55))
+    booth.gossip(later.stamp)
+    let term = try booth.takeOver()
+    booth.promise(term, from: 1)
+    booth.pass(20_000)
+    booth.store(try #require(booth.promise(term, from: 2, later).proposals.first), in: term, from: 2)
+    try depose(&booth)
+    booth.ask(.add(1))
+    #expect(try patience(of: &booth) <= 30)
+  }
+
   @Test func `the timeout is four times what the last batch took`() throws {
     var booth = Booth.seated()
     let batch = try #require(booth.ask(.add(1)).batches.first)
