@@ -63,6 +63,16 @@ import UnumSimulation
     expectHolds(Sweep.trialWithVoters(304, faults: .seconds(10)))
   }
 
+  /// A voter had lost its seat while it was cut off. Nobody wrote, so it never heard of that, and reported no problem.
+  @Test func `an idle voter that has missed a round catches up`() {
+    expectHolds(Sweep.trialWithVoters(192, faults: .seconds(10)))
+  }
+
+  /// Each of two voters that were cut off together showed the other as voting.
+  @Test(arguments: [11, 130, 162]) func `no voter of a minority is shown as voting`(seed: UInt64) {
+    expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))
+  }
+
   /// A voter sent each round to a member that it had only been told about.
   @Test func `an address that has never answered gets no rounds, whatever its name`() {
     expectHolds(Sweep.trialWithVoters(86, faults: .seconds(10)))

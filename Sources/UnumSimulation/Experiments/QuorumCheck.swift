@@ -26,6 +26,11 @@ struct QuorumCheck {
     case 0: check.disks = [voters[0]: .diskFailed]
     case 1: check.disks = [voters[0]: .diskHung]
     case 2, 3: check.groups = voters.map { [$0] }
+    case 4 where voters.count > quorum.count:
+      // Two voters cannot reach each other, and each has a quorum with the rest.
+      QuorumCheck(groups: [[voters[0]], [voters[1]]]).begin(&cluster)
+      cluster.run(for: .seconds(generator.below(6)))
+      return VotingCheck.checkAdds(on: voters + followers, &cluster)
     default: check.groups = [quorum, Array(voters.dropFirst(quorum.count))]
     }
     check.begin(&cluster)
@@ -57,7 +62,11 @@ struct QuorumCheck {
 
   /// With syncs of three seconds, a client that waits long enough is served.
   private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
-    for voter in voters { cluster.perform(.slowDisk(voter, .seconds(3))) }
+    for voter in voters {
+      cluster.perform(.slowDisk(voter, .seconds(3)))
+      // Only voters that wait at the same time can take each other's terms away.
+      cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestAgreementTimeout))
+    }
     VotingCheck.checkAdds(on: voters, timeout: Settings.longestAgreementTimeout, &cluster)
   }
 
