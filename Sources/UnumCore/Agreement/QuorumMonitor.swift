@@ -70,6 +70,12 @@ struct QuorumMonitor: Equatable, Sendable {
     entries.indices.count { state(of: $0, in: known, roster) == .voting } >= majority
   }
 
+  /// Whether so many voters answer with other disks that the rest are no majority. A voter that has its seat begins no
+  /// round without a quorum, so it cannot learn this as a proposer does.
+  func hasLostDisks(of known: AgreedState, _ roster: Roster) -> Bool {
+    entries.indices.count { state(of: $0, in: known, roster) != .noSeat || roster.isDuplicated($0) } < majority
+  }
+
   /// - Parameter known: the latest state that we know. A voter that knows a later one judges its seat itself.
   func state(of seat: Int, in known: AgreedState, _ roster: Roster) -> VoterState {
     guard let answer = entries[seat]?.answer else { return roster.addresses[seat].isEmpty ? .away : .cutOff }

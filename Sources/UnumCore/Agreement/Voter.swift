@@ -49,7 +49,9 @@ struct Voter: Equatable, Sendable {
   func problem(_ roster: Roster, shown: Stamp) -> AgreementProblem? {
     if let impasse, monitor.canBeginRound { return impasse }
     guard isFounded(roster, shown: shown) else { return .notFounded }
-    guard monitor.hasQuorum(of: known, roster) else { return .noMajority }
+    guard monitor.hasQuorum(of: known, roster) else {
+      return holdsSeat && monitor.hasLostDisks(of: known, roster) ? .disksLost : .noMajority
+    }
     return holdsSeat ? nil : .noSeat
   }
 
