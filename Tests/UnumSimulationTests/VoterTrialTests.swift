@@ -68,6 +68,11 @@ import UnumSimulation
     expectHolds(Sweep.trialWithVoters(192, faults: .seconds(10)))
   }
 
+  /// Only the proposer knew that too many disks were lost, and followers preferred a voter that reported no problem.
+  @Test(arguments: [546, 584]) func `every voter reports an impasse`(seed: UInt64) {
+    expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))
+  }
+
   /// Each of two voters that were cut off together showed the other as voting.
   @Test(arguments: [11, 130, 162]) func `no voter of a minority is shown as voting`(seed: UInt64) {
     expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))

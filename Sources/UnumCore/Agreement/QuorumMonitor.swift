@@ -97,6 +97,15 @@ struct QuorumMonitor: Equatable, Sendable {
     return entries.contains { $0?.answer.heard.contains(term.seat) == true }
   }
 
+  /// What keeps the proposer of this term from committing, if it has said so. We may wait minutes for a term of our own.
+  func impasse(in term: Term) -> AgreementProblem? {
+    guard term.seat != ownSeat, let answer = entries[term.seat]?.answer, answer.highest == term else { return nil }
+    return answer.isProposing ? answer.impasse : nil
+  }
+
+  /// A commit shows that what the voters said about an impasse is out of date.
+  mutating func forgetImpasses() { for seat in entries.indices { entries[seat]?.answer.impasse = nil } }
+
   /// How long an answer counts: several polls, so that loss or a busy machine makes no client fail. With more, an
   /// operator would wait longer than ten seconds to see an outage at a node that does not vote.
   static let window: Duration = .seconds(4)

@@ -47,7 +47,7 @@ struct Voter: Equatable, Sendable {
   }
 
   func problem(_ roster: Roster, shown: Stamp) -> AgreementProblem? {
-    if let impasse, monitor.canBeginRound { return impasse }
+    if let impasse = impasse ?? monitor.impasse(in: highest), monitor.canBeginRound { return impasse }
     guard isFounded(roster, shown: shown) else { return .notFounded }
     guard monitor.hasQuorum(of: known, roster) else {
       return holdsSeat && monitor.hasLostDisks(of: known, roster) ? .disksLost : .noMajority
@@ -81,7 +81,7 @@ struct Voter: Equatable, Sendable {
     PollAnswer(
       nonce: nonce, identity: identity, accepted: acceptor.synced.accepted, round: acceptor.synced.state.round,
       highest: highest, disk: acceptor.health(at: now), holdsSeat: holdsSeat,
-      isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard)
+      isProposing: proposer != nil && monitor.canBeginRound, heard: monitor.heard, impasse: impasse)
   }
 
   // MARK: Clients
@@ -144,6 +144,7 @@ struct Voter: Equatable, Sendable {
     let wasSeated = submitter.isSeated
     submitter.learn(state, endsImpasse: impasse != nil, at: now, into: &mail)
     impasse = nil
+    monitor.forgetImpasses()
     if submitter.isSeated, state.round > 1 { hasHeldSeat = true }
     if submitter.isSeated, !wasSeated { outbox.report(.agreement(.seated)) }
   }

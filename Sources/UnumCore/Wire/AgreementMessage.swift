@@ -63,10 +63,12 @@ package struct PollAnswer: Equatable, Sendable {
   package var isProposing: Bool
   /// The seats that have lately answered its own polls.
   package var heard: SeatSet
+  /// Why it has found that no round can commit, although enough voters answer.
+  package var impasse: AgreementProblem?
 
   package init(
     nonce: UInt64, identity: UInt64, accepted: Term, round: UInt64, highest: Term, disk: DiskHealth, holdsSeat: Bool,
-    isProposing: Bool, heard: SeatSet
+    isProposing: Bool, heard: SeatSet, impasse: AgreementProblem? = nil
   ) {
     self.nonce = nonce
     self.identity = identity
@@ -77,6 +79,7 @@ package struct PollAnswer: Equatable, Sendable {
     self.holdsSeat = holdsSeat
     self.isProposing = isProposing
     self.heard = heard
+    self.impasse = impasse
   }
 }
 

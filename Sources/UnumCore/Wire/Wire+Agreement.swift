@@ -12,7 +12,8 @@
 //                    `AgreementProblem`, or 0; the stamp before, or zeros; ticket
 //  10 poll           8 bytes of nonce
 //  11 poll answer    8 bytes each of nonce, identity and round; accepted term, highest term; 1 byte of `DiskHealth`;
-//                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it hears
+//                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it hears;
+//                    1 byte of `AgreementProblem`, or 0
 //
 //   term        8 bytes of counter; 1 of seat and 7 of chance
 //   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a stamp
@@ -43,7 +44,7 @@ extension Wire {
     case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
     case .ticketWanted: return 1
     case .poll: return 1 + word
-    case .pollAnswer: return 1 + 3 * word + 2 * pair + 3
+    case .pollAnswer: return 1 + 3 * word + 2 * pair + 4
     case .ticket(_, let view): return 1 + ticket + 2 + view.states.count
     case .forward(let forward): return 1 + pair + ticket + 4 + 2 + size(of: forward.operations)
     case .verdict: return 1 + pair + 2 + pair + ticket
@@ -94,6 +95,7 @@ extension WireEncoder {
     put(answer.disk.rawValue)
     put(UInt8((answer.holdsSeat ? 1 : 0) | (answer.isProposing ? 2 : 0)))
     put(answer.heard.bits)
+    put(answer.impasse?.rawValue ?? 0)
   }
 
   private mutating func put(_ view: VoterView) {
@@ -222,7 +224,8 @@ extension WireDecoder {
     let flags = try integer(UInt8.self)
     return PollAnswer(
       nonce: nonce, identity: identity, accepted: accepted, round: round, highest: highest, disk: disk,
-      holdsSeat: flags & 1 != 0, isProposing: flags & 2 != 0, heard: SeatSet(bits: try integer()))
+      holdsSeat: flags & 1 != 0, isProposing: flags & 2 != 0, heard: SeatSet(bits: try integer()),
+      impasse: try problem())
   }
 
   /// A voter in a state of a later version does not vote.

@@ -72,27 +72,13 @@ struct QuorumCheck {
 
   // MARK: What nodes say
 
-  /// Each node sees a missing majority. That disks are lost or too old is found only by a voter that begins a term, and
-  /// another may wait minutes for its turn. So there one report is enough.
   private static func checkProblemIsShown(_ cluster: inout Cluster) {
-    let end = cluster.time + longestDelay
-    while cluster.violation == nil {
-      let problems = cluster.running.map { cluster.status(of: $0).agreement?.problem }
-      guard let index = problems.firstIndex(of: nil), !problems.contains(.disksLost), !problems.contains(.belowKnown)
-      else { return }
-      if cluster.time >= end {
-        return cluster.breaks(.votersAreShownTruly, cluster.running[index], "sees no problem, and nobody can decide")
-      }
-      cluster.run(for: .milliseconds(250))
-    }
+    demand(&cluster) { _, status, _ in status.problem != nil }
   }
-
-  /// How long an operator may have to wait for the truth.
-  private static let longestDelay: Duration = .seconds(10)
 
   /// Waits until each node says the truth.
   private static func demand(_ cluster: inout Cluster, _ isTrue: (_ host: Int, AgreementStatus, [Member]) -> Bool) {
-    let end = cluster.time + longestDelay
+    let end = cluster.time + .seconds(10)
     for host in cluster.running {
       while cluster.violation == nil {
         let view = cluster.status(of: host)

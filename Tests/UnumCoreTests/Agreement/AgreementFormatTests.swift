@@ -15,7 +15,7 @@ import Testing
 
   private static let answer = PollAnswer(
     nonce: 12, identity: 100, accepted: Booth.term, round: 5, highest: term, disk: .hung, holdsSeat: true,
-    isProposing: false, heard: SeatSet(bits: 6))
+    isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
 
   private static func forward(_ operations: [AgreedOperation]) -> Forward {
     Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)
@@ -44,7 +44,7 @@ import Testing
       (.verdict(id, .notApplied(.noMajority), ticket), [[9], words(6, 1), [1, 1], words(0, 0), ticketBytes]),
       (.verdict(id, .unknown(.timeout), ticket), [[9], words(6, 1), [2, 5], words(0, 0), ticketBytes]),
       (.poll(nonce: 12), [[10], words(12)]),
-      (.pollAnswer(answer), [[11], words(12, 100, 5, 3, 1 << 56), termBytes, [1, 1, 6]]),
+      (.pollAnswer(answer), [[11], words(12, 100, 5, 3, 1 << 56), termBytes, [1, 1, 6, 6]]),
     ]
   }()
 

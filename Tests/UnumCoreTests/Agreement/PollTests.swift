@@ -179,6 +179,18 @@ import Testing
     #expect(booth.states?[2] == .voting)
   }
 
+  @Test func `a voter reports the impasse that its proposer has found, until the next commit`() {
+    var booth = Booth.seated()
+    var answers = [Booth.answer(1), Booth.answer(2)]
+    for index in answers.indices { (answers[index].highest, answers[index].impasse) = (Booth.term, .belowKnown) }
+    booth.report(answers[1], from: Peer(2))
+    #expect(booth.status?.problem == nil)
+    booth.report(answers[0], from: Peer(1))
+    #expect(booth.ask(.add(1)).outcomes == [.notApplied(.belowKnown)])
+    booth.hear(.commit(Booth.state(round: 6)), from: 1)
+    #expect(booth.status?.problem == nil)
+  }
+
   @Test func `a proposer learns from a poll that it has been replaced`() throws {
     var (booth, term, _) = try Booth.proposing()
     var answer = Booth.answer(1)
