@@ -170,6 +170,12 @@ import Testing
     }
   }
 
+  @Test func `a short timeout does not cut short the other operations of its batch`() {
+    var booth = Booth(name: "follower")
+    for seconds in [1, 30, 2] { booth.ask(.add(1), within: .seconds(seconds)) }
+    #expect(booth.hear(.ticket(ticket(1), .healthy), from: 1).forwards.map(\.timeout) == [.milliseconds(29_700)])
+  }
+
   @Test(arguments: [true, false])
   func `a long batch does not hold up others if its voter falls silent, or alone loses the quorum`(isSilent: Bool) {
     var booth = Booth(name: "follower")

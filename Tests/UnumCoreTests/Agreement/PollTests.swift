@@ -169,6 +169,33 @@ import Testing
     #expect(booth.states?[3] == .voting && booth.status?.problem == nil)
   }
 
+  @Test(arguments: [DiskHealth.hung, .failed])
+  func `a voter begins no term until a majority has working disks`(disk: DiskHealth) {
+    var booth = Booth()
+    for seat in [1, 2] {
+      var answer = Booth.answer(seat)
+      answer.disk = disk
+      booth.report(answer, from: Peer(seat))
+    }
+    #expect(booth.pass(5500).prepares.isEmpty)
+    #expect((booth.report(Booth.answer(2), from: Peer(2)) + booth.pass(30)).prepares.count == 1)
+  }
+
+  @Test func `a voter that kept its disk says that disks are lost when two of three come back empty`() {
+    var booth = Booth.seated()
+    for (seat, problem) in [(1, nil), (2, AgreementProblem.disksLost)] {
+      var answer = Booth.answer(seat)
+      answer.identity = 777 + UInt64(seat)
+      answer.holdsSeat = false
+      booth.report(answer, from: Peer(seat))
+      #expect(booth.status?.problem == problem)
+    }
+    #expect(booth.ask(.add(1)).outcomes == [.notApplied(.disksLost)])
+    // A voter that is away may come back with its disk.
+    booth.bury(Peer(2))
+    #expect(booth.status?.problem == .noMajority)
+  }
+
   @Test func `a namesake without the seat does not speak for the voter that has it`() {
     var booth = Booth.seated()
     let namesake = Peer(20, named: "p2")
