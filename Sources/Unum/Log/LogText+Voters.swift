@@ -41,7 +41,7 @@ extension AgreementProblem {
 
   fileprivate var remedy: String {
     switch self {
-    case .noMajority: "start those that are away, let UDP pass between the voters, or repair their disks"
+    case .noMajority: "start those that are away, let UDP pass to those that are cut off, or repair their disks"
     case .notFounded: "start a node with each --name in --voters, and check --join"
     case .noSeat: "that takes a majority of the others, and no second node with its name"
     case .disksLost:

@@ -39,7 +39,8 @@ struct Health: AsyncParsableCommand {
   func run() async throws {
     if let address = addresses.first, voter == nil || http != nil {
       throw ConfigurationError(
-        given: address, problem: "addresses are only for --voter, in place of --http", remedy: "give one or the other")
+        given: address, problem: "addresses are only for --voter, in place of --http",
+        remedy: voter == nil ? "give --http \(address)" : "give one or the other")
     }
     if let voter { try await checkSeat(of: voter) } else { try await checkReadiness() }
   }

@@ -95,7 +95,7 @@ struct Call: Sendable {
   }
 
   func time(_ name: String, longest: Duration = WaitTime.longest) throws(Refusal) -> Duration? {
-    try parameter(name, is: "a time of at most \(longest.inWords), as in 30s or 500ms") {
+    try parameter(name, is: "a whole number of s, ms or m, at most \(longest.inWords), as in 30s or 1500ms") {
       WaitTime.parse($0, longest: longest)
     }
   }

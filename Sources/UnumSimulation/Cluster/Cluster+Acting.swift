@@ -131,9 +131,7 @@ extension Cluster {
     case .slow(let host, let duration): hosts[host].lateness = duration
     case .share(let id, let processor, let sharers): share(id, processor, among: sharers)
     case .refuseHTTP(let host, let isRefusing): hosts[host].refusesHTTP = isRefusing
-    case .breakDisk(let host): hosts[host].disk?.fail()
-    case .fillDisk(let host, let isFull): hosts[host].disk?.isFull = isFull
-    case .slowDisk(let host, let delay): hosts[host].syncDelay = delay
+    case .breakDisk, .fillDisk, .slowDisk, .wipe, .mount, .backUp, .restore: disturbDisk(action)
     case .rekey(let host, let keys): hosts[host].take(keys)
     case .map(let id, let host, let mapping): mappings.begin(id, host, mapping)
     case .advertise(let host, let other): hosts[host].advertised = other.map { hosts[$0].address }
@@ -150,13 +148,22 @@ extension Cluster {
     case .forge(let host, let liar): forge(to: host, as: liar)
     case .operate(let host, let change, let expectation, let timeout):
       operate(change, if: expectation, within: timeout, on: host)
+    case .rename(let host, let namesake): rename(host, as: namesake)
+    case .ambush(let next): ambush = next
+    case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
+    }
+  }
+
+  private mutating func disturbDisk(_ action: Action) {
+    switch action {
+    case .breakDisk(let host): hosts[host].disk?.fail()
+    case .fillDisk(let host, let isFull): hosts[host].disk?.isFull = isFull
+    case .slowDisk(let host, let delay): hosts[host].syncDelay = delay
     case .wipe(let host): addDisk(to: host)
     case .mount(let host, let isMounted): mount(host, isMounted)
     case .backUp(let host): hosts[host].backup = hosts[host].disk
     case .restore(let host): restore(host)
-    case .rename(let host, let namesake): rename(host, as: namesake)
-    case .ambush(let next): ambush = next
-    case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
+    default: preconditionFailure("\(action) is not about a disk")
     }
   }
 
