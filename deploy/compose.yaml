@@ -32,8 +32,10 @@ x-node: &node
   <<: *limited
   image: unum
   environment: &environment
+    # Only different names keep two clusters apart, so give each its own.
+    CLUSTER_NAME: ${CLUSTER_NAME:-demo}
     CLUSTER_ADDR: node1,node2,node3
-    # Five, plus those of `more`. A majority is more than half of this. A node without a value is not ready until it has
+    # Five, plus those of `more`. A majority is more than half of this. A node that starts waits until it has
     # met a majority, so no node may wait for another one's health (`depends_on`).
     CLUSTER_SIZE: ${CLUSTER_SIZE:-5}
     # Each node has a volume of its own there, so the value outlives the containers and a power cut.

@@ -1,8 +1,9 @@
 """Nodes that could go their own way: without a name server, without UDP, or at an address that leads elsewhere."""
 
 import socket
+import subprocess
 
-from conftest import until
+from conftest import PROGRAM, is_whole, until
 
 
 def seed_with(network, value, *options):
@@ -70,3 +71,47 @@ def test_a_node_whose_configured_address_is_gone_dies_once_and_accuses_nobody(ne
     for peer in (seed, other):
         assert peer.log().count("10.0.0.3:7946 is dead") == 1
         assert "Refuted" not in peer.log()
+
+
+def test_nodes_that_all_restart_behind_a_stale_name_take_no_write_before_they_have_met(network):
+    old, new = ["10.0.0.1", "10.0.0.2"], ["10.0.0.11", "10.0.0.12"]
+
+    def start(addresses):
+        hosts = [network.host(f"{address}/24") for address in addresses]
+        for host in hosts:
+            host.names({"peers": old})
+        return [host.start("--join", "peers", "--size", 3, "--data", network.directory / f"data-{index}")
+                for index, host in enumerate(hosts)]
+
+    nodes = start(old)
+    until(lambda: nodes[0].ask("/set/5?wait=2", "POST").status == 200)
+    for node in nodes:
+        node.kill()
+    for node in (nodes := start(new)):
+        until(lambda: "has met 1 of the 2 nodes" in node.ask("/readyz").text)
+        assert node.ask("/set/9", "POST").status == 503
+    nodes[0].host.names({"peers": new})
+    until(lambda: is_whole(nodes))
+    assert [node.value() for node in nodes] == ["5", "5"]
+
+
+def test_a_node_that_restarts_with_a_key_that_the_others_lack_stays_unready_and_names_the_three_steps(network):
+    nodes = network.cluster(3, "--size", 3, disks=True)
+    assert nodes[0].ask("/set/5?wait=3", "POST").status == 200
+    (keys := network.directory / "keys").touch(0o600)
+    keys.write_text(subprocess.run([PROGRAM, "keygen"], capture_output=True, text=True, check=True).stdout)
+    nodes[2].start(KEY_FILE=str(keys))
+    until(lambda: "three steps" in nodes[2].log() and "'accept'" in nodes[2].log())
+    assert "does not seal" in nodes[2].ask("/readyz").text and nodes[2].ask("/set/9", "POST").status == 503
+
+
+def test_a_node_warns_when_a_lost_members_address_brings_in_another_cluster(network):
+    first = seed_with(network, 5)
+    lost = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
+    until(lambda: is_whole([first, lost]))
+    lost.kill()
+    until(lambda: len(first.alive()) == 1)
+    # It is ready after three seconds, and by then the first node is no longer new.
+    until(network.host("10.0.0.3/24").start("--join", "10.0.0.3").is_ready)
+    lost.host.start("--join", "10.0.0.3")
+    until(lambda: "Possibly merged with another cluster: a node answers at 10.0.0.2:7946" in first.log())

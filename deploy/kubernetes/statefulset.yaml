@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: unum
 spec:
   serviceName: unum-peers
-  # Change CLUSTER_SIZE below together with this.
+  # Raise CLUSTER_SIZE below before this, and lower it afterwards, each in a step of its own.
   replicas: 5
   # All pods start at once: none waits for another, and each finds those that are there. One after the other, a new
   # cluster would never start, because its first pod is not ready until it has met a majority.
@@ -130,9 +130,9 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 6
-          # A node is ready within seconds of its start, and no longer ready once it begins to leave. One that has no
-          # value stays unready while it has met no majority, or its seeds speak another version of the protocol or
-          # belong to another cluster, and an update stops there.
+          # A node is ready within seconds of its start, and no longer ready once it begins to leave. One that nobody
+          # tells the value stays unready while its seeds have another key, version of the protocol or cluster's name,
+          # and an update stops there.
           readinessProbe:
             httpGet:
               path: /readyz

@@ -116,7 +116,7 @@ extension LogLimits {
     case valueWritten, valueChanged, writeOverwritten, writesUnknown, initialValuesDiffer
     case alive, suspect, dead, left, replaced, forgotten, elsewhere
     case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
-    case proposing, duplicateName
+    case unknownGroup, proposing, duplicateName
 
     /// The kind of a report; nil if it needs no rate limit, because only the node itself causes it, and rarely.
     package init?(_ report: Report) {
@@ -134,6 +134,7 @@ extension LogLimits {
       case .advertisedAddressRefused: self = .addressRefused
       case .advertisedAddressReached: self = .addressReached
       case .sizeTooSmall: self = .sizeTooSmall
+      case .unknownGroup: self = .unknownGroup
       case .agreement(.proposing): self = .proposing
       case .agreement(.duplicateName): self = .duplicateName
       case .agreement(.seated), .agreement(.failing), .agreement(.recovered): return nil

@@ -78,6 +78,7 @@ package struct LogText: Sendable {
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady)
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone)
     case .withoutMajority(let met, let needed): LogText.majorityLine(met, needed)
+    case .unknownGroup(let address, let member): LogText.mergeLine(through: address, member: member)
     case .sizeTooSmall(let size): LogText.sizeLine(size)
     case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
     case .storeFailed(let reason): LogText.diskLine(reason)
@@ -169,8 +170,17 @@ package struct LogText: Sendable {
   private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
     LogLine(
       .warning,
-      "Not ready: this node started without a value, and has met \(met) of the \(needed) nodes that are a majority; start "
-        + "more nodes, or check --join, UDP and --size (--alone starts without a majority)")
+      "Not ready: this node has met \(met) of the \(needed) nodes that are a majority, and others may hold a later value; "
+        + "start more nodes, or check --join, UDP and --size (with a value on disk it goes on after a minute; --alone "
+        + "starts without a majority)")
+  }
+
+  private static func mergeLine(through address: Address, member: Address) -> LogLine {
+    LogLine(
+      .warning,
+      "Possibly merged with another cluster: a node answers at \(address), where a member was lost, and has brought in "
+        + "\(member), which this node has never known. If so, both now hold the value with the greater generation; give "
+        + "each cluster its own name (CLUSTER_NAME), and restart their nodes")
   }
 
   private static func sizeLine(_ size: Int) -> LogLine {

@@ -27,7 +27,7 @@ extension ReadinessState {
       "member \(member) finds another process at this node's advertised address (ADVERTISE_ADDR)"
     case .heldBack(let obstacle): obstacle.inWords
     case .withoutMajority(let met, let needed):
-      "it started without a value, and has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)"
+      "it has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)"
     case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
     case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
     case .leaving: "leaving the cluster"
@@ -54,7 +54,20 @@ extension Obstacle {
   }
 
   var whyNotReady: String {
-    "Not ready: \(inWords); this node waits for a member that knows the value (--alone starts without one)"
+    "Not ready: \(inWords); this node waits for a member that knows the value (--alone starts without one)\(remedy)"
+  }
+
+  /// A key that comes to a running cluster in one step would split it.
+  private var remedy: String {
+    switch why {
+    case .noKey:
+      ". Give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
+        + "file, 2. change it to 'prefer', 3. remove it"
+    case .otherKey:
+      ". Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. make "
+        + "it the first, 3. remove the old one"
+    case .version, .cluster, .heldBack: ""
+    }
   }
 
   var whyAlone: String {

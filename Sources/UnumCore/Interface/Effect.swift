@@ -109,6 +109,9 @@ package enum Report: Equatable, Sendable {
   case goesOn(without: Obstacle)
   /// The node has waited in vain for the value, and goes on waiting until it has met this many nodes, itself included.
   case withoutMajority(met: Int, needed: Int)
+  /// A node has answered at a lost member's address, and this member, which we have never known, came right after it.
+  /// They may be another cluster with the same name.
+  case unknownGroup(through: Address, member: Address)
   /// More members are active than the cluster should have.
   case sizeTooSmall(size: Int)
   /// This member is dead by its datagrams, but answers notifies. Reported more and more rarely.
@@ -145,7 +148,7 @@ package enum ReadinessState: Equatable, Sendable {
   /// The value may be where we cannot read it, and nobody that we understand has vouched for a stamp. Can move to: any
   /// other.
   case heldBack(Obstacle)
-  /// It started without a value, and has met too few nodes to believe that nobody has written. Can move to: any other.
+  /// It has met too few nodes to believe that none holds a later value. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
   /// It knows the value and serves clients, but it is a voter whose disk has yet to get its seat. Can move to: any other.
   case withoutSeat(Readiness)

@@ -104,6 +104,6 @@ extension Node {
     // newcomer would make all of them copy it again, and the freed copies would be too small to be reused.
     context.members.makeRoom()
     detector.sentinels.listChanged(context)
-    presence.memberArrived()
+    presence.stopJoining()
   }
 }

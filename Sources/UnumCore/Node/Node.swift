@@ -230,7 +230,7 @@ package struct Node: Equatable, Sendable {
   private mutating func passOn(_ news: News) {
     switch news {
     case .arrived(let member):
-      presence.memberArrived()
+      presence.memberArrived(member, context, into: &outbox)
       gossip.membersChanged(byArrival: true, context)
       replica.copies.memberJoined(at: context.time)
       summaries.changed(member)

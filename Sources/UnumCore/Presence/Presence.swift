@@ -8,6 +8,7 @@ struct Presence: Equatable, Sendable {
   private(set) var gate: ReadinessGate
   private(set) var reachability: Reachability
   private var leaving = Leaving()
+  private var mergeWarning = MergeWarning()
   /// The readiness that an effect announced last.
   private(set) var readiness = ReadinessState.starting
   private var hasBeenReady = false
@@ -35,6 +36,7 @@ struct Presence: Equatable, Sendable {
     guard state != readiness else { return }
     if case .ready(let worth) = state, !hasBeenReady {
       hasBeenReady = true
+      mergeWarning.becameReady(at: context.time)
       outbox.report(.ready(worth))
     }
     readiness = state
@@ -84,6 +86,9 @@ struct Presence: Equatable, Sendable {
   private mutating func acknowledged(
     _ request: PendingRequests.Request, by sender: Message.Sender, _ context: Context, into outbox: inout Outbox
   ) {
+    if request.purpose == .join, book.contains(request.target), !book.isSeed(request.target) {
+      mergeWarning.answered(at: request.target, at: context.time)
+    }
     // Only now: a member that is active by hearsay may be gone before we ever reach it.
     if context.isActive(sender.address) { book.remove(sender.address) }
     switch request.purpose {
@@ -115,7 +120,12 @@ struct Presence: Equatable, Sendable {
     }
   }
 
-  mutating func memberArrived() { book.stopJoining() }
+  mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
+    mergeWarning.arrived(address, isKnown: book.contains(address), at: context.time, into: &outbox)
+    stopJoining()
+  }
+
+  mutating func stopJoining() { book.stopJoining() }
 
   /// We keep contacting a dead member, but not one that said goodbye.
   mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context, using generator: inout Generator) {

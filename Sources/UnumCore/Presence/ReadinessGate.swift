@@ -4,10 +4,13 @@
 //   The wait ends when a member that has finished waiting itself (that vouches) tells us the value. Otherwise it ends
 //   three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that started with
 //   generation 0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a way
-//   that we cannot understand, and, if the cluster has a size, until we have met a majority.
+//   that we cannot understand, and, if the cluster has a size, until we have met a majority. A node that started with a
+//   value, in a cluster with a size, waits for a majority too, because the others may hold a later one: for a minute, and
+//   beyond that while a seed answers in a way that we cannot understand.
 //
 // Otherwise an upgrade to another version of the protocol, a mistyped name or a dead name server would make the new
-// nodes ready with 42, one after the other, until the value is gone. A node without seeds has nobody to ask, so it
+// nodes ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from
+// their own disk, and use the same generations again. A node without seeds has nobody to ask, so it
 // answers reads while it waits.
 //
 // Rejected: ending the wait early if all seeds have answered (a balanced address may lead to ourselves now and to the
@@ -21,11 +24,20 @@ struct ReadinessGate: Equatable, Sendable {
     let until: Instant
   }
 
+  /// What else the node waits for, once the usual time is up.
+  private enum Condition: Equatable, Sendable {
+    /// It has a value and no size, or the operator has said `--alone`.
+    case none
+    /// It started without a value. A notify does not change that: members post to the address of a dead one, also if the
+    /// new process there cannot understand them, and its writes would never get out.
+    case noValueElsewhere
+    /// It started with a value, in a cluster with a size.
+    case majority(until: Instant)
+  }
+
   /// Whether the wait is over. From then on the node takes writes, and newcomers may start from its stamp.
   private(set) var vouches = false
-  /// Whether the node started without a value. A notify does not change that: members post to the address of a dead
-  /// one, also if the new process there cannot understand them, and its writes would never get out.
-  private let knowsNothing: Bool
+  private let condition: Condition
   /// When the wait ends if nothing holds us back; nil once that time has come.
   private var until: Instant?
   /// One for each node, the latest last: an upgrade replaces one seed after the other, and the value is gone only with
@@ -36,7 +48,15 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// - Parameter restored: the stamp that the node starts with.
   init(restored: Stamp, at now: Instant, _ settings: Settings) {
-    knowsNothing = restored.generation <= settings.voters?.initial.generation ?? 0 && !settings.startsAlone
+    let hasValue = restored.generation > settings.voters?.initial.generation ?? 0
+    condition =
+      if settings.startsAlone || hasValue && settings.size == nil {
+        .none
+      } else if hasValue {
+        .majority(until: now + ReadinessGate.longestWaitForMajority)
+      } else {
+        .noValueElsewhere
+      }
     until = now + (settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
     reportAt = now
   }
@@ -50,8 +70,10 @@ struct ReadinessGate: Equatable, Sendable {
   /// Why the node is not ready; nil if it is.
   func hindrance(_ context: Context) -> ReadinessState? {
     guard !vouches else { return nil }
-    if knowsNothing {
-      if let last = sightings.last, context.time < last.until { return .heldBack(last.obstacle) }
+    if condition != .none {
+      if heedsObstacles(context), let last = sightings.last, context.time < last.until {
+        return .heldBack(last.obstacle)
+      }
       if let needed = missingMajority(context) {
         return until == nil ? .withoutMajority(met: context.members.activeCount, needed: needed) : .starting
       }
@@ -65,8 +87,22 @@ struct ReadinessGate: Equatable, Sendable {
   func deadline(_ context: Context) -> Instant {
     guard !vouches else { return .distantFuture }
     if let until { return until }
-    guard knowsNothing else { return context.time }
-    return missingMajority(context) == nil ? sightings.last?.until ?? context.time : .distantFuture
+    let unobstructedAt = sightings.last?.until ?? context.time
+    let hasMajority = missingMajority(context) == nil
+    return switch condition {
+    case .none: context.time
+    case .noValueElsewhere: hasMajority ? unobstructedAt : .distantFuture
+    case .majority(let until): hasMajority ? context.time : max(until, unobstructedAt)
+    }
+  }
+
+  /// Whether a seed that we cannot understand keeps us waiting. A majority that has a value need not wait for the rest.
+  private func heedsObstacles(_ context: Context) -> Bool {
+    switch condition {
+    case .none: false
+    case .noValueElsewhere: true
+    case .majority: missingMajority(context) != nil
+    }
   }
 
   /// The deadline has come.
@@ -94,7 +130,7 @@ struct ReadinessGate: Equatable, Sendable {
 
   /// We cannot learn the value from this node, which may know it.
   mutating func met(_ obstacle: Obstacle, _ context: Context, into outbox: inout Outbox) {
-    let waits = !vouches && knowsNothing && !context.settings.seeds.isEmpty
+    let waits = !vouches && heedsObstacles(context) && !context.settings.seeds.isEmpty
     if waits {
       sightings.removeAll { $0.obstacle.node == obstacle.node }
       if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }
@@ -114,6 +150,9 @@ struct ReadinessGate: Equatable, Sendable {
     until = max(until ?? now, now + settings.joinTimeout)
   }
 
+  /// Longer than name servers keep the addresses of nodes that are gone, which is usually 30 s. With more, the survivors
+  /// of a disaster would serve nobody for longer.
+  private static let longestWaitForMajority: Duration = .seconds(60)
   /// How long an obstacle counts. We ask each seed every second meanwhile: at 20 % loss, one of 30,000 such spans passes
   /// without an answer. With more, one forged datagram would delay a new cluster for longer.
   private static let memory: Duration = .seconds(10)

@@ -1,7 +1,8 @@
 // Nobody writes behind the cluster's back. A new process neither vouches for the value nor writes on top of it before
 // it has heard a process that vouches, or has waited for one in vain. By induction, the stamp that it starts from is
 // one that the cluster held. The wait counts from the moment when the process could ask: when its seeds were looked up.
-// And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has met no majority.
+// And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has met no majority;
+// one that holds a value waits a minute for that majority.
 // The rule reads the headers of datagrams, on their way in and out.
 
 internal import UnumCore
@@ -11,6 +12,8 @@ struct VouchingRule {
   private let settings: Settings
   /// When the wait is over.
   private var until: Instant
+  /// When a process with a value may go on without a majority.
+  private let aloneAt: Instant
   /// The seeds whose first look-up has not ended.
   private var unresolved: Set<Int>
   /// The members that the process has listed.
@@ -22,6 +25,7 @@ struct VouchingRule {
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
     self.settings = settings
     until = started + VouchingRule.early(settings.seeds.isEmpty ? settings.firstStampTimeout : settings.lookUpTimeout)
+    aloneAt = started + VouchingRule.early(.seconds(60))
     unresolved = Set(settings.seeds.indices)
   }
 
@@ -32,7 +36,7 @@ struct VouchingRule {
   mutating func check(_ step: Step, _ findings: inout Findings) {
     guard !mayVouch else { return }
     note(step)
-    mayVouch = mayVouch || until <= step.time && (hasMetMajority || knowsOfAWrite(step))
+    mayVouch = mayVouch || until <= step.time && (hasMetMajority || aloneAt <= step.time && knowsOfAWrite(step))
     guard !mayVouch else { return }
     for effect in step.effects {
       switch effect {

@@ -4,6 +4,7 @@ import Testing
 
 @Suite struct ReadinessGateTests {
   private static let seed = Peer(1)
+  private static let stored = Stamp(generation: 1, value: 7)
 
   /// A node with so many seeds, none of which has been looked up.
   private static func stage(seeds: Int) -> Stage { Stage { $0.seeds = (0..<seeds).map { "seed\($0)" } } }
@@ -164,9 +165,33 @@ import Testing
     Self.expectReady(&stage, .synchronised, after: 1_500)
   }
 
-  @Test func `a node needs no majority with a value, with --alone, or in a cluster of one`() {
+  @Test(arguments: [[], ["seed"]])
+  func `a node with a value and a size waits for a majority, for a minute at most`(seeds: [String]) {
+    var stage = Self.lookedUp(restored: Self.stored) { ($0.size, $0.seeds) = (3, seeds) }
+    #expect(stage.pass(.seconds(10)).reports.contains(.withoutMajority(met: 1, needed: 2)))
+    #expect(stage.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
+    var joined = stage
+    #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
+    Self.expectReady(&stage, seeds.isEmpty ? .first : .alone, after: 50_000)
+  }
+
+  @Test func `it waits without limit while a seed has another key, unless a majority has ours`() {
+    var stage = Self.lookedUp(restored: Self.stored) { $0.size = 3 }
+    for _ in 0..<100 {
+      _ = stage.handle(.dropped(.unsealed, from: Self.seed.address))
+      #expect(Self.readiness(stage.pass(.seconds(2))) == [])
+    }
+    #expect(stage.node.readinessState == .heldBack(Obstacle(.noKey, Self.seed.address)))
+    var joined = stage
+    #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
+    // The seed has stopped.
+    Self.expectReady(&stage, .alone, after: 8_000)
+  }
+
+  @Test func `a node needs no majority without a size, with --alone, or in a cluster of one`() {
     let stages = [
-      Self.lookedUp(restored: Stamp(generation: 1, value: 7)) { $0.size = 3 },
+      Self.lookedUp(restored: Self.stored), Self.lookedUp(restored: Self.stored) { $0.size = 1 },
+      Self.lookedUp(restored: Self.stored) { ($0.size, $0.startsAlone) = (3, true) },
       Self.lookedUp { ($0.size, $0.startsAlone) = (3, true) }, Self.lookedUp { $0.size = 1 },
     ]
     for var stage in stages { Self.expectReady(&stage, .alone, after: 3_000) }

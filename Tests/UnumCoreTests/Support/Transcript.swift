@@ -140,6 +140,7 @@ struct Transcript {
     case .heldBack(let obstacle): "is held back by \(name(obstacle.node)): \(obstacle.why)"
     case .goesOn(let obstacle): "goes on without \(name(obstacle.node)): \(obstacle.why)"
     case .withoutMajority(let met, let needed): "has met \(met) of the \(needed) nodes that it waits for"
+    case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
     case .sizeTooSmall(let size): "has more than \(size) members"
     case .answersOnlyHTTP(_, let address): "reaches \(name(address)) only by HTTP"
     case .agreement(let news): "\(news)"
