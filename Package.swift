@@ -86,7 +86,8 @@ let package = Package(
       ],
       swiftSettings: strict),
     .target(
-      name: "UnumClient", dependencies: ["UnumCore", httpClient, locks, nio, nioHTTP, nioPosix, nioSSL, system],
+      name: "UnumClient",
+      dependencies: ["UnumCore", httpClient, lifecycle, locks, nio, nioHTTP, nioPosix, nioSSL, system],
       swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
@@ -112,12 +113,14 @@ let package = Package(
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, locks, logging, nio,
+        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, lifecycle, locks,
+        logging, nio,
         nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(
-      name: "UnumClientTests", dependencies: ["UnumClient", "UnumCore", httpClient, locks, nio, nioPosix],
+      name: "UnumClientTests",
+      dependencies: ["UnumClient", "UnumCore", httpClient, lifecycle, locks, logging, nio, nioPosix],
       swiftSettings: strict),
     .testTarget(
       name: "UnumCLITests",

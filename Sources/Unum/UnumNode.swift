@@ -29,7 +29,7 @@ public final class UnumNode: Service {
     case leaving
   }
 
-  /// The node stopped before what somebody waited for.
+  /// The node stopped, or the waiting service was told to, before what it waited for.
   public struct Stopped: Error {}
 
   private enum Phase {
@@ -143,13 +143,16 @@ extension UnumNode {
   /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
   public var current: Stamp { shown.stamp }
 
-  /// The present stamp, and then always the newest. A slow reader skips those in between. It ends with the node.
+  /// The present stamp, and then always the newest. A slow reader skips those in between.
+  ///
+  /// It ends with the node. In a graceful shutdown, it ends for a service when that service is told to stop, whether it
+  /// is listed before the node or after it.
   public var updates: Updates<Stamp> { Updates(of: .value, in: shown) { $0.stamp } }
 
   /// Whether the value can be trusted now.
   public var state: State { State(shown.readiness) }
 
-  /// The present state, and then always the newest. It ends with the node.
+  /// The present state, and then always the newest. It ends as ``updates`` does.
   public var states: Updates<State> { Updates(of: .readiness, in: shown) { State($0.readiness) } }
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
@@ -157,7 +160,7 @@ extension UnumNode {
   public var members: [Member] { status()?.members ?? [] }
 
   /// An event for each present member, and then one for each change. A slow reader skips what is over by the time it
-  /// reads, such as a short suspicion. It ends with the node.
+  /// reads, such as a short suspicion. It ends as ``updates`` does.
   public var memberEvents: MemberEvents { MemberEvents(node: self) }
 
   /// The UDP address that this node advertises, which others can use as a seed; nil before its start.
@@ -178,7 +181,7 @@ extension UnumNode {
 
   private func wait(until condition: () -> Bool) async throws {
     let changes = changes(of: .readiness)
-    while await changes.next() { if condition() { return } }
+    while await changes.nextUntilShutdown() { if condition() { return } }
     try Task.checkCancellation()
     throw phase.withLockedValue { if case .failed(let error) = $0 { error } else { Stopped() } }
   }

@@ -22,14 +22,16 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
     fileprivate let changes: Changes
     fileprivate var last: Element?
 
-    /// The newest element, once it differs from the last; nil after the node's end, or if the task is cancelled.
+    /// The newest element, once it differs from the last; nil at a graceful shutdown, after the node's end, or if
+    /// the task is cancelled.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> Element? {
-      while await changes.next() {
+      while await changes.nextUntilShutdown() {
         let now = sequence.read(sequence.shown)
         guard now != last else { continue }
         last = now
         return now
       }
+      await sequence.shown.waitForOwnShutdown()
       return nil
     }
   }
@@ -67,13 +69,14 @@ public struct MemberEvents: AsyncSequence, Sendable {
     fileprivate var known: [Member] = []
     fileprivate var due: ArraySlice<MemberEvent> = []
 
-    /// The next event; nil after the node's end, or if the task is cancelled.
+    /// The next event; nil at a graceful shutdown, after the node's end, or if the task is cancelled.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> MemberEvent? {
-      while due.isEmpty, await changes.next() {
+      while due.isEmpty, await changes.nextUntilShutdown() {
         let members = node.members
         due = MemberEvent.between(known, and: members)[...]
         known = members
       }
+      if due.isEmpty { await node.shown.waitForOwnShutdown() }
       return due.popFirst()
     }
   }

@@ -2,6 +2,7 @@
 //
 // A node that is not ready answers these calls too: they are how one finds out why.
 
+import ServiceLifecycle
 public import UnumCore
 
 extension ClusterClient {
@@ -60,7 +61,7 @@ extension ClusterClient {
       if nodes.count > 1, let failure = await obstacle(at: node), !failure.isFromNode { throw failure }
       return try await open(node, call, within: .seconds(60)).1
     }
-    return AsyncThrowingStream {
+    return Self.untilShutdown {
       for try await case .line(let line) in parts { return line }
       return nil
     }
@@ -77,11 +78,18 @@ extension ClusterClient {
     let call = Call.events(includesLog ? ["members", "log"] : ["members"])
     let parts = try await first { node throws(NodeFailure) in try await open(node, call, within: Call.longestSilence).1
     }
-    return AsyncThrowingStream {
+    return Self.untilShutdown {
       var event = NodeEvent()
       for try await case .line(let line) in parts { if let complete = event.add(line) { return complete } }
       return nil
     }
+  }
+
+  /// A sequence that ends at a graceful shutdown, as it does when its task is cancelled.
+  private static func untilShutdown<Element: Sendable>(
+    _ next: @escaping @Sendable @concurrent () async throws -> Element?
+  ) -> AsyncThrowingStream<Element, any Error> {
+    AsyncThrowingStream { try await cancelWhenGracefulShutdown(next) }
   }
 }
 

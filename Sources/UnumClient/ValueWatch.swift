@@ -8,6 +8,7 @@
 
 import NIOConcurrencyHelpers
 import NIOCore
+import ServiceLifecycle
 public import UnumCore
 
 extension ClusterClient {
@@ -21,7 +22,8 @@ extension ClusterClient {
   public func watch(followsReset: Bool = false) -> ValueWatch { ValueWatch(client: self, followsReset: followsReset) }
 }
 
-/// The sequence of ``ClusterClient/watch(followsReset:)``. It ends when its task is cancelled.
+/// The sequence of ``ClusterClient/watch(followsReset:)``. It ends at a graceful shutdown, or when its task is
+/// cancelled.
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   public enum Event: Equatable, Sendable {
@@ -73,10 +75,11 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
     deinit { streams.close() }
 
-    /// Waits for the next event; nil if the task is cancelled.
+    /// Waits for the next event; nil at a graceful shutdown, or if the task is cancelled.
     public func next() async throws(ClientError) -> Event? {
+      // The clock brings news several times a second.
       for await _ in streams.news {
-        guard !Task.isCancelled else { break }
+        guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
         if let event = try streams.nextEvent() { return event }
       }
       return nil

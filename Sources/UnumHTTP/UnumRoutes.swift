@@ -78,7 +78,7 @@ public final class UnumRoutes: Sendable {
       for path in route.takesArguments ? [route.path, route.path + "/**"] : [route.path] {
         for method in methods {
           router.on(RouterPath(path), method: method) { [self] request, context in
-            let client = UnumRoutes.client(of: context)
+            let client = UnumRoutes.client(of: request, context)
             return await respond(to: Call(route, request, arguments: context.parameters.getCatchAll(), client: client))
           }
         }
@@ -102,9 +102,10 @@ public final class UnumRoutes: Sendable {
     )
   }
 
-  private static func client(of context: some RequestContext) -> Client {
+  private static func client(of request: Request, _ context: some RequestContext) -> Client {
     if let context = context as? any ClientContext { return context.client }
-    return Client(address: (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) })
+    let address = (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) }
+    return Client(address: address, inbound: InboundWatch(request))
   }
 
   private func respond(to call: Call) async -> Response {
@@ -116,6 +117,7 @@ public final class UnumRoutes: Sendable {
       reply = refused(error, call.format)
     }
     reply.fields += browsers.grants(for: call)
+    if let inbound = call.client.inbound { reply.fields += inbound.fields(for: reply) }
     let hasWaited = reply.stream != nil || call["wait"] != nil || call.request.headers.contains(.prefer)
     finish(&reply, of: call.route, after: hasWaited ? nil : .sinceBoot - began)
     guard call.request.method == .head else { return reply.response }

@@ -104,6 +104,8 @@ private struct LocalCluster: Service {
           try await server.node.waitUntilStarted()
         } catch let error as StartError where error.cause == .portInUse {
           throw LocalPortInUse(problem: error.problem)
+        } catch is UnumNode.Stopped {
+          return try await tasks.waitForAll()
         }
         started.append(server)
       }

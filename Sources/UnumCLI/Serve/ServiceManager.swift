@@ -60,10 +60,12 @@ extension ServiceManager {
       if let pulse { tasks.addTask { await beat(every: pulse, server, logger) } }
       var hasStarted = false
       for await state in server.node.states where state != .starting {
-        if state == .leaving { return await tell(ServiceManager.farewell(serving: serving), logger) }
+        if state == .leaving { break }
         if !hasStarted { await tell("READY=1" + ServiceManager.state(of: server.node), logger) }
         hasStarted = true
       }
+      // A graceful shutdown ends the states, perhaps before the node says that it leaves.
+      if !Task.isCancelled { await tell(ServiceManager.farewell(serving: serving), logger) }
     }
   }
 

@@ -4,7 +4,7 @@ import NIOConcurrencyHelpers
 import Unum
 
 /// The other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in somebody else's server
-/// it stands for one request, and never leaves.
+/// it stands for one request.
 final class Client: Sendable {
   /// Nil if the server does not say.
   let address: Address?
@@ -16,12 +16,25 @@ final class Client: Sendable {
   let isSecure: Bool
   /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
   let avoidsTLS: Bool
+  /// Finds out whether it is still there; nil in `UnumServer`, which knows.
+  let inbound: InboundWatch?
 
-  init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false) {
+  init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false, inbound: InboundWatch? = nil) {
+    self.inbound = inbound
     (self.address, self.isSecure, self.avoidsTLS) = (address, isSecure, avoidsTLS)
   }
 
   var isWaiting: Bool { seats.withLockedValue { $0 > 0 } }
+
+  /// Runs something that takes long, and withdraws ``presence`` if the client leaves meanwhile.
+  @concurrent func whileWatched<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
+    guard let inbound else { return try await body() }
+    return try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { [presence] in try? await inbound.run { presence.withdraw() } }
+      defer { tasks.cancelAll() }
+      return try await body()
+    }
+  }
 
   /// The machine behind an address. As in the core's rate limits, an IPv6 /64 counts as one machine.
   static func machine(at address: Address?) -> Address {

@@ -47,18 +47,22 @@ final class WaitingRoom: Sendable {
   final class Seat: Sendable {
     /// Withdrawn when the client is to get its answer now.
     let dismissal: Withdrawal
+    private let client: Client
     private let leave: @Sendable () -> Void
 
-    fileprivate init(dismissal: Withdrawal, leave: @escaping @Sendable () -> Void) {
+    fileprivate init(of client: Client, dismissal: Withdrawal, leave: @escaping @Sendable () -> Void) {
+      self.client = client
       (self.dismissal, self.leave) = (dismissal, leave)
     }
 
     deinit { leave() }
 
-    /// Waits here. If the server stops meanwhile, the client is sent away.
+    /// Waits here. If the server stops or the client leaves meanwhile, it is sent away.
     @concurrent func wait<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
       defer { withExtendedLifetime(self) {} }
-      return try await withGracefulShutdownHandler(operation: body) { [dismissal] in dismissal.withdraw() }
+      return try await client.whileWatched {
+        try await withGracefulShutdownHandler(operation: body) { [dismissal] in dismissal.withdraw() }
+      }
     }
   }
 
@@ -90,7 +94,7 @@ final class WaitingRoom: Sendable {
     }
     displaced?.dismissal.withdraw()
     client.presence.whenWithdrawn { entry.dismissal.withdraw() }
-    return Seat(dismissal: entry.dismissal) { [state] in
+    return Seat(of: client, dismissal: entry.dismissal) { [state] in
       state.withLockedValue { _ = $0.remove(number) }
     }
   }
