@@ -18,12 +18,14 @@ extension UnumRoutes {
     case .livez: return Reply(call.format, text: "alive\n", json: ["alive": true])
     case .readyz: return try readiness(call.format)
     case .members:
-      let status = try await status()
-      return Reply(call.format, text: MembersText.text(status), json: JSON.Members(status))
+      let status = try await status().sortedByName
+      return Reply(call.format, text: MembersText.text(status), json: JSON.Members(status, warning: warning(status)))
     case .metrics:
       let others = node.metrics + configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
       return Reply(MetricsText.render(try await status(), node.readiness, shell: others), type: MetricsText.mediaType)
-    case .summary where call.wantsPage: return PageText.page(try await status(), node.recentLines)
+    case .summary where call.wantsPage:
+      let status = try await status().sortedByName
+      return PageText.page(status, warning: warning(status), node.recentLines)
     case .summary where call.format == .text: return PageText.summary(node.current, hasVoters: node.hasVoters)
     case .summary, .openapi: return Reply(PageText.openapi, type: "application/json")
     }
@@ -33,6 +35,10 @@ extension UnumRoutes {
     await node.waitBrieflyForStart()
     guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
     return status
+  }
+
+  private func warning(_ status: StatusSnapshot) -> String? {
+    MembersText.warning(status, node.readiness, size: node.configuration.size)
   }
 
   private func history(_ format: Format) async -> Reply {

@@ -11,7 +11,7 @@ from openfeature.contrib.provider.ofrep import OFREPProvider
 from openfeature.evaluation_context import EvaluationContext
 from openfeature.exception import ErrorCode
 
-from loopback import ROOT, until
+from loopback import ROOT, request, until
 from test_documents import Command, Reader, blocks
 
 FLAGS = "/ofrep/v1/evaluate/flags"
@@ -83,15 +83,53 @@ def test_a_user_is_in_a_rollout_from_the_value_above_their_number_on(node):
 
 def test_the_sdk_gets_its_default_and_the_reason_for_it(node, sdk):
     client = sdk(node)
+    node.ask("POST /set/50")
     for key, code in ("rollout", "TARGETING_KEY_MISSING"), ("value", "TYPE_MISMATCH"), *(
             (key, "FLAG_NOT_FOUND") for key in ("nothing", "bit-64", "bit-01", "bit--1", "on/off")):
         details = client.get_boolean_details(key, True)
         assert (details.value, details.error_code) == (True, ErrorCode(code)), key
     for body, code, words in ("on", "PARSE_ERROR", "must be JSON"), *(
             (body, "INVALID_CONTEXT", "targetingKey a string") for body in ("[]", '{"context":5}', context(5))):
-        answer = node.ask(f"POST {FLAGS}/on", body=body)
-        assert (answer.status, answer.json["key"], answer.json["errorCode"]) == (400, "on", code), body
+        answer = node.ask(f"POST {FLAGS}/rollout", body=body)
+        assert (answer.status, answer.json["key"], answer.json["errorCode"]) == (400, "rollout", code), body
         assert words in answer.json["errorDetails"]
+
+
+@pytest.mark.parametrize("value", [-1, 0, 100, 101])
+def test_a_rollout_to_nobody_or_everybody_needs_no_key(node, sdk, value):
+    node.ask(f"POST /set/{value}")
+    for who in None, EvaluationContext(attributes={"targetingKey": 5}):
+        assert value_of(sdk(node).get_boolean_details("rollout", value <= 0, who)) is (value > 0)
+
+
+def test_nothing_that_a_flag_does_not_read_can_fail_it(node, sdk):
+    node.ask("POST /set/50")
+    for body in "no JSON", "[]", '{"context":5}', context(5), context({}), "[" * 60_000:
+        assert node.ask(f"POST {FLAGS}/on", body=body).json["value"] is True, body[:50]
+        flags = node.ask(f"POST {FLAGS}", body=body).json["flags"]
+        assert [flag["key"] for flag in flags if "value" not in flag] == ["rollout"], body[:50]
+    odd = {"groups": ["x" * 60] * 1000, "cut": "\ud83d", "nul": "\0", "": None, "huge": 10**400, "deep": [[{"\ud83d": 1e308}]]}
+    assert value_of(sdk(node).get_boolean_details("rollout", False, EvaluationContext("alice", odd))) is True
+    for size, status in (65_536, 200), (65_537, 413):
+        body = context("alice").ljust(size)
+        chunks = request(f"POST {FLAGS}/rollout", "Transfer-Encoding: chunked") + f"{size:x}\r\n{body}\r\n0\r\n\r\n".encode()
+        assert node.ask(f"POST {FLAGS}/rollout", body=body).status == node.connect().write(chunks).answer().status == status
+
+
+def test_providers_learn_that_their_node_is_cut_off(start, sdk):
+    other = start().writable()
+    node = ready(start("--join", other.address))
+    client = sdk(node)
+    assert client.get_boolean_details("on", False).flag_metadata == {"state": "ready", "generation": 1}
+    known = "If-None-Match: " + node.ask(f"POST {FLAGS}").fields["etag"]
+    events = node.watch("?flags")
+    assert [next(events).get("event") for _ in range(3)] == ["state", "value", None]
+    other.kill()
+    assert [next(events)["data"] for _ in range(2)] == [{"state": "alone"}, {"type": "refetchEvaluation"}]
+    alone = {"state": "alone", "generation": 1}
+    assert client.get_boolean_details("on", False).flag_metadata == alone
+    answer = node.ask(f"POST {FLAGS}", known)
+    assert answer.status == 200 and all(part["metadata"] == alone for part in [answer.json, *answer.json["flags"]])
 
 
 def test_a_node_that_is_not_ready_gives_no_flags_and_one_that_drains_still_does(start, sdk):

@@ -13,6 +13,8 @@ from loopback import JSON, ROUTED, memory_limit, request, until
 
 FEW_FILES = 300
 POLL = "GET /get?after=99.9&wait=300s"
+FLAG = "POST /ofrep/v1/evaluate/flags/on"
+LARGE = request(FLAG, body=" " * 65_536)
 
 
 def has_input(connection):
@@ -139,14 +141,28 @@ def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_littl
         assert all(connection.answer().status == 200 for _ in range(200))
 
 
-def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memory_limit(start):
+def test_a_machine_that_never_finishes_its_large_bodies_loses_them_and_others_keep_theirs(start):
+    node = start()
+    modest = node.connect(machine=2).write(LARGE[:-1])
+    greedy = [node.connect(machine=3).write(LARGE[:-1]) for _ in range(200)]
+    until(lambda: sum(map(has_input, greedy)) > 200 - 128)
+    assert all(connection.answer().status == 503 for connection in filter(has_input, greedy))
+    assert modest.write(LARGE[-1:]).answer().status == 200
+    # What is answered no longer counts.
+    assert all(node.connect(machine=4).write(LARGE).answer().status == 200 for _ in range(200))
+
+
+@pytest.mark.parametrize("has_bodies", [False, True], ids=["heads", "bodies"])
+def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memory_limit(start, has_bodies):
     node = start()
     limit = int(node.metrics()["unum_http_watchers_limit"])
     # A node may keep the fields of a request for as long as it answers it.
     padding = "X: " + "x" * 15_000
     streams = [node.watch("?members&log", padding, machine=2 + number % 200) for number in range(limit)]
     node.await_watchers(limit)
-    fill(node, begun=request("GET /get", padding)[:-2])
+    fill(node, begun=request(FLAG, padding, body=" " * 65_536)[:-1] if has_bodies else request("GET /get", padding)[:-2])
+    # The node reads its connections in turn, so it has read the others by the time that it answers this.
+    assert node.ask(FLAG, padding, body=" " * 65_536).status in (200, 503)
     assert node.ask("POST /notify/5/5").status == 200
     assert all(any(event.get("id") == "5.5" for event in stream) for stream in streams)
     assert node.mebibytes() < memory_limit()

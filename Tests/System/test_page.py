@@ -1,12 +1,14 @@
 """The page in a real browser, and the HTTP interface as a program uses it that knows nothing but `/openapi.json`.
 
-The first test leaves `page.png` in its temporary directory: that is the picture of the README.
+Tests of the page's states leave a screenshot of each in their temporary directories. `readme_picture` makes that of the README.
 """
 
+import colorsys
 import contextlib
 import functools
 import http.server
 import re
+import signal
 import subprocess
 import sys
 
@@ -43,6 +45,19 @@ class Browser(webdriver.Chrome):
     def all(self, selector):
         return self.find_elements(By.CSS_SELECTOR, selector)
 
+    def each(self, selector, expression):
+        """Asks in one step, because the page replaces its elements all the time."""
+        return self.execute_script(f"return [...document.querySelectorAll('{selector}')].map(it => {expression})")
+
+    def colours(self):
+        """What people would call the colours of the members in the ring."""
+        return [colour_name(text) for text in self.each("#ring path", "getComputedStyle(it).color")]
+
+
+def colour_name(text):
+    hue, _, saturation = colorsys.rgb_to_hls(*(int(part) / 255 for part in re.findall(r"\d+", text)[:3]))
+    return "grey" if saturation < 0.25 else {0: "red", 1: "amber", 4: "green", 5: "green"}.get(int(hue * 12), text)
+
 
 @pytest.fixture
 def browse():
@@ -59,7 +74,7 @@ def browse():
         yield open_page
 
 
-def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, browse, tmp_path):
+def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, browse):
     pages, addresses = local
     victim = start("--cluster", "local", "--size", "5", "--join", addresses[0], name="victim")
     first, last = browse(pages[0]), browse(pages[4])
@@ -69,9 +84,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     first.switch_to.active_element.send_keys("-12", Keys.ENTER)
     until(lambda: first["number"].text == last["number"].text == "-12")
     until(lambda: re.search(r"on 6 of 6 after .*predicts", first["receipt"].text))
-    colours = "return [...document.querySelectorAll('#ring path')].map(shape => shape.getAttribute('fill'))"
-    until(lambda: len(set(last.execute_script(colours))) == 1)
-    last.save_screenshot(tmp_path / "page.png")
+    until(lambda: last.colours() == ["green"] * 6)
 
     victim.kill()
     until(lambda: last.all("td.dead") and "its port refuses connections" in last["tape"].text)
@@ -82,6 +95,68 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     # The browser itself notes that a request was answered with 400.
     console = first.get_log("browser") + last.get_log("browser")
     assert [entry for entry in console if "status of 400" not in entry["message"]] == []
+
+
+def see(page, words, picture):
+    """Waits until the page's state begins with these words. Only "Live" may look well."""
+    until(lambda: page["link"].text.startswith(words))
+    assert page["link"].get_attribute("class") == ("live" if words == "Live" else "warning")
+    page.save_screenshot(picture)
+
+
+@pytest.mark.parametrize("size", [["--size", "4"], []], ids=["with a size", "without"])
+def test_the_page_is_live_only_with_a_majority_and_only_the_dead_are_red(start, browse, tmp_path, size):
+    node = start(*size, name="node10")
+    others = [start(*size, "--join", node.address, name=name) for name in ("Node9", "web", "node2")]
+    page = browse(node.writable().url)
+    names = ["node2", "Node9", "node10", "web"]
+    until(lambda: page.each("#rows td:first-child", "it.textContent") == page.each("#ring text", "it.textContent") == names)
+    for value in 1, 2, 3:
+        until(lambda value=value: node.ask(f"POST /set/{value}?wait=4").status == 200)
+        until(lambda value=value: page["number"].text == str(value) and page.colours() == ["green"] * 4)
+    see(page, "Live", tmp_path / "healthy.png")
+    others[0].kill()
+    until(lambda: page.colours() == ["green", "red", "green", "green"])
+    see(page, "Live", tmp_path / "dead.png")
+    others[1].kill()
+    see(page, "No majority: 2 of 4 members are active", tmp_path / "minority.png")
+    others[2].kill()
+    see(page, "Cut off", tmp_path / "alone.png")
+    assert "Cut off" in node.ask("GET /", "Accept: text/html").text.partition("<main>")[0]
+
+
+def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp_path):
+    node = start(name="a")
+    other = start("--join", node.address, name="b")
+    page = browse(node.writable().url)
+    until(lambda: page.colours() == ["green", "green"])
+    # A suspicion is soon over, so the page keeps the first one that it shows.
+    page.execute_script("const showAny = show; show = answer => document.querySelector('td.suspect') || showAny(answer)")
+    other.process.send_signal(signal.SIGSTOP)
+    until(lambda: page.colours() == ["green", "amber"])
+    page.save_screenshot(tmp_path / "suspect.png")
+    node.process.send_signal(signal.SIGSTOP)
+    see(page, "No connection since", tmp_path / "unreachable.png")
+
+
+def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(start, browse, tmp_path):
+    page = browse(start("--size", "3", "--join", "127.0.0.1:9").url)
+    see(page, "Not ready", tmp_path / "unready.png")
+    first = start("--voters", "a,b,c", name="a", disk=True)
+    others = [start("--voters", "a,b,c", "--join", first.address, name=name, disk=True) for name in "bc"]
+    page.get(first.writable().url)
+    see(page, "Live", tmp_path / "voters.png")
+    others[0].kill()
+    until(lambda: page["voters"].get_attribute("class") == "bad")
+    see(page, "Live", tmp_path / "voter-away.png")
+    others[1].kill()
+    see(page, "Writes fail: no majority of the voters", tmp_path / "no-quorum.png")
+
+
+def test_the_script_makes_the_picture_of_the_readme(tmp_path):
+    tool("chromedriver")
+    run([sys.executable, "Tests/System/readme_picture", tmp_path / "page.png"])
+    assert (tmp_path / "page.png").read_bytes().startswith(b"\x89PNG")
 
 
 def test_with_voters_the_page_adds_compares_and_asks_them(start, browse, tmp_path):
@@ -195,7 +270,7 @@ def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path
 
 
 FRIEND = """<!doctype html><script type=module>
-  const headers = { Authorization: "Bearer TOKEN", "Content-Type": "application/json" };
+  const headers = { Authorization: "Bearer TOKEN", "Content-Type": "application/json", traceparent: "00", baggage: "a=b", "X-Any": "1" };
   const ask = (path, method, more) => fetch("NODE" + path, { method, headers: { ...headers, ...more } });
   const flags = more => ask("/ofrep/v1/evaluate/flags", "POST", more);
   const event = new Promise(done => new EventSource("NODE/watch?flags").onmessage = done);
@@ -219,7 +294,7 @@ def test_a_page_of_an_allowed_site_reads_and_does_not_write_even_with_a_token(st
     assert (page.title, node.stamp()) == ("read 42 304 refetchEvaluation refused 403", "1.42")
 
 
-# What a description cannot say: two parameters only make sense with another one, `cluster` has one right value, and stamps and
+# What a description cannot say: some parameters only make sense with another one, `cluster` has one right value, and stamps and
 # times have upper limits. And 503 and 504 say that a node does what it should: there are too many clients, or too few copies.
 SCHEMATHESIS = """
 [parameters]
@@ -234,7 +309,7 @@ include-path-regex = "^/(set|add)"
 parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
 [[operations]]
 include-path = "/get"
-parameters = { "query.after" = "0.42", "query.wait" = "10ms" }
+parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizable" = "" }
 # Other programs send notifies too, so a node overlooks parameters that it does not need there.
 [[operations]]
 include-path-regex = "^/notify"

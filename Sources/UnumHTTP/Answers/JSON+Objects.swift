@@ -55,8 +55,10 @@ extension JSON {
     let unknownWrites: UInt64
     let localHealth: Int
     let agreement: Agreement?
+    let warning: String?
 
-    init(_ status: StatusSnapshot) {
+    init(_ status: StatusSnapshot, warning: String? = nil) {
+      self.warning = warning
       members = status.members.map { MemberObject($0, role: status.agreement?.role(of: $0)) }
       agreement = status.agreement.map(Agreement.init)
       stamp = status.stamp

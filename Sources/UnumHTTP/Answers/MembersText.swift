@@ -22,6 +22,21 @@ enum MembersText {
   /// One line about the voters; empty without any.
   static func voters(_ status: StatusSnapshot) -> String { status.agreement.map { $0.summary + "\n" } ?? "" }
 
+  /// Why this node's value may not be the cluster's, or its writes fail; nil if all is well.
+  static func warning(_ status: StatusSnapshot, _ readiness: ReadinessState, size: Int?) -> String? {
+    guard readiness.isReady else { return "Not ready: \(readiness.inWords)" }
+    if let problem = status.agreement?.problem { return "Writes fail: \(problem.inWords)" }
+    let risk = "so the value may be out of date"
+    guard readiness.serving != .alone else { return "Cut off: no other member is active, \(risk)" }
+    guard status.agreement == nil else { return nil }
+    let active = status.members.filter { $0.status == .alive || $0.status == .suspect }
+    // Without a size, the members that have died tell how many there should be. One may be back at another address.
+    let missing = Set(status.members.filter { $0.status == .dead }.map(\.name)).subtracting(active.map(\.name))
+    let all = size ?? active.count + missing.count
+    guard active.count * 2 <= all else { return nil }
+    return "No majority: \(active.count) of \(all) members \(active.count == 1 ? "is" : "are") active, \(risk)"
+  }
+
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
   private static func row(_ member: Member) -> [String] {
     [
@@ -58,6 +73,30 @@ enum MembersText {
     let writes = "\(status.sets) write\(status.sets == 1 ? "" : "s")"
     return "Of \(writes) to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
       + (unknown > 0 ? ", and \(unknown) more may have been.\n" : ".\n")
+  }
+}
+
+extension StatusSnapshot {
+  /// The same with its members in the order that people expect: `node2` before `Node10`. Namesakes are by address.
+  var sortedByName: StatusSnapshot {
+    var status = self
+    status.members = members.map { (key: StatusSnapshot.sortKey($0.name), member: $0) }
+      .sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.member)
+    return status
+  }
+
+  /// A name in small letters, in which each number has its length in front, so that a longer one comes later.
+  private static func sortKey(_ name: String) -> [UInt8] {
+    let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+    var rest = Array(name.lowercased().utf8)[...]
+    var key: [UInt8] = []
+    while let first = rest.first {
+      let number = rest.prefix(while: digits.contains)
+      let significant = number.drop { $0 == digits.lowerBound }
+      key += number.isEmpty ? [first] : [digits.lowerBound, UInt8(clamping: significant.count)] + Array(significant)
+      rest = rest.dropFirst(max(number.count, 1))
+    }
+    return key
   }
 }
 

@@ -13,12 +13,15 @@ import Unum
 /// The page and the summary.
 enum PageText {
   /// The page.
-  /// - Parameter lines: the last lines of the log, oldest first.
-  static func page(_ status: StatusSnapshot, _ lines: [LogLine]) -> Reply {
+  /// - Parameters:
+  ///   - warning: what is wrong with the node, if anything.
+  ///   - lines: the last lines of the log, oldest first.
+  static func page(_ status: StatusSnapshot, warning: String?, _ lines: [LogLine]) -> Reply {
     let own = status.members.first(where: \.isSelf)
     return page([
       "name": escaped(own.map { ForeignText.visible($0.name) } ?? ""),
-      "value": String(status.stamp.value), "generation": String(status.stamp.generation),
+      "warning": escaped(warning ?? ""), "value": String(status.stamp.value),
+      "generation": String(status.stamp.generation),
       "copies": MembersText.convergence(status), "voters": escaped(MembersText.voters(status)),
       "members": status.members.map { row($0, role: status.agreement?.role(of: $0)) }.joined(),
       "lines": lines.reversed().map(item).joined(),

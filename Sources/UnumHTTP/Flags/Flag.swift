@@ -24,19 +24,31 @@ enum Flag: Sendable {
   }
 
   /// The flag's value, or why it has none.
-  /// - Parameter target: the context's `targetingKey`.
-  func evaluate(_ integer: Int64, for target: String?) -> Evaluation {
+  /// - Parameter request: the body of the request. Only a rollout to some users reads it, so it can fail no other flag.
+  func evaluate(_ integer: Int64, for request: String) -> Evaluation {
     switch self {
     case .value: return Evaluation(key: key, value: .integer(integer), variant: String(integer), reason: "STATIC")
     case .text: return Evaluation(key: key, value: .text(String(integer)), variant: String(integer), reason: "STATIC")
     case .on: return Evaluation(key, isOn: integer != 0)
     case .bit(let number): return Evaluation(key, isOn: integer >> number & 1 == 1)
-    case .rollout:
-      guard let target, !target.isEmpty else {
-        return Evaluation(key, error: "TARGETING_KEY_MISSING", "A rollout needs a targetingKey, such as a user's ID.")
-      }
-      return Evaluation(key, isOn: Flag.bucket(of: target) < integer, reason: "SPLIT")
+    case .rollout where integer <= 0 || integer >= 100: return Evaluation(key, isOn: integer > 0)
+    case .rollout: return split(at: integer, for: request)
     }
+  }
+
+  private func split(at percentage: Int64, for request: String) -> Evaluation {
+    let example = #"as in {"context":{"targetingKey":"1234"}}"#
+    guard let question = JSON.value(Question.self, from: request, keepsNames: true) else {
+      return JSON.value(Anything.self, from: request) == nil
+        ? Evaluation(
+          key, error: "PARSE_ERROR", "The body must be JSON of at most \(HTTPLimits.context) bytes, \(example).")
+        : Evaluation(
+          key, error: "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
+    }
+    guard let target = question.context?.targetingKey, !target.isEmpty else {
+      return Evaluation(key, error: "TARGETING_KEY_MISSING", "A rollout needs a targetingKey, such as a user's ID.")
+    }
+    return Evaluation(key, isOn: Flag.bucket(of: target) < percentage, reason: "SPLIT")
   }
 
   /// From 0 to 99: the first four bytes of the key's SHA-256, big-endian, modulo 100. The guide promises this, and any
@@ -44,6 +56,22 @@ enum Flag: Sendable {
   private static func bucket(of target: String) -> Int64 {
     SHA256.hash(data: Array(target.utf8)).prefix(4).reduce(0) { $0 << 8 | Int64($1) } % 100
   }
+}
+
+/// What a rollout needs of a request. A context may have any other attributes.
+private struct Question: Decodable {
+  struct Context: Decodable { var targetingKey: String? }
+  var context: Context?
+}
+
+/// Any JSON at all.
+private struct Anything: Decodable { init(from decoder: any Decoder) {} }
+
+/// How far an application can trust a flag. SDKs pass this on, unlike the fields of an answer.
+struct FlagMetadata: Encodable {
+  /// As in `Unum-State`.
+  let state: String
+  let generation: UInt64
 }
 
 /// What OFREP says about one flag: a value or an error.
@@ -70,9 +98,16 @@ struct Evaluation: Encodable {
   var reason: String?
   var errorCode: String?
   var errorDetails: String?
+  var metadata: FlagMetadata?
 }
 
 extension Evaluation {
+  func with(_ metadata: FlagMetadata) -> Evaluation {
+    var evaluation = self
+    evaluation.metadata = metadata
+    return evaluation
+  }
+
   init(_ key: String, isOn: Bool, reason: String = "STATIC") {
     self.init(key: key, value: .boolean(isOn), variant: isOn ? "on" : "off", reason: reason)
   }

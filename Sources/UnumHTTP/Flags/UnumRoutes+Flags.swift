@@ -9,15 +9,6 @@ import NIOCore
 import Unum
 
 extension UnumRoutes {
-  /// What we need of a request. A context may have any other attributes.
-  private struct Question: Decodable {
-    struct Context: Decodable { var targetingKey: String? }
-    var context: Context?
-  }
-
-  /// Any JSON at all.
-  private struct Anything: Decodable { init(from decoder: any Decoder) {} }
-
   /// The answer about all flags.
   private struct Evaluations: Encodable {
     struct Stream: Encodable {
@@ -25,6 +16,7 @@ extension UnumRoutes {
       let endpoint: [String: String]
     }
     let flags: [Evaluation]
+    let metadata: FlagMetadata
     let eventStreams: [Stream]?
   }
 
@@ -37,13 +29,6 @@ extension UnumRoutes {
       return reply(Evaluation(shown, error: code, details), status)
     }
     let body = await body(of: call)
-    guard let question = JSON.value(Question.self, from: body, keepsNames: true) else {
-      let example = #"as in {"context":{"targetingKey":"1234"}}"#
-      return JSON.value(Anything.self, from: body) == nil
-        ? failure(.badRequest, "PARSE_ERROR", "The body must be JSON of at most \(HTTPLimits.body) bytes, \(example).")
-        : failure(
-          .badRequest, "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
-    }
     let flag = key.flatMap(Flag.named)
     guard key == nil || flag != nil else {
       return failure(.notFound, "FLAG_NOT_FOUND", "The flags are value, text, on, rollout, and bit-0 to bit-63.")
@@ -51,26 +36,29 @@ extension UnumRoutes {
     guard node.knowsValue else {
       return failure(.serviceUnavailable, "GENERAL", "This node is not ready: \(node.readiness.inWords).")
     }
-    guard let flag else { return allFlags(call, for: question.context?.targetingKey) }
-    let evaluation = flag.evaluate(node.current.value, for: question.context?.targetingKey)
+    let stamp = node.current
+    let metadata = FlagMetadata(state: node.readiness.word, generation: stamp.generation)
+    guard let flag else { return allFlags(call, of: stamp, metadata, for: body) }
+    let evaluation = flag.evaluate(stamp.value, for: body).with(metadata)
     return reply(evaluation, evaluation.value == nil ? .badRequest : .ok)
   }
 
   /// Empty if it cannot be read. People who try a flag with curl send none, which counts as no context.
   private func body(of call: Call) async -> String {
-    guard let body = try? await call.request.body.collect(upTo: HTTPLimits.body) else { return "" }
+    guard let body = try? await call.request.body.collect(upTo: HTTPLimits.context) else { return "" }
     return body.readableBytes == 0 ? "{}" : String(buffer: body)
   }
 
-  private func allFlags(_ call: Call, for target: String?) -> Reply {
-    let stamp = node.current
+  private func allFlags(_ call: Call, of stamp: Stamp, _ metadata: FlagMetadata, for body: String) -> Reply {
     // A page keeps its tag when another user signs in, so the tag must cover all that the context decides.
-    let tag = "\"\(stamp.text)-\(Flag.rollout.evaluate(stamp.value, for: target).variant ?? "none")\""
+    let rollout = Flag.rollout.evaluate(stamp.value, for: body)
+    let tag = "\"\(stamp.text)-\(metadata.state)-\(rollout.variant ?? rollout.errorCode ?? "")\""
     var answer = Reply().emptied(.notModified)
     if call.request.headers[.ifNoneMatch]?.contains(tag) != true {
-      answer = reply(
-        Evaluations(flags: Flag.all.map { $0.evaluate(stamp.value, for: target) }, eventStreams: streams(for: call)),
-        .ok)
+      let flags = Flag.all.map {
+        ($0.key == rollout.key ? rollout : $0.evaluate(stamp.value, for: body)).with(metadata)
+      }
+      answer = reply(Evaluations(flags: flags, metadata: metadata, eventStreams: streams(for: call)), .ok)
     }
     answer.fields.append((.eTag, tag))
     return answer

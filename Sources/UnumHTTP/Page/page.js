@@ -8,6 +8,9 @@ for (const link of document.querySelectorAll("footer a")) link.setAttribute("hre
 const numbers = new Intl.NumberFormat("en");
 const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(1) : Math.round(time)} ms`;
 
+/** A node sends a sign of life at least every 4 s. One that has missed two hangs, or is out of reach. */
+const longestSilence = 9000;
+
 /** The last answer of /members, the stamp that the page shows, and since when. */
 let view = null, shown = "", changed = 0;
 /** Asks the node. If it wants a token, the reader gives one, which is kept until the tab is closed. */
@@ -128,12 +131,10 @@ function roundTrips() {
     .sort((a, b) => a - b);
 }
 
-/** Each stamp has its colour: neighbouring generations are far apart, and so are two values of one generation. */
-function colour(member) {
-  if (member.generation == null || !isActive(member)) return "transparent";
-  let mix = 0;
-  for (const letter of member.text) mix = (mix * 31 + letter.charCodeAt(0)) % 997;
-  return `hsl(${(member.generation % 3600 * 137.508 + mix * 0.06 + 200) % 360} 62% 52%)`;
+/** The class that gives a member its colour. */
+function appearance(member) {
+  if (member.status !== "alive") return member.status;
+  return member.self || member.convergence === "current" ? "holds" : "lacks";
 }
 
 const shapes = {
@@ -165,7 +166,7 @@ function drawRing(members) {
     node.shape.setAttribute("d", shapes[member.status] || shapes.alive);
     node.shape.setAttribute("transform", `scale(${size})`);
     node.shape.setAttribute("stroke-width", (isActive(member) ? 1 : 2) / size);
-    node.shape.setAttribute("fill", colour(member));
+    node.shape.setAttribute("class", appearance(member));
     node.halo.setAttribute("r", member.self ? size + 3 : 0);
     node.text.setAttribute("y", size + 9);
     node.text.textContent = isNamed ? member.name.slice(0, 12) : "";
@@ -205,6 +206,7 @@ function show(answer) {
   showVoters(answer.agreement);
   showValue(answer.stamp);
   view = answer;
+  if (isConnected) showLink(answer.warning ?? "Live", answer.warning ? "warning" : "live");
   showWriter();
   const { current, behind, unheard } = answer.convergence, others = current + behind + unheard;
   const text = others ? `${current + 1} of ${others + 1} active members hold ${answer.stamp.text}`
@@ -226,7 +228,7 @@ function show(answer) {
 async function look() {
   clearTimeout(timer);
   try {
-    const answer = await ask("/members");
+    const answer = await ask("/members", { signal: AbortSignal.timeout(longestSilence) });
     if (answer.ok) show(await answer.json());
   } catch { /* The stream of events says so. */ }
   clearTimeout(timer);
@@ -330,20 +332,36 @@ function showRates() {
 
 // The connection
 
-function connected(isConnected) {
+let isConnected = false;
+
+/** Screen readers announce each change, so the same text is left alone. */
+function showLink(text, kind = "") {
+  if (the("link").textContent !== text) the("link").textContent = text;
+  the("link").className = kind;
+}
+
+/** Only the next answer of /members can tell whether the page is live. */
+function connected(isNow) {
   const page = document.body.classList;
-  if (isConnected) the("link").textContent = "Live";
+  if (isNow) showLink("Connected");
   else if (!page.contains("stale")) {
-    the("link").textContent = `No connection since ${new Date().toLocaleTimeString()}: this page is out of date`;
+    showLink(`No connection since ${new Date().toLocaleTimeString()}: this page is out of date`, "warning");
   }
-  page.toggle("stale", !isConnected);
+  isConnected = isNow;
+  page.toggle("stale", !isNow);
 }
 
 /** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
 async function watch() {
-  let isLocked = false;
+  const stream = new AbortController();
+  let isLocked = false, deadline = 0;
+  function expectMore() {
+    clearTimeout(deadline);
+    deadline = setTimeout(() => stream.abort(), longestSilence);
+  }
   try {
-    const answer = await ask("/watch?members&log");
+    expectMore();
+    const answer = await ask("/watch?members&log&state", { signal: stream.signal });
     isLocked = answer.status === 401 || answer.status === 403;
     if (answer.ok) {
       connected(true);
@@ -351,13 +369,16 @@ async function watch() {
       const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
       for (let part = await reader.read(); !part.done; part = await reader.read()) {
+        expectMore();
         const events = (text + part.value).split("\n\n");
         text = events.pop();
         events.forEach(take);
       }
     }
   } catch { /* The page says that it is out of date. */ }
-  if (isLocked) the("link").textContent = "Waiting for a token";
+  clearTimeout(deadline);
+  isConnected = false;
+  if (isLocked) showLink("Waiting for a token");
   else connected(false);
   setTimeout(watch, 1000);
 }
@@ -365,7 +386,7 @@ async function watch() {
 function take(event) {
   const [, name, data] = /^event: (.*)\ndata: (.*)$/m.exec(event) ?? [];
   if (name === "value") { showValue(JSON.parse(data)); look(); }
-  if (name === "member") { clearTimeout(timer); timer = setTimeout(look, 20); }
+  if (name === "member" || name === "state") { clearTimeout(timer); timer = setTimeout(look, 20); }
   if (name === "log") showLine(JSON.parse(data));
 }
 

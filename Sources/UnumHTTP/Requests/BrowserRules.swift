@@ -81,13 +81,17 @@ struct BrowserRules: Sendable {
     guard let origin = call.request.headers[.origin], Origin(origin).map(origins.contains) == true else {
       return [(.vary, "Origin")]
     }
-    let fields: Reply.Fields = [(.vary, "Origin"), (.accessControlAllowOrigin, origin)]
     guard call.request.method == .options else {
-      return fields + [(.accessControlExposeHeaders, "ETag, Retry-After, Unum-Cluster, Unum-State")]
+      return [
+        (.vary, "Origin"), (.accessControlAllowOrigin, origin),
+        (.accessControlExposeHeaders, "ETag, Retry-After, Unum-Cluster, Unum-State"),
+      ]
     }
+    // A page may send any fields, such as those of its tracing. Rejected: `*`, which does not cover Authorization.
     // GET and POST need no grant. Ten minutes spare nearly all preflights; each answer needs its own grant anyway.
-    return fields + [
-      (.accessControlAllowHeaders, "Authorization, Content-Type, If-None-Match, Last-Event-ID, Prefer"),
+    return [
+      (.vary, "Origin, Access-Control-Request-Headers"), (.accessControlAllowOrigin, origin),
+      (.accessControlAllowHeaders, call.request.headers[.accessControlRequestHeaders] ?? ""),
       (.accessControlMaxAge, "600"),
     ]
   }
@@ -105,8 +109,7 @@ struct BrowserRules: Sendable {
           + "or localhost, or allow the name with --allowed-host (ALLOWED_HOSTS).")
     }
     let writes = call.route.isWrite || call.route == .notify || call["seen"] != nil
-    // A page of another site cannot fake the User-Agent: the browser would ask in a preflight, and the node never
-    // grants that field.
+    // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.
     guard fields.isBrowser, writes, call.request.method != .options, let reason = reason(fields, host) else { return }
     throw Refusal(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }

@@ -13,6 +13,8 @@ struct Arrival {
   var awaitsContinue = false
   /// Whether the connection ends with the answer.
   private(set) var isLast: Bool
+  /// The length that the head announces for the body.
+  private var length = 0
 
   /// Checks what is wrong with a head, whatever its route.
   /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
@@ -36,11 +38,15 @@ struct Arrival {
       throw .badRequest("A request has exactly one Host field, and this one has \(hosts).")
     }
     try normalizeTarget(scheme: isSecure ? "https://" : "http://")
+    guard length == 0 || length <= bodyLimit else { throw .bodyTooLong }
   }
 
+  /// Only flags take a large body. They are answered at once, so no client that waits can make us keep one.
+  private var bodyLimit: Int { head.uri.hasPrefix(Route.flags.path) ? HTTPLimits.context : HTTPLimits.body }
+
   private mutating func take(_ name: String, _ value: String) throws(Refusal) {
-    if name.isField("content-length"), Int(value.trimmed) ?? .max > HTTPLimits.body {
-      throw .bodyTooLong
+    if name.isField("content-length") {
+      length = Int(value.trimmed) ?? .max
     } else if name.isField("connection") {
       isLast = isLast || !head.isKeepAlive
     } else if name.isField("upgrade") {
@@ -79,7 +85,7 @@ struct Arrival {
   }
 
   mutating func add(_ more: ByteBuffer) throws(Refusal) {
-    guard (body?.readableBytes ?? 0) + more.readableBytes <= HTTPLimits.body else { throw .bodyTooLong }
+    guard (body?.readableBytes ?? 0) + more.readableBytes <= bodyLimit else { throw .bodyTooLong }
     body.setOrWriteImmutableBuffer(more)
   }
 }

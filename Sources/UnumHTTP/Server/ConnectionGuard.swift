@@ -92,12 +92,18 @@ final class ConnectionGuard: ChannelDuplexHandler {
       switch unwrapInboundIn(data) {
       case .head where meter.isOtherProtocol: throw .otherProtocol
       case .head(let head): arriving = try Arrival(head, isSecure: client.isSecure, knownHost: &knownHost)
-      case .body(let bytes): try arriving?.add(bytes)
+      case .body(let bytes): try add(bytes)
       case .end: if let request = arriving.take() { enqueue(.success(request)) }
       }
     } catch {
       enqueue(.failure(error))
     }
+  }
+
+  private func add(_ bytes: ByteBuffer) throws(Refusal) {
+    try arriving?.add(bytes)
+    guard let body = arriving?.body, body.readableBytes > HTTPLimits.body else { return }
+    table.charge(self, forBody: body.capacity)
   }
 
   func channelReadComplete(context: ChannelHandlerContext) {
@@ -106,7 +112,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     if meter.pending > 0 || arriving != nil || !hadBody && !meter.endsWithEmptyLine {
       requestBegan = requestBegan ?? table.tick
     }
-    if meter.takesMore, meter.pending > HTTPLimits.request {
+    if meter.takesMore, meter.pending - (arriving?.body?.readableBytes ?? 0) > HTTPLimits.request {
       enqueue(.failure(arriving == nil ? Refusal(.headerOverflow) : .bodyTooLong))
     }
     advance()
@@ -145,7 +151,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
     case .success(let request):
       (meter.takesMore, hadBody) = (!request.isLast, request.body != nil)
     // Nobody knows where the next request would begin.
-    case .failure: (meter.takesMore, arriving) = (false, nil)
+    case .failure:
+      (meter.takesMore, arriving) = (false, nil)
+      table.releaseBody(of: self)
     }
     queue.append(entry)
     (requestBegan, lastMoved, meter.pending, isUsed) = (nil, table.tick, 0, true)
@@ -271,6 +279,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private func finishAnswer() {
     guard case .answering(_, let isLast) = phase else { return }
     (phase, lastMoved) = (.reading, table.tick)
+    table.releaseBody(of: self)
     // The client could not send the rest of its next request while we did not read.
     if requestBegan != nil { requestBegan = table.tick }
     if isLast { closeAfterWrites() }
@@ -289,6 +298,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     guard let context else { return }
     (phase, lastMoved, meter.takesMore, arriving) = (.closing(isFlushed: false), table.tick, false, nil)
     queue.removeAll()
+    table.releaseBody(of: self)
     let written = context.eventLoop.makePromise(of: Void.self)
     written.futureResult.assumeIsolated().whenSuccess { [self] in
       (phase, lastMoved) = (.closing(isFlushed: true), table.tick)
@@ -331,6 +341,15 @@ extension ConnectionGuard {
       context?.flush()
     }
     abort()
+  }
+
+  /// Whether a request has its head here, and not yet all of its body.
+  var isReceivingBody: Bool { arriving != nil }
+
+  /// Refuses the request that is arriving, to make room for the bodies of others.
+  func dropBody() {
+    enqueue(.failure(.tooManyBodies))
+    advance()
   }
 
   func abort() { context?.close(promise: nil) }

@@ -15,6 +15,8 @@ final class ConnectionTable {
   /// A machine's connections are counted, so that one with many cannot take the places of others.
   private final class Share {
     var connections = 0
+    /// The memory of its large bodies.
+    var bodyBytes = 0
   }
 
   let routes: UnumRoutes
@@ -26,6 +28,9 @@ final class ConnectionTable {
   private let limits: HTTPLimits
   private var connections: [ObjectIdentifier: (guard: ConnectionGuard, share: Share, number: Int)] = [:]
   private var machines: [Address: Share] = [:]
+  /// The memory of each large body, from its arrival until its answer, and the sum.
+  private var bodies: [ObjectIdentifier: Int] = [:]
+  private var bodyBytes = 0
   private var lastNumber = 0
   /// The peak number of connections since we last released memory, and their number a second ago.
   private var (peak, before) = (0, 0)
@@ -87,6 +92,7 @@ final class ConnectionTable {
   }
 
   func remove(_ connection: ConnectionGuard) {
+    releaseBody(of: connection)
     guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
     share.connections -= 1
     if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
@@ -107,6 +113,32 @@ final class ConnectionTable {
     noteRefusal()
     remove(connection)
     connection.evict()
+  }
+
+  /// Notes the memory that a connection's large body takes now. If all take too much, the machine with the most loses
+  /// its largest unfinished ones.
+  func charge(_ connection: ConnectionGuard, forBody bytes: Int) {
+    releaseBody(of: connection)
+    guard let share = connections[ObjectIdentifier(connection)]?.share else { return }
+    bodies[ObjectIdentifier(connection)] = bytes
+    share.bodyBytes += bytes
+    bodyBytes += bytes
+    while bodyBytes > HTTPLimits.largeBodies, let greediest { greediest.dropBody() }
+  }
+
+  func releaseBody(of connection: ConnectionGuard) {
+    guard !bodies.isEmpty, let bytes = bodies.removeValue(forKey: ObjectIdentifier(connection)) else { return }
+    connections[ObjectIdentifier(connection)]?.share.bodyBytes -= bytes
+    bodyBytes -= bytes
+  }
+
+  /// The connection whose body goes first; of equal ones, the oldest.
+  private var greediest: ConnectionGuard? {
+    let ranked = bodies.compactMap { key, bytes -> (rank: (Int, Int, Int), guard: ConnectionGuard)? in
+      guard let entry = connections[key], entry.guard.isReceivingBody else { return nil }
+      return ((entry.share.bodyBytes, bytes, -entry.number), entry.guard)
+    }
+    return ranked.max { $0.rank < $1.rank }?.guard
   }
 
   /// Ends all connections, answered or not.

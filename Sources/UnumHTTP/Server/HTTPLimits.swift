@@ -15,10 +15,15 @@ struct HTTPLimits: Sendable {
   static let head = 16_384
   /// Fields of one request, as a bound on allocations. Browsers send 15.
   static let fieldCount = 100
-  /// Bytes of a body. `/set` needs twenty, and the context of a flag a few hundred. Clients may send one anywhere, but
-  /// a larger one is a mistake.
+  /// Bytes of a body. `/set` needs twenty. Clients may send one anywhere, but a larger one is a mistake.
   static let body = 4096
-  /// Bytes of a whole request, including blanks and the framing of chunks, which the other limits do not count.
+  /// Bytes of the body that asks for flags. An application has one context for all of its flags, perhaps with hundreds
+  /// of a user's groups.
+  static let context = 65_536
+  /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without
+  /// this bound, clients that never finish theirs would take 64 MiB, which is half of what the manifests allow a node.
+  static let largeBodies = 8 << 20
+  /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
   static let request = 32_768
   /// Bytes of one read, after which the other connections get their turn. They hold 70 requests at most, which take the
   /// loop less than a millisecond, and which we keep while the first of them waits.
@@ -68,7 +73,10 @@ extension Refusal {
     .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
   static let bodyTooLong = Refusal(
     .contentTooLarge, "too_large",
-    "A body has at most \(HTTPLimits.body) bytes; POST /set needs only the value, and flags only the targetingKey.")
+    "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; POST /set needs only the value, and "
+      + "flags only the targetingKey.")
+  static let tooManyBodies = notNow(
+    "overloaded", "This node is receiving as many large bodies as it may; send yours again, or a smaller one.")
   static let tooSlow = Refusal(
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
   static let evicted = notNow(
