@@ -145,8 +145,8 @@ extension UnumNode {
 
   /// The present stamp, and then always the newest. A slow reader skips those in between.
   ///
-  /// It ends with the node. In a graceful shutdown, it ends for a service when that service is told to stop, whether it
-  /// is listed before the node or after it.
+  /// It ends with the node, and for a service as soon as that service is told to stop. A service group stops its
+  /// services from last to first, so list those that read this after the node.
   public var updates: Updates<Stamp> { Updates(of: .value, in: shown) { $0.stamp } }
 
   /// Whether the value can be trusted now.

@@ -31,7 +31,6 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
         last = now
         return now
       }
-      await sequence.shown.waitForOwnShutdown()
       return nil
     }
   }
@@ -76,7 +75,6 @@ public struct MemberEvents: AsyncSequence, Sendable {
         due = MemberEvent.between(known, and: members)[...]
         known = members
       }
-      if due.isEmpty { await node.shown.waitForOwnShutdown() }
       return due.popFirst()
     }
   }

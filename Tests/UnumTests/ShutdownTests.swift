@@ -28,10 +28,10 @@ import Unum
   }
 
   @Test(arguments: Source.allCases)
-  func `readers end when they are told to, before the node and after it`(source: Source) async throws {
+  func `readers that are listed after the node end when they are told to`(source: Source) async throws {
     let node = UnumNode(configuration: TestNode.configuration(), logger: Log().logger)
-    let readers = (0..<4).map { _ in Reader(node: node, source: source) }
-    let services: [any Service] = [readers[0], readers[1], readers[2], node, readers[3]]
+    let readers = (0..<2).map { _ in Reader(node: node, source: source) }
+    let services: [any Service] = [node] + readers
     let group = ServiceGroup(services: services, logger: Log().logger)
     async let running: Void = group.run()
     try await eventually("all read") { readers.allSatisfy { $0.hasRead.withLockedValue { $0 } } }

@@ -5,7 +5,7 @@
 // stream of events for each reader, which makes every write pay for every reader.
 
 import NIOConcurrencyHelpers
-@_spi(TestKit) import ServiceLifecycle
+import ServiceLifecycle
 import UnumCore
 
 /// The kinds of change that somebody can wait for.
@@ -26,8 +26,6 @@ final class Published: Sendable {
     var listeners: [Int: (topics: Topics, bell: Changes.Bell)] = [:]
     var lastListener = 0
     var isOver = false
-    /// Whether the node's end was part of a graceful shutdown.
-    var wasShutDown = false
   }
 
   private let state: NIOLockedValueBox<State>
@@ -59,21 +57,11 @@ final class Published: Sendable {
 
   /// The node has ended, so nothing changes any more.
   func finish() {
-    let wasShutDown = Task.isShuttingDownGracefully
     let listeners = state.withLockedValue { state in
       state.isOver = true
-      state.wasShutDown = wasShutDown
       return state.listeners.values
     }
     for listener in listeners { listener.bell.finish() }
-  }
-
-  /// Comes before the end of a sequence. A service group stops its services from last to first, and fails if one returns
-  /// before its turn. So a service that is listed before the node waits here until it is told to stop.
-  func waitForOwnShutdown() async {
-    // No public function says whether a task belongs to a service. One that does not would wait for ever.
-    guard state.withLockedValue({ $0.wasShutDown }), TaskLocals.gracefulShutdownManager != nil else { return }
-    try? await gracefulShutdown()
   }
 
   func changes(of topics: Topics) -> Changes {
