@@ -124,3 +124,24 @@ def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):
         assert done.returncode == 1 and "UNUM_TOKEN_FILE" in done.stderr and "curl" not in done.stderr, command
     done = unum("history", node.url, UNUM_TOKEN_FILE=str(write_secret(tmp_path / "token", f"read {'r' * 24}")))
     assert (done.returncode, done.stderr) == (1, "unum: This needs a token with the scope admin.\n")
+
+
+def test_the_log_names_the_client_and_its_token_but_not_to_those_who_watch_it(start):
+    node = start(tokens=TOKENS).writable(NAMELESS)
+    lines = node.watch("?log", ADMIN)
+    node.ask("POST /set/5", ALICE, machine=7)
+    node.ask("POST /notify/6/9?notifier=far", ADMIN, machine=8)
+    until(lambda: "NewVal: 6" in node.log())
+    assert re.findall(r"NewVal: .*", node.log().replace('"', "")) == [
+        "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1", "NewVal: 5 Gen: 2 Notifier: self client=127.0.0.7 token_name=alice@ops",
+        "NewVal: 6 Gen: 9 Notifier: far client=127.0.0.8 token_name=root"]
+    shown = next(event["data"] for event in lines if "NewVal: 5" in event["data"].get("message", ""))
+    assert "alice" not in str(shown) and "127.0.0.7" not in str(shown)
+
+
+def test_with_voters_each_write_is_logged_with_its_client(start):
+    voter = start("--voters", "a", name="a", disk=True).writable()
+    follower = start("--voters", "a", "--join", voter.address).writable()
+    for machine in 5, 6, 7:
+        follower.ask("POST /add/1", machine=machine)
+        until(lambda: f"client=127.0.0.{machine}" in follower.log())

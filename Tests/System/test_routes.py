@@ -27,7 +27,7 @@ def test_a_notify_is_merged_and_the_greater_of_two_values_in_a_generation_wins(s
         answer = node.ask(line)
         assert (answer.status, answer.text, connection.ask("GET /get").stamp) == (200, "", stamp)
     assert node.ask("POST /notify/1/4?lineage=0123456789abcdefFEDCBA9876543210&notifier=" + "%C3%A9" * 40).status == 200
-    until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32}\n" in node.log())
+    until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()) and f"Notifier: {'é' * 32} client=" in node.log())
 
 
 ERRORS = {

@@ -25,7 +25,7 @@ import UnumCore
       guard let timer = due, timer <= time else { return }
       due = nil
       guard let sum = limits.release(.valueChanged, at: timer) else { return }
-      guard case .report(.valueChanged(_, let stamp, _)) = sum.last else { return }
+      guard case .report(.valueChanged(_, let stamp, _), _) = sum.last else { return }
       lines.append((timer - start, stamp.generation, sum.others))
     }
     for (index, time) in times.enumerated() {

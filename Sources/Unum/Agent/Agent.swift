@@ -152,7 +152,7 @@ extension Agent {
     case .accepted(let stamp), .agreed(.done(let stamp)):
       guard let writer = client?.writer else { break }
       history.withLockedValue { $0.add(stamp, from: writer, at: Now.timeOfDay) }
-      log.write(accepted: stamp)
+      log.write(accepted: stamp, from: writer)
     default: break
     }
     client?.answer(answer)
@@ -210,7 +210,7 @@ extension Agent {
 
   private func note(_ report: Report, via sender: History.Client?) {
     history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
-    log.write(report, unresolved: workers?.resolver.unresolved ?? [:])
+    log.write(report, via: sender, unresolved: workers?.resolver.unresolved ?? [:])
   }
 
   private func store(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord?) {

@@ -34,21 +34,25 @@ final class NodeLog: Sendable {
 
   /// - Parameter isNews: false for lines that are logged periodically even if nothing happened. They would push out the
   ///   real news.
-  func write(_ line: LogLine, isNews: Bool = true) {
-    logger.log(level: line.level, "\(line.message)")
+  /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
+  func write(_ line: LogLine, isNews: Bool = true, by writer: LogLimits.Writer? = nil) {
+    logger.log(level: line.level, "\(line.message)", metadata: writer.map(Self.metadata))
     if isNews { shown.change(.log) { $0.add(line, at: Now.timeOfDay) } }
   }
 
   /// Logs a report, now or within a second.
   /// - Parameter unresolved: why each seed currently has no address, by seed number.
-  func write(_ report: Report, unresolved: @autoclosure () -> [Int: String]) {
-    if let kind = LogLimits.Kind(report) { return limit(.report(report), kind) }
+  func write(_ report: Report, via client: History.Client? = nil, unresolved: @autoclosure () -> [Int: String]) {
+    if let kind = LogLimits.Kind(report) { return limit(.report(report, via: client.map(LogLimits.Writer.init)), kind) }
     let isNews = if case .summary = report { false } else { true }
     for line in text.lines(for: report, unresolved: unresolved()) { write(line, isNews: isNews) }
   }
 
   /// Logs a write that this node accepted, now or within a second.
-  func write(accepted stamp: Stamp) { limit(.written(stamp), .valueWritten) }
+  func write(accepted stamp: Stamp, from source: History.Source) {
+    let writer: LogLimits.Writer? = if case .client(let client) = source { LogLimits.Writer(client) } else { nil }
+    limit(.written(stamp, by: writer), .valueWritten)
+  }
 
   /// Logs all pending entries. Once a node has ended, there is no reason to hold them back.
   func writeHeldBack() {
@@ -61,7 +65,9 @@ final class NodeLog: Sendable {
     case .wait(let time):
       let wait = time - Instant.sinceBoot
       loop.scheduleTask(in: .microseconds(wait.microseconds)) { [self] in release(kind) }
-    case .join, .skip: break
+    case .skip:
+      if case .written(let stamp, let writer?) = entry { limit(.confirmed(stamp, by: writer), .writeConfirmed) }
+    case .join: break
     }
   }
 
@@ -74,6 +80,11 @@ final class NodeLog: Sendable {
     if let older = limits.withLockedValue({ $0.releaseValue(before: entry, at: Instant.sinceBoot) }) {
       write(older.last, others: older.others)
     }
-    for line in text.lines(for: entry, others: others) { write(line) }
+    for line in text.lines(for: entry, others: others) { write(line, by: entry.writer) }
+  }
+
+  private static func metadata(_ writer: LogLimits.Writer) -> Logger.Metadata {
+    let fields = ["client": writer.address?.host, "token_name": writer.token]
+    return fields.compactMapValues { $0.map(Logger.MetadataValue.string) }
   }
 }

@@ -95,25 +95,48 @@ package struct LogLimits: Sendable {
 }
 
 extension LogLimits {
+  /// Who sent a request over HTTP.
+  package struct Writer: Equatable, Sendable {
+    let address: Address?
+    /// The name of its token.
+    let token: String?
+
+    init(_ client: History.Client) {
+      address = client.address
+      token = client.token
+    }
+  }
+
   /// Something that a log line can report.
   package enum Entry: Equatable, Sendable {
-    /// What the node reports.
-    case report(Report)
+    /// What the node reports, and whose request led to it.
+    case report(Report, via: Writer? = nil)
     /// This node accepted a client's write as this stamp.
-    case written(Stamp)
+    case written(Stamp, by: Writer? = nil)
+    /// The same with voters, if the log has this value already because it came before the answer.
+    case confirmed(Stamp, by: Writer)
+
+    /// The client that brought the value, if this is about one.
+    var writer: Writer? {
+      switch self {
+      case .written(_, let writer), .report(.valueChanged, let writer): writer
+      case .confirmed(_, let writer): writer
+      case .report: nil
+      }
+    }
 
     /// The new value, if this is about one.
     fileprivate var newValue: Stamp? {
       switch self {
-      case .written(let stamp), .report(.valueChanged(_, let stamp, _)): stamp
-      case .report: nil
+      case .written(let stamp, _), .report(.valueChanged(_, let stamp, _), _): stamp
+      case .report, .confirmed: nil
       }
     }
   }
 
   /// The lines that share a budget. Writes on this node show up in the log even if others write much more.
   package enum Kind: Int, CaseIterable, Sendable {
-    case valueWritten, valueChanged, writeOverwritten, writesUnknown, initialValuesDiffer
+    case valueWritten, valueChanged, writeConfirmed, writeOverwritten, writesUnknown, initialValuesDiffer
     case alive, suspect, dead, left, replaced, forgotten, elsewhere
     case clocksDiffer, refuted, stalled, addressRefused, addressReached, sizeTooSmall
     case unknownGroup, proposing, duplicateName

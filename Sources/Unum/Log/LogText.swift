@@ -21,8 +21,10 @@ package struct LogText: Sendable {
   package func lines(for entry: LogLimits.Entry, others: UInt64 = 0) -> [LogLine] {
     var lines: [LogLine]
     switch entry {
-    case .report(let report): lines = self.lines(for: report)
-    case .written(let stamp): lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves)]
+    case .report(let report, _): lines = self.lines(for: report)
+    case .written(let stamp, _): lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves)]
+    case .confirmed(let stamp, _):
+      lines = [LogLine(.info, "Written here: \(stamp.value) of generation \(stamp.generation)")]
     }
     if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
     return lines
