@@ -5,6 +5,7 @@ import pathlib
 import queue
 import signal
 import subprocess
+import sys
 import threading
 
 import pytest
@@ -13,6 +14,7 @@ from loopback import ENVIRONMENT, PATIENCE, PROGRAM, meanwhile, until
 
 # Says what it got, and then ends with the status that the test writes into the pipe `gate`.
 GATED = 'exec 3<> gate; echo "$UNUM_VALUE after [$UNUM_PREVIOUS]"; read status <&3; exit $status'
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="it needs root, to mount and to give files away")
 
 
 class Watch:
@@ -101,6 +103,7 @@ def test_a_run_that_fails_is_tried_again_later_and_even_the_previous_value_then_
 def test_a_run_that_takes_too_long_is_killed_with_its_children_even_if_it_ignores_the_signal(watch):
     one = watch("--timeout", "1s", script="[ -e tried ] && exec echo again; trap '' TERM; touch tried; sleep 100 & echo $$ $!; wait")
     processes = one.line().split()
+    assert one.line() == "unum: killed sh ({}), sleep ({}), still running 5 s after SIGTERM".format(*processes)
     assert one.line() == "unum: sh took longer than 1 s (--timeout), for the value 1; trying again within 1 s"
     assert one.line() == "again" and not any(map(is_running, processes))
 
@@ -113,6 +116,40 @@ def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
     one.process.send_signal(signal.Signals[f"SIG{name}"])
     assert one.line() == f"cleaned up after {name}" and one.process.wait(PATIENCE) == 0
     until(lambda: not is_running(child))
+    if name != "TERM":
+        assert one.line() == f"unum: sending SIGTERM to sleep ({child}), which sh left running"
+    assert one.line() == f"unum: killed sleep ({child}), still running 5 s after SIGTERM"
+
+
+def test_what_a_run_leaves_gets_notice_and_time_and_does_not_count_against_the_timeout(node, watch):
+    tidy = "trap 'sleep 0.5; echo cleaned up; exit' TERM; read line <> gate"
+    one = watch("--timeout", "2s", script=f'echo "[$UNUM_PREVIOUS]"; [ $UNUM_VALUE = 2 ] || ({tidy}) &')
+    assert one.line() == "[]"
+    assert one.line().endswith("which sh left running; start it with setsid if it should stay")
+    assert one.line() == "cleaned up"
+    node.ask("POST /set/2")
+    assert one.line() == "[1]"
+
+
+def test_a_daemon_that_makes_its_session_after_the_command_has_ended_stays(node, watch):
+    late = "while kill -0 $$ 2> /dev/null; do :; done; sleep 0.2; exec setsid sleep 100"
+    one = watch(script=f'[ $UNUM_VALUE = 2 ] && exec echo next; ({late}) & echo $!')
+    daemon = one.line()
+    node.ask("POST /set/2")
+    assert one.line() == "next" and is_running(daemon)
+    os.kill(int(daemon), signal.SIGKILL)
+
+
+def test_as_a_subreaper_it_collects_orphans_during_a_run_and_still_gets_the_commands_status(watch):
+    # 36 is PR_SET_CHILD_SUBREAPER, which outlasts exec.
+    subreaper = [sys.executable, "-c", "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1); os.execv(sys.argv[1], sys.argv[1:])"]
+    one = watch(script=f"[ -e once ] || (touch once; setsid sleep 100 & echo $!); {GATED}", before=subreaper)
+    orphan = pathlib.Path("/proc", one.line())
+    assert one.line() == "1 after []" and f"PPid:\t{one.process.pid}\n" in (orphan / "status").read_text()
+    os.kill(int(orphan.name), signal.SIGKILL)
+    until(lambda: not orphan.exists())
+    one.end_run(3)
+    assert one.line().startswith("unum: sh failed with status 3")
 
 
 def test_a_run_that_fails_leaves_no_child_behind(watch):
@@ -167,14 +204,64 @@ def test_readers_always_find_a_whole_value_and_the_last_one_stays(node, watch, t
     assert sorted(os.listdir(tmp_path)) == ["gate", "value"]
 
 
-def test_a_file_that_cannot_be_replaced_ends_the_watch_and_its_command(node, watch, tmp_path):
-    (tmp_path / "folder").mkdir()
+def test_a_file_that_cannot_be_written_ends_the_watch_and_its_command(node, watch, tmp_path):
+    (tmp_path / "first").mkdir()
+    (tmp_path / "folder").symlink_to("first")
     one = watch("--file", "folder/value", script="echo $$; exec sleep 100")
     child = one.line()
-    (tmp_path / "folder").rename(tmp_path / "gone")
+    (tmp_path / "first").rename(tmp_path / "gone")
     node.ask("POST /set/2")
-    assert one.line() == "unum: --file folder/value: cannot be written: No such file or directory"
+    assert one.line() == "unum: --file folder/value: cannot be written: folder is a link that leads nowhere"
     assert one.process.wait(PATIENCE) == 1 and not is_running(child)
+
+
+def access(file):
+    return file.stat().st_uid, file.stat().st_gid, file.stat().st_mode & 0o777
+
+
+@needs_root
+def test_the_file_keeps_its_owner_and_mode_and_is_put_right_whatever_happens_to_it(watch, tmp_path):
+    (file := tmp_path / "a/b/value").parent.mkdir(parents=True)
+    file.touch(0o640)
+    os.chown(file, 33, 44)
+    (other := tmp_path / "other").write_text("other")
+    one = watch("--file", file, script="echo ran")
+    assert one.line() == "ran"
+    (link := tmp_path / "link").symlink_to(other)
+    for damage in file.unlink, lambda: os.truncate(file, 1), lambda: link.rename(file), lambda: (tmp_path / "a").rename(tmp_path / "z"):
+        damage()
+        assert one.line() == f"unum: --file {file}: somebody removed or changed it; it holds 1 again"
+        assert (file.read_text(), access(file), other.read_text()) == ("1\n", (33, 44, 0o640), "other")
+
+
+# Root may do anything, except without these.
+ORDINARY = ["setpriv", "--bounding-set=-chown,-dac_override,-fowner"]
+
+
+@needs_root
+@pytest.mark.parametrize("before, cause", [
+    (["unshare", "--mount", "sh", "-c", 'mount --bind value value && exec "$@"', "sh"], "it is a mount; mount its directory instead"),
+    (ORDINARY, "it belongs to another user or group")], ids=["mount", "owner"])
+def test_a_file_that_cannot_be_replaced_is_written_in_place(node, watch, tmp_path, before, cause):
+    (file := tmp_path / "value").write_text("123456789\n")
+    os.chown(file, 33, 0)
+    file.chmod(0o660)
+    one = watch("--file", "value", before=before)
+    assert one.line() == f"unum: --file value: written in place, and not atomically, because {cause}"
+    for value in 12345, 6:
+        node.ask(f"POST /set/{value}")
+        one.await_file(value)
+    assert access(file) == (33, 0, 0o660) and one.lines.empty()
+
+
+@needs_root
+def test_a_file_that_cannot_be_written_in_place_either_changes_its_owner_or_is_explained(watch, tmp_path):
+    (file := tmp_path / "value").touch(0o644)
+    os.chown(file, 33, 33)
+    mounted = watch("--file", "value", before=["unshare", "--mount", "sh", "-c", 'mount -o bind,ro value value && exec "$@"', "sh"])
+    assert "it is a mount that this user may not write to" in mounted.line() and mounted.process.wait(PATIENCE) == 1
+    assert "it now belongs to this user" in watch("--file", "value", before=ORDINARY).line()
+    assert (file.read_text(), access(file)) == ("1\n", (0, 0, 0o644))
 
 
 @pytest.mark.parametrize("options, complaint", [

@@ -202,9 +202,9 @@ def test_a_conditional_write_that_was_applied_never_has_the_status_of_one_that_w
 
 def test_a_local_cluster_with_voters_needs_no_set_up_and_leaves_nothing(network, tmp_path):
     (disks := tmp_path / "disks").mkdir()
-    first = network.host("10.0.0.1/24").start("local", "--voters", 3, port=8081, TMPDIR=str(disks))
+    first = network.host("10.0.0.1/24").start("local", "--voters", 3, TMPDIR=str(disks))
     until(lambda: "Ctrl-C" in first.log())
-    assert [unum_at(first.host, "add", 1, f"127.0.0.1:{port}") for port in (8081, 8085)] == ["43", "44"]
+    assert [unum_at(first.host, "add", 1, *address) for address in ([], ["127.0.0.1:8084"])] == ["43", "44"]
     assert list(disks.iterdir()) and first.stop() == 0 and not list(disks.iterdir())
 
 

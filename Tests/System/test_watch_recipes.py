@@ -1,6 +1,8 @@
 """The recipes of deploy/examples that act on a change: the maintenance switch with real nginx, and the sidecar's pod as processes."""
 
+import contextlib
 import os
+import pathlib
 import signal
 import subprocess
 
@@ -81,14 +83,28 @@ def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_
         user = ["setpriv", f"--reuid={pod['securityContext']['runAsUser']}", "--pdeathsig", "KILL"]
         return network.spawn([*host.enter, "unshare", "--pid", "--kill-child", "--mount-proc", *user, *command], **streams)
 
+    def stop(container):
+        """Sends SIGTERM until it ends, because process 1 ignores a signal that comes before its handler."""
+        children = pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children")
+
+        def has_ended():
+            with contextlib.suppress(ValueError, OSError):
+                os.kill(int(children.read_text()), signal.SIGTERM)
+            return container.poll() is not None
+
+        until(has_ended)
+        return container.returncode
+
+    assert stop(contain(waiter["command"])) == 1
     waiting = contain(waiter["command"])
     keeping = contain(["/run/bin/unum", *sidecar["args"]])
     assert waiting.wait(PATIENCE) == 0
-    with contain(application["command"], stdout=subprocess.PIPE, text=True).stdout as log:
+    shop = contain(application["command"], stdout=subprocess.PIPE, text=True)
+    with shop.stdout as log:
         assert log.readline() == "The limit is 42\n"
         ((_, write, read),) = blocks(SIDECAR / "README.md")
         install(node.host)
         node.host.run(typed(f"env UNUM_ADDR=127.0.0.1:{port} {write.line.partition(' -- ')[2]}"))
         until(lambda: read.fits(log.readline()))
-    os.kill(int(run(f"cat /proc/{keeping.pid}/task/{keeping.pid}/children")), signal.SIGTERM)
-    assert keeping.wait(PATIENCE) == 0
+        assert stop(shop) == 0
+    assert stop(keeping) == 0

@@ -40,7 +40,8 @@ import Unum
   func `an option that resembles none of ours gets no suggestion`(arguments: [String]) async throws {
     let outcome = try await Running.run(arguments)
     let option = arguments[arguments.count - 2]
-    #expect(outcome.standardError == "unum: Unknown option '\(option)' (see unum --help)\n")
+    let help = arguments[0] == "simulate" ? "unum help simulate" : "unum --help"
+    #expect(outcome.standardError == "unum: Unknown option '\(option)' (see \(help))\n")
   }
 
   /// An option that got lost on its way would be accepted whatever its value.

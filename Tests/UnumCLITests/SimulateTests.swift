@@ -164,11 +164,11 @@ import Testing
 
   @Test func `a file that cannot be written is one line, before any work`() async throws {
     // A thousand nodes take far longer than this.
-    let outcome = try await Running(["simulate", "--nodes", "1000", "--svg", "/nowhere/x.svg"])
+    let outcome = try await Running(["simulate", "--nodes", "1000", "--svg", "/dev/null/x.svg"])
       .outcome(within: .seconds(60))
     #expect(outcome.status == 1)
     #expect(outcome.complaints.count == 1)
-    #expect(outcome.standardError.contains("--svg /nowhere/x.svg"))
+    #expect(outcome.standardError.contains("--svg /dev/null/x.svg"))
     #expect(outcome.standardOutput == "")
   }
 

@@ -78,6 +78,7 @@ package final class Disk: Sendable {
 
   private static func lock(_ directory: String) throws(StartError) -> FileDescriptor {
     try refusing(directory) {
+      try Directory.createParents(of: FilePath(directory))
       let isNew = try Directory.create(directory)
       // Sync it even if it is not new: the process that made it may have been killed before it did this.
       do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }

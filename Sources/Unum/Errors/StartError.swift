@@ -133,7 +133,9 @@ extension StartError {
   }
 
   package static func unusable(_ path: String, _ error: any Error) -> StartError {
-    StartError(.machine, "\(path) cannot be used: \(error)", remedy: "choose another directory", with: [.dataDirectory])
+    StartError(
+      .machine, "\(path) cannot be used: \(FilePath(path).explanation(of: error))", remedy: "choose another directory",
+      with: [.dataDirectory])
   }
 
   package static func damaged(_ path: String, _ damage: StoreFile.Damage, hasVoters: Bool) -> StartError {

@@ -80,21 +80,30 @@ extension [UInt8] {
 }
 
 /// Operations on directories and the names in them.
-enum Directory {
+package enum Directory {
+  /// Creates the directories that lead to this path, like `mkdir -p`. Their names are on the disk afterwards.
+  package static func createParents(of path: FilePath) throws {
+    let parent = path.removingLastComponent()
+    guard parent.lastComponent != nil, (try? parent.stat(followTargetSymlink: false)) == nil else { return }
+    try createParents(of: parent)
+    // A directory that we may not read cannot be synced.
+    if try create(parent.string, mode: 0o777) { try? sync(parent.string + "/..") }
+  }
+
   /// Creates a directory, if there is none.
   /// - Returns: whether it was created.
-  static func create(_ path: String) throws(Errno) -> Bool {
-    guard unsafe mkdir(path, 0o700) != 0 else { return true }
+  static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
+    guard unsafe mkdir(path, mode) != 0 else { return true }
     guard Errno.last == .fileExists else { throw .last }
     return false
   }
 
   /// Renames a file, replacing any file that has the new name.
-  static func move(_ path: String, to other: String) throws(Errno) {
+  package static func move(_ path: String, to other: String) throws(Errno) {
     guard unsafe rename(path, other) == 0 else { throw .last }
   }
 
-  static func remove(_ path: String) throws(Errno) {
+  package static func remove(_ path: String) throws(Errno) {
     guard unsafe unlink(path) == 0 else { throw .last }
   }
 

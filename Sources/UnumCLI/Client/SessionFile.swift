@@ -55,6 +55,7 @@ struct SessionFile {
   /// Opens the file, and keeps all other commands out of it meanwhile.
   func locked<Result>(_ use: (FileDescriptor) throws -> Result) throws -> Result {
     do {
+      try Directory.createParents(of: FilePath(path))
       let file = try FileDescriptor.open(
         FilePath(path), .readWrite, options: [.create, .closeOnExec], permissions: .ownerReadWrite)
       defer { try? file.close() }
@@ -64,7 +65,7 @@ struct SessionFile {
       }
       return try use(file)
     } catch let error as Errno {
-      throw OutputFailure(output: "session file \(path)", error: error)
+      throw OutputFailure(output: "session file \(path)", reason: FilePath(path).explanation(of: error))
     }
   }
 

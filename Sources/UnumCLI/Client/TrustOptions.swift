@@ -26,7 +26,7 @@ struct TrustOptions: ParsableArguments {
       let text = String(decoding: try file.closeAfter { try file.content(limit: Self.longest) }, as: UTF8.self)
       if ClusterClient.hasCertificates(text) { return text }
     } catch {
-      problem += " (\(error))"
+      problem += " (\(FilePath(path).explanation(of: error)))"
     }
     throw ConfigurationError(
       given: caFile == nil ? "UNUM_CA_FILE=\(path)" : "--ca-file \(path)", problem: problem,

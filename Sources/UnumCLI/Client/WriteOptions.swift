@@ -82,6 +82,7 @@ struct WriteOptions: ParsableArguments {
 
   /// - Parameter words: the number, and then addresses.
   func run(_ verb: Verb, _ words: [String]) async throws {
+    try UnknownOption.refuseAny(in: words)
     let words = words.filter { $0 != "--" }
     guard let number = words.first.flatMap({ Int64($0) }) else {
       throw ConfigurationError(

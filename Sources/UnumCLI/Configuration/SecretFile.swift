@@ -41,8 +41,10 @@ struct SecretFile: Sendable {
       file = try stored.stat()
       text = file.type == .regular ? try stored.content(limit: SecretFile.longest) : []
     } catch {
+      // A path that `given` hides may be a secret, and then so are its parts.
+      let reason = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : "\(error)"
       throw ConfigurationError(
-        given: given, problem: "cannot be read (\(error))", remedy: "name a file of \(kind.rawValue)")
+        given: given, problem: "cannot be read (\(reason))", remedy: "name a file of \(kind.rawValue)")
     }
     guard file.type == .regular else {
       throw ConfigurationError(

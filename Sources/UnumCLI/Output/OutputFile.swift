@@ -1,6 +1,7 @@
 // Files that the user names for results.
 
 import SystemPackage
+import Unum
 
 /// A file that is opened before it is needed, and keeps its old content until it is written.
 struct OutputFile: ~Copyable {
@@ -12,10 +13,11 @@ struct OutputFile: ~Copyable {
     self.path = path
     self.option = option
     do {
+      try Directory.createParents(of: FilePath(path))
       descriptor = try .open(
         FilePath(path), .writeOnly, options: [.create, .closeOnExec], permissions: FilePermissions(rawValue: 0o666))
     } catch {
-      throw OutputFailure(output: "\(option) \(path)", error: error as? Errno ?? .ioError)
+      throw OutputFailure(output: "\(option) \(path)", reason: FilePath(path).explanation(of: error))
     }
   }
 
@@ -28,7 +30,7 @@ struct OutputFile: ~Copyable {
     do throws(Errno) {
       try descriptor.put(text)
     } catch {
-      throw OutputFailure(output: "\(option) \(path)", error: error)
+      throw OutputFailure(output: "\(option) \(path)", reason: error.description)
     }
   }
 }
@@ -37,7 +39,7 @@ struct OutputFile: ~Copyable {
 struct OutputFailure: Error, CustomStringConvertible {
   /// The file with the option that named it, or "standard output".
   var output: String
-  var error: Errno
+  var reason: String
 
-  var description: String { "\(output): cannot be written: \(error)" }
+  var description: String { "\(output): cannot be written: \(reason)" }
 }

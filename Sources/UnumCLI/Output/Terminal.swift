@@ -20,7 +20,7 @@ enum Terminal {
     } catch .brokenPipe {
       return false
     } catch {
-      throw OutputFailure(output: "standard output", error: error)
+      throw OutputFailure(output: "standard output", reason: error.description)
     }
   }
 

@@ -20,6 +20,23 @@ enum CurrentProcess {
   /// The process ID.
   static var identifier: Int { Int(getpid()) }
 
+  /// A child that has ended, and whose exit status nobody has collected yet.
+  static var endedChild: Int32? {
+    var info = unsafe siginfo_t()
+    guard unsafe waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 else { return nil }
+    #if canImport(Glibc)
+      let child = unsafe info._sifields._sigchld.si_pid
+    #elseif canImport(Musl)
+      let child = unsafe info.__si_fields.__si_common.__first.__piduid.si_pid
+    #else
+      let child = unsafe info.si_pid
+    #endif
+    return child == 0 ? nil : child
+  }
+
+  /// Collects the exit status of a child that has ended, which removes the zombie.
+  static func reap(_ child: Int32) { _ = waitpid(child, nil, WNOHANG) }
+
   /// The number of processors that can be used; at least one.
   static var cores: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
 

@@ -1,6 +1,7 @@
 // A directory that lasts as long as one command, for the disks of `unum local`.
 
 import SystemPackage
+import Unum
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -24,7 +25,9 @@ struct TemporaryDirectory: Sendable {
     var name = Array(FilePath(parent).appending(template).string.utf8CString)
     guard unsafe mkdtemp(&name) != nil else {
       let error = Errno(rawValue: errno)
-      throw OutputFailure(output: "temporary directory \(parent) (TMPDIR)", error: error)
+      throw OutputFailure(
+        output: "temporary directory \(parent) (TMPDIR)",
+        reason: FilePath(parent).appending(template).explanation(of: error))
     }
     path = FilePath(String(decoding: name.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self))
   }

@@ -1,9 +1,12 @@
 // The file of `unum watch --file`. A new file is renamed over the old one, so a reader finds a whole value at any time.
+// Where that is impossible, or would change the owner, the file is written in place.
 //
-// Rejected: Foundation's atomic write, which waits for the disk each time. After a power cut, the next watch writes the
-// file again.
+// Rejected: Foundation's atomic write, which waits for the disk each time (after a power cut, the next watch writes the
+// file again), and inotify, which misses a directory that is moved, and changes on a network file system.
 
+import NIOConcurrencyHelpers
 import SystemPackage
+import Unum
 
 #if canImport(Glibc)
   import Glibc
@@ -14,10 +17,29 @@ import SystemPackage
 #endif
 
 /// A file with the value on one line.
-struct ValueFile {
+final class ValueFile: Sendable {
+  private struct State {
+    var value: Int64?
+    /// The file as it was last seen, for its owner and mode.
+    var original: Stat?
+    var hasWarned = false
+  }
+
+  /// In bytes: more than the longest value with its newline.
+  private static let longest = 32
+  /// The errors of a replacement that leave a chance to write in place, and what they mean.
+  private static let obstacles: [Errno: String] = [
+    .resourceBusy: "it is a mount; mount its directory instead",
+    .readOnlyFileSystem: "its directory is read-only",
+    .permissionDenied: "this user may not write in its directory",
+    .notPermitted: "it belongs to another user or group",
+    .invalidArgument: "its owner is unknown in this user namespace",
+  ]
+
   private let path: FilePath
   /// Beside the file, because a rename cannot leave its file system.
   private let draft: FilePath
+  private let state = NIOLockedValueBox(State())
 
   init(_ text: String) throws(ConfigurationError) {
     path = FilePath(text)
@@ -30,18 +52,105 @@ struct ValueFile {
     draft = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
   }
 
-  func write(_ value: Int64) throws(OutputFailure) {
+  /// Writes the value, unless it is the one that was written last.
+  /// - Throws: `OutputFailure`.
+  func write(_ value: Int64) throws {
+    try state.withLockedValue { state in
+      guard value != state.value else { return }
+      state.value = value
+      try put("\(value)\n", &state)
+    }
+  }
+
+  /// Writes the last value again if somebody has removed or changed the file.
+  /// - Throws: `OutputFailure`.
+  func repair() throws {
+    try state.withLockedValue { state in
+      guard let value = state.value else { return }
+      let found = regularFile
+      state.original = found ?? state.original
+      guard found == nil || differs(from: "\(value)\n") else { return }
+      try put("\(value)\n", &state)
+      Terminal.complain("--file \(path): somebody removed or changed it; it holds \(value) again")
+    }
+  }
+
+  private var regularFile: Stat? {
+    (try? path.stat(followTargetSymlink: false)).flatMap { $0.type == .regular ? $0 : nil }
+  }
+
+  /// False for a file that we may not read: rewriting it would not change that.
+  private func differs(from text: String) -> Bool {
+    guard let file = try? FileDescriptor.reading(path.string) else { return false }
+    return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array(text.utf8)
+  }
+
+  private func put(_ text: String, _ state: inout State) throws(OutputFailure) {
+    state.original = regularFile ?? state.original
+    do {
+      guard let warning = try store(text, like: state.original), !state.hasWarned else { return }
+      state.hasWarned = true
+      Terminal.complain("--file \(path): \(warning)")
+    } catch {
+      let error = error as? Errno ?? .ioError
+      let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"
+      throw OutputFailure(
+        output: "--file \(path)", reason: error == .resourceBusy ? mount : path.explanation(of: error))
+    }
+  }
+
+  /// Writes in the best way that works, and returns a warning if that is not the usual one.
+  private func store(_ text: String, like original: Stat?) throws -> String? {
+    do {
+      try replace(with: text, like: original, keepsOwner: true)
+      return nil
+    } catch Errno.noSuchFileOrDirectory {
+      // Somebody removed the directory in the meantime.
+      try replace(with: text, like: original, keepsOwner: true)
+      return nil
+    } catch let error as Errno {
+      guard let obstacle = Self.obstacles[error] else { throw error }
+      if (try? overwrite(with: text)) != nil { return "written in place, and not atomically, because \(obstacle)" }
+      try replace(with: text, like: original, keepsOwner: false)
+      return "it now belongs to this user, who may neither write to the old file nor keep its owner"
+    }
+  }
+
+  private func replace(with text: String, like original: Stat?, keepsOwner: Bool) throws {
+    try Directory.createParents(of: path)
     // Never write through a link that somebody has put there.
-    _ = unsafe unlink(draft.string)
+    try? Directory.remove(draft.string)
     do {
       let file = try FileDescriptor.open(
         draft, .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
-        permissions: FilePermissions(rawValue: 0o666))
-      try file.closeAfter { try file.put("\(value)\n") }
-      guard unsafe rename(draft.string, path.string) == 0 else { throw Errno(rawValue: errno) }
+        permissions: original == nil ? FilePermissions(rawValue: 0o666) : .ownerReadWrite)
+      try file.closeAfter {
+        if let original { try Self.copyAccess(of: original, to: file, withOwner: keepsOwner) }
+        try file.put(text)
+      }
+      try Directory.move(draft.string, to: path.string)
     } catch {
-      _ = unsafe unlink(draft.string)
-      throw OutputFailure(output: "--file \(path)", error: error as? Errno ?? .ioError)
+      try? Directory.remove(draft.string)
+      throw error
+    }
+  }
+
+  private static func copyAccess(of original: Stat, to file: FileDescriptor, withOwner: Bool) throws {
+    let own = try file.stat()
+    // Without the set-user-ID bit and its like, which a file of data does not need.
+    guard fchmod(file.rawValue, original.permissions.rawValue & 0o777) == 0 || !withOwner else { throw Errno.last }
+    guard own.userID != original.userID || own.groupID != original.groupID else { return }
+    let owner = withOwner ? original.userID : own.userID
+    guard fchown(file.rawValue, owner.rawValue, original.groupID.rawValue) == 0 || !withOwner else { throw Errno.last }
+  }
+
+  private func overwrite(with text: String) throws {
+    let file = try FileDescriptor.open(path, .writeOnly, options: [.noFollow, .nonBlocking, .closeOnExec])
+    try file.closeAfter {
+      // Empty lines cover the rest of a longer value until the file is cut, so it is never empty or a mix of two.
+      let rest = min(Int(try file.stat().size), Self.longest) - text.utf8.count
+      try file.put(text + String(repeating: "\n", count: max(rest, 0)))
+      try file.resize(to: Int64(text.utf8.count))
     }
   }
 }

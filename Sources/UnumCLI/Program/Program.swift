@@ -25,8 +25,10 @@ enum Program {
       CurrentProcess.end(failure)
     }
     do {
+      try Subcommand.refuseUnknown(in: CommandLine.arguments.dropFirst())
       var command = try RootCommand.parseAsRoot()
       try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
+      warnOfVariables(for: command)
       if var command = command as? any AsyncParsableCommand {
         try await command.run()
       } else {
@@ -38,6 +40,14 @@ enum Program {
       flushLog()
       CurrentProcess.end(status(after: error))
     }
+  }
+
+  /// Commands that run nodes do this in their log, which may be JSON.
+  private static func warnOfVariables(for command: any ParsableCommand) {
+    guard !(command is Serve || command is Local),
+      let subcommand = Subcommand.all.first(where: { $0.type == type(of: command) })
+    else { return }
+    for warning in UnknownVariables.warnings(for: subcommand) { Terminal.complain(warning) }
   }
 
   /// Prints what happened, and returns the status to end with.
@@ -68,8 +78,10 @@ enum Program {
       Terminal.say(Completions.completed(message))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
-      let line = UnknownOption.explanation(for: first, command: CommandLine.arguments.dropFirst().first) ?? first
-      Terminal.complain(code == .validationFailure ? "\(line) (see unum --help)" : line)
+      let command = Subcommand.selected(by: CommandLine.arguments.dropFirst().first)
+      let line = UnknownOption.explanation(for: first, command: command) ?? first
+      let help = command.type == Serve.self ? "unum --help" : "unum help \(command.name)"
+      Terminal.complain(code == .validationFailure ? "\(line) (see \(help))" : line)
     }
     return code.rawValue
   }

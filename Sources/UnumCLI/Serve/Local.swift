@@ -25,9 +25,10 @@ struct Local: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Number of nodes, 1 to 100.", valueName: "count")) var nodes = 5
   @Option(help: ArgumentHelp("How many of them vote: 1, 3 or 5. Their disks are temporary.", valueName: "count"))
   var voters: String?
+  /// The default is where the other commands look for a node.
   @Option(
     help: ArgumentHelp("HTTP port of the first node; the others count up. 0 picks free ports.", valueName: "port"))
-  var httpPort: Int = 8081
+  var httpPort = Int(DefaultPort.http)
   @Option(help: Setting.logLevel.argumentHelp(default: "warning"), completion: Setting.logLevel.completion)
   var logLevel: String?
   @Option(help: Setting.logFormat.argumentHelp(), completion: Setting.logFormat.completion) var logFormat: String?
@@ -42,6 +43,7 @@ struct Local: AsyncParsableCommand {
     let openFiles = try OpenFiles.raiseForNode()
     let signals = await StopSignals()
     let logger = makeLogger(log)
+    UnknownVariables.warn(logger, for: Local.self)
     let disks = voters > 0 ? try TemporaryDirectory() : nil
     defer { disks?.remove() }
     let cluster = LocalCluster(
@@ -142,6 +144,7 @@ private struct LocalCluster: Service {
       return "  \(name)  \(url)  gossip on \(node.address?.description ?? "")\(role)"
     }
     let (first, last) = (urls.first ?? "", urls.last ?? "")
+    let address = httpPort == DefaultPort.http ? "" : " \(servers.first?.address?.description ?? "")"
     return """
       \(nodes == 1 ? "One node" : "\(nodes) nodes, one value"): open \(first) in a browser, or use curl.
       \(list.joined(separator: "\n"))
@@ -149,6 +152,10 @@ private struct LocalCluster: Service {
       Write on one, read on another:
         curl \(voters > 0 ? "-X POST \(first)/add/1" : "\(first)/set/5")
         curl \(voters > 0 ? "'\(last)/get?linearizable'" : "\(last)/get")
+
+      Or use the commands:
+        unum get\(address)
+        unum members\(address)
 
       Ctrl-C ends it\(disks.map { ", and removes \($0.path)" } ?? "").
       """

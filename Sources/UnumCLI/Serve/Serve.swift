@@ -30,6 +30,7 @@ struct Serve: AsyncParsableCommand {
     var configuration = try GivenOptions.ofProcess(options.flags).resolve()
     configuration.server.openFiles = try OpenFiles.raiseForNode()
     let (logger, secrets) = (makeLogger(configuration.log), configuration.secrets)
+    UnknownVariables.warn(logger, for: Serve.self, node: .ofProcess(options.flags))
     (configuration.server.routes.tokens, configuration.node.keys) = try secrets.read()
     configuration.server.certificate = try configuration.certificate.read()
     // This comes before anything is bound, so that we do not miss a signal during the start.

@@ -25,24 +25,22 @@ final class ChangeCommand: Sendable {
   private let program: String
   private let arguments: [String]
   private let timeout: Duration
-  private let executor: LoopExecutor
+  private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
-  /// What a run gets when it has to end.
-  private let signal = NIOLockedValueBox(Signal.terminate)
   /// Has an element whenever a run may be due.
   private let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-  init(_ program: String, arguments: [String], timeout: Duration, on executor: LoopExecutor) {
-    (self.program, self.arguments, self.timeout, self.executor) = (program, arguments, timeout, executor)
+  init(_ program: String, arguments: [String], timeout: Duration, supervisor: Supervisor) {
+    self.program = program
+    self.arguments = arguments
+    self.timeout = timeout
+    self.supervisor = supervisor
   }
 
   func take(_ stamp: Stamp) {
     newest.withLockedValue { $0 = stamp }
     news.continuation.yield()
   }
-
-  /// Chooses the signal that the command gets when the task of `run` is cancelled.
-  func stop(with number: Int32) { signal.withLockedValue { $0 = Signal(rawValue: number) } }
 
   /// Runs the command as often as needed, until the task is cancelled.
   /// - Throws: a `ConfigurationError` if the first run cannot even start, which is usually a typing error.
@@ -77,7 +75,7 @@ final class ChangeCommand: Sendable {
       "UNUM_PREVIOUS": previous.map { "\($0)" } ?? "",
     ])
     do {
-      return switch try await status(in: environment) {
+      return switch try await supervisor.run(program, arguments, in: environment, timeout: timeout) {
       case .exited(0): nil
       case .exited(let status): "failed with status \(status)"
       case .signaled(let number): "was ended by signal \(number)"
@@ -106,19 +104,4 @@ final class ChangeCommand: Sendable {
   }
 
   private static func isFile(_ path: String) -> Bool { (try? FilePath(path).stat())?.type == .regular }
-
-  /// How a run ended; nil if it was stopped.
-  private func status(in environment: Environment) async throws -> TerminationStatus? {
-    try await withThrowingTaskGroup(of: TerminationStatus?.self) { tasks in
-      tasks.addTask { [self] in
-        try await ProcessGroup().run(program, arguments, in: environment) { signal.withLockedValue { $0 } }
-      }
-      tasks.addTask { [executor, timeout] in
-        await executor.sleep(for: timeout)
-        return nil
-      }
-      defer { tasks.cancelAll() }
-      return try await tasks.next() ?? nil
-    }
-  }
 }

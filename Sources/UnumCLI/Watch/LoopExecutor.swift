@@ -14,14 +14,4 @@ final class LoopExecutor: TaskExecutor {
     let job = UnownedJob(job)
     loop.execute { unsafe job.runSynchronously(on: self.asUnownedTaskExecutor()) }
   }
-
-  /// Returns after this time, or when the task is cancelled. Unlike `Task.sleep`, it then leaves no timer behind.
-  func sleep(for time: Duration) async {
-    let timer = loop.scheduleTask(in: TimeAmount(time)) {}
-    await withTaskCancellationHandler {
-      try? await timer.futureResult.get()
-    } onCancel: {
-      timer.cancel()
-    }
-  }
 }

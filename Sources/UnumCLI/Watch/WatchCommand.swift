@@ -35,13 +35,17 @@ struct WatchCommand: AsyncParsableCommand {
       "Run the rest of the line at the start, and whenever the value changes.", valueName: "command"))
   var exec: [String] = []
 
+  /// How often the file is checked and zombies are collected. It takes a few system calls, so a second costs nothing.
+  private static let upkeepInterval: Duration = .seconds(1)
+
   /// Whether the words after this one belong to the user's command.
   static func beginsCommand(_ word: String) -> Bool { word == "--exec" || word.hasPrefix("--exec=") }
 
   func run() async throws {
     try await options.withClient(addresses) { client in
-      let executor = LoopExecutor(client.loop)
-      let (command, file) = (try command(on: executor), try file.map(ValueFile.init))
+      let supervisor = Supervisor(on: client.loop)
+      let command = try command(under: supervisor)
+      let file = try file.map(ValueFile.init)
       guard command != nil || file != nil else {
         // A reader that went away, as `head` does, has seen enough.
         return try await follow(client) { try Terminal.answer(options.line($0, $0)) }
@@ -49,11 +53,13 @@ struct WatchCommand: AsyncParsableCommand {
       guard !options.json else {
         throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
       }
-      try await withTaskExecutorPreference(executor) { try await act(on: client, keeping: file, running: command) }
+      try await withTaskExecutorPreference(LoopExecutor(client.loop)) {
+        try await act(on: client, keeping: file, running: command, under: supervisor)
+      }
     }
   }
 
-  private func command(on executor: LoopExecutor) throws(ConfigurationError) -> ChangeCommand? {
+  private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ChangeCommand? {
     guard let program = exec.first, !program.isEmpty else {
       if CommandLine.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
@@ -66,25 +72,32 @@ struct WatchCommand: AsyncParsableCommand {
     guard limit > .zero else {
       throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
     }
-    return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit, on: executor)
+    return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit, supervisor: supervisor)
   }
 
   /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all others.
-  private func act(on client: ClusterClient, keeping file: ValueFile?, running command: ChangeCommand?) async throws {
+  private func act(
+    on client: ClusterClient, keeping file: ValueFile?, running command: ChangeCommand?, under supervisor: Supervisor
+  ) async throws {
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        for await signal in signals { return command?.stop(with: signal.rawValue) ?? () }
+        for await signal in signals { return supervisor.stop(with: signal.rawValue) }
       }
       tasks.addTask {
-        var written: Int64?
         try await follow(client) { stamp in
           // The file comes first, so that the command may read it.
-          if stamp.value != written { try file?.write(stamp.value) }
-          written = stamp.value
+          try file?.write(stamp.value)
           command?.take(stamp)
           return true
+        }
+      }
+      tasks.addTask {
+        while true {
+          try await Task.sleep(for: Self.upkeepInterval)
+          supervisor.reapOrphans()
+          try file?.repair()
         }
       }
       if let command { tasks.addTask { try await command.run() } }

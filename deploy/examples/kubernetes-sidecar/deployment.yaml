@@ -37,7 +37,7 @@ spec:
         # Leave this out if your application has a default, and should start without Unum too.
         - name: wait-for-the-value
           image: busybox:1.37
-          command: [sh, -c, "until [ -e /run/unum/value ]; do sleep 0.1; done"]
+          command: [sh, -c, "trap 'exit 1' TERM; until [ -e /run/unum/value ]; do sleep 0.1; done"]
           # The whole directory: a `subPath` would keep showing the first file.
           volumeMounts: &reading
             - {name: unum, mountPath: /run/unum, readOnly: true}
@@ -46,6 +46,10 @@ spec:
         # Your application goes here.
         - name: shop
           image: busybox:1.37
-          command: [sh, -c, 'while true; do echo "The limit is $(cat /run/unum/value)"; sleep 1; done']
+          # A container's first process ignores SIGTERM unless it handles it, and the pod would take 30 s to stop.
+          command:
+            - sh
+            - -c
+            - trap "exit 0" TERM; while true; do echo "The limit is $(cat /run/unum/value)"; sleep 1; done
           volumeMounts: *reading
           securityContext: *restricted

@@ -1,0 +1,79 @@
+"""What a newcomer types: `unum local` and then a command, mistyped words, and paths that do not exist yet."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from loopback import ENVIRONMENT, PROGRAM, run, until
+
+
+def unum(line, directory=None, before=(), **variables):
+    command = [*before, PROGRAM, *line.split()]
+    return subprocess.run(command, env=ENVIRONMENT | variables, cwd=directory, capture_output=True, text=True, timeout=60)
+
+
+@pytest.mark.parametrize("options", [(), ("--http-port", 9000)])
+def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, options):
+    local = network.host("10.0.0.1/24").start("local", "--nodes", 2, *options, port=options[-1] if options else 8080)
+    until(lambda: "Ctrl-C" in local.log())
+    get, members = (line.split()[1:] for line in local.log().splitlines() if line.startswith("  unum "))
+    assert options or get == ["get"]
+    until(lambda: unum(" ".join(get), before=local.host.enter).stdout == "42\n")
+    assert "node1" in run([*local.host.enter, PROGRAM, *members])
+
+
+@pytest.mark.parametrize("line, advice", [
+    ("memebrs", "command 'memebrs'; did you mean members?"), ("locl --nodes 3", "did you mean local?"), ("hist", "did you mean history?"),
+    ("help wacth", "did you mean watch?"), ("version", "did you mean --version?"), ("dance", "command 'dance' (see"),
+    ("set 5 --wiat majority", "did you mean --wait? (see unum help set)"), ("add --timeuot=1s -5", "'--timeuot'; did you mean --timeout?"),
+    ("get --linearisable", "did you mean --linearizable?"), ("watch -file x", "did you mean --file?"),
+    ("get --jion a", "'--jion'; did you mean --json?"), ("get --seeds a", "'--seeds' (see"), ("get --port 1", "an argument such as"),
+    ("simulate --seeds 1", "did you mean --seed?"), ("--data-dir x", "use --data <dir>")])
+def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
+    done = unum(line)
+    assert done.returncode == 64 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
+
+
+NO_MISTAKES = {
+    "UNUM_VALUE": "1", "UNUM_GENERATION": "1", "UNUM_PREVIOUS": "0", "UNUM_EMPTY": "", "UNUM_SERVICE_HOST": "10.0.0.1",
+    "UNUM_SERVICE_PORT_HTTP": "80", "UNUM_PORT": "tcp://10.0.0.1:80", "UNUM_PEERS_PORT_7946_UDP_ADDR": "10.0.0.1"}
+
+
+def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(node):
+    done = unum("get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_BIN="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES)
+    assert (done.returncode, done.stdout) == (0, f"{node.stamp().split('.')[1]}\n")
+    assert done.stderr.replace(" is ignored: there is no such variable", "").splitlines() == [
+        "unum: UNUM_ADDRESS; did you mean UNUM_ADDR?", "unum: UNUM_BIN", "unum: UNUM_JSON; did you mean --json?",
+        "unum: UNUM_TOKEN; did you mean UNUM_TOKEN_FILE?"]
+
+
+def test_a_node_warns_in_its_log_and_names_its_own_variables(start):
+    variables = NO_MISTAKES | dict.fromkeys(["UNUM_ADDR", "UNUM_JOIN", "UNUM_LOG_LEVEL", "UNUM_SEEDS", "UNUM_TOKEN_FILE"], "x")
+    node = start("--log-format", "json", wrapper=["env", *map("=".join, variables.items())])
+    words = [json.loads(line)["message"].split() for line in node.log().splitlines() if "UNUM_" in line]
+    assert [(line[0], line[-1]) for line in words] == [
+        ("UNUM_JOIN", "CLUSTER_ADDR?"), ("UNUM_LOG_LEVEL", "LOG_LEVEL?"), ("UNUM_SEEDS", "CLUSTER_ADDR?"),
+        ("UNUM_TOKEN_FILE", "TOKEN_FILE?")]
+
+
+def test_directories_are_made_as_needed(start, tmp_path):
+    node = start("--data", tmp_path / "a/b/data").writable()
+    assert (tmp_path / "a/b/data").stat().st_mode & 0o777 == 0o700
+    assert unum(f"get {node.url} --session c/d/seen", tmp_path).returncode == 0 and (tmp_path / "c/d/seen").exists()
+    assert unum("simulate --nodes 2 --svg e/f/run.svg", tmp_path).returncode == 0 and (tmp_path / "e/f/run.svg").exists()
+
+
+@pytest.mark.parametrize("line, words", [
+    ("--data file/a/b", "file is not a directory"), ("--data file", "file is not a directory"),
+    ("--data shut/a/b", "may not enter shut"), ("--data fixed/a/b", "may not write in fixed"),
+    ("--token-file fixed/a/b", "there is no directory fixed/a"), ("get --session fixed/seen", "may not write in fixed"),
+    ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory"), ("simulate --svg file/x", "file is not a directory")])
+def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, line, words):
+    (tmp_path / "file").touch()
+    (tmp_path / "shut").mkdir(0o600)
+    (tmp_path / "fixed").mkdir(0o500)
+    ordinary = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
+    done = unum(line, tmp_path, ordinary, BIND_ADDR="127.0.0.1:0", HTTP_ADDR="127.0.0.1:0")
+    assert done.returncode != 0 and words in done.stderr, done.stderr
