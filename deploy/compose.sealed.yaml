@@ -15,8 +15,8 @@ x-sealed: &sealed
       target: /keys
       read_only: true
       bind: {create_host_path: false}
-  # Docker treats any signal sent through it as a manual stop, even SIGHUP for new keys. After that, `unless-stopped`
-  # would not restart the node.
+  # Docker treats any signal sent through it as a manual stop, even SIGHUP to read new keys sooner. After that,
+  # `unless-stopped` would not restart the node.
   restart: always
 
 services:

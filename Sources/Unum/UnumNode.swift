@@ -208,6 +208,9 @@ extension UnumNode {
 
   package var readiness: ReadinessState { shown.readiness }
 
+  /// What its value is worth to clients, also while it drains; nil if it does not serve them.
+  package var serving: Readiness? { shown.serving }
+
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { shown.knowsValue }
 

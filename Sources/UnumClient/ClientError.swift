@@ -81,6 +81,7 @@ public struct NodeRefusal: Equatable, Sendable {
   public let body: String
   /// The stamp in the ETag: that of a write that the node took in spite of the error, or the one that stood in its way.
   let tagged: ClusterSession?
+  let state: NodeState
 
   /// Whether nothing was done, for a reason that the next node may not have.
   var isOnlyThisNodes: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
@@ -96,6 +97,7 @@ public struct NodeRefusal: Equatable, Sendable {
     (self.status, self.body, reason) = (status, body, details?.reason)
     detail = details?.detail ?? String(body.prefix { !$0.isNewline })
     tagged = head.tag.flatMap(head.session)
+    state = head.state
   }
 }
 
@@ -117,7 +119,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     case broken(String)
   }
 
-  /// One of ``ClusterClient/addresses``.
+  /// One of ``ClusterClient/addresses``. If that is a name for several nodes, this node's IP address follows in parentheses.
   public let address: String
   /// What happened.
   public let cause: Cause
@@ -140,6 +142,8 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
       self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
     case _ where error as? HTTPParserError == .invalidEOFState || error as? HTTPClientError == .remoteConnectionClosed:
       self.init(node, Self.cut)
+    case _ where error as? HTTPClientError == .connectTimeout || error as? HTTPClientError == .tlsHandshakeTimeout:
+      self.init(node, .broken("it did not take the connection in time"))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
     default: self.init(node, .broken(Self.tlsFaults.first { "\(error)".contains($0.key) }?.value ?? "\(error)"))
     }
@@ -163,6 +167,8 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   /// The node's own error, if that is the cause.
   public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  /// What a node of our cluster said about itself when it refused.
+  var state: NodeState? { refusal?.reason == "other_cluster" ? nil : refusal?.state }
   /// Whether a node answered at this address, though not as wanted.
   public var isFromNode: Bool { refusal != nil || cause == .unready }
 

@@ -1,7 +1,9 @@
 // What a node knows and does, for people and tools that look after a cluster.
 //
-// A node that is not ready answers these calls too: they are how one finds out why.
+// A node that is not ready answers these calls too, if no other does: they are how one finds out why.
 
+import NIOConcurrencyHelpers
+import NIOCore
 import ServiceLifecycle
 public import UnumCore
 
@@ -16,33 +18,39 @@ extension ClusterClient {
     var mediaType: String { self == .json ? "application/json" : "text/plain" }
   }
 
-  /// What the first node that answers knows about the members.
+  /// What the best node knows about the members.
   /// - Throws: ``ClientError/unavailable(_:)``, ``ClientError/refused(_:)`` or ``ClientError/cancelled``.
   public func members() async throws(ClientError) -> MemberList {
-    try await first { node throws(NodeFailure) in try await ask(node, Call("members")).decoded() }
+    try await best { node throws(NodeFailure) in
+      let answer = try await ask(node, Call("members"))
+      return (try answer.decoded(), answer.head.state)
+    }
   }
 
   /// The same as the node writes it. It throws as ``members()`` does.
   public func members(as format: Format) async throws(ClientError) -> String { try await page("members", as: format) }
 
-  /// The last values that the first node that answers has held, and who wrote them. It needs the scope `admin` where
+  /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
   /// there are tokens, and throws as ``members()`` does.
   public func history(as format: Format) async throws(ClientError) -> String { try await page("history", as: format) }
 
-  /// The metrics of the first node that answers, in Prometheus' text format. It throws as ``members()`` does.
+  /// The metrics of the best node, in Prometheus' text format. It throws as ``members()`` does.
   public func metrics() async throws(ClientError) -> String { try await page("metrics", as: .text) }
 
-  /// Why the first node that is ready says so, in one line.
+  /// Why the best node that is ready says so, in one line.
   /// - Throws: ``ClientError/unavailable(_:)`` if none is ready, with each node's reason.
   public func readiness() async throws(ClientError) -> String { try await page("readyz", as: .text) }
 
   private func page(_ path: String, as format: Format) async throws(ClientError) -> String {
     var call = Call(path)
     call.accept = format.mediaType
-    return try await first { node throws(NodeFailure) in try await ask(node, call).text }
+    return try await best { node throws(NodeFailure) in
+      let answer = try await ask(node, call)
+      return (answer.text, answer.head.state)
+    }
   }
 
-  /// What the first node that answers did lately, line by line. Nodes usually tell only their own machine.
+  /// What the best node did lately, line by line. Nodes usually tell only their own machine.
   ///
   /// Lines that you have not read yet wait in memory, because a node serves one trace at a time.
   /// - Parameters:
@@ -56,10 +64,12 @@ extension ClusterClient {
     var call = Call("trace", query: ["last": last.asParameter])
     call.query["about"] = member
     (call.accept, call.isStream, call.limit) = (format.mediaType, true, .max)
-    let parts = try await first { node throws(NodeFailure) in
-      // A busy node may replay for a long time before it finds a line about that member, so a read finds a hung one.
-      if nodes.count > 1, let failure = await obstacle(at: node), !failure.isFromNode { throw failure }
-      return try await open(node, call, within: .seconds(60)).1
+    // A busy node may replay for a long time before it finds a line about that member, so a probe finds a hung one.
+    let parts = try await bestAfterProbing { node throws(NodeFailure) in
+      let (head, parts) = try await open(node, call, within: .seconds(60))
+      return (parts, head.state)
+    } verdict: { failure in
+      failure.refusal.flatMap { $0.isFinal ? .refused($0) : nil }
     }
     return Self.untilShutdown {
       for try await case .line(let line) in parts { return line }
@@ -67,7 +77,7 @@ extension ClusterClient {
     }
   }
 
-  /// The events of the first node that answers, until it ends its stream: the value, each member, and their changes.
+  /// The events of the best node, until it ends its stream or a better one appears: the value, each member, and their changes.
   ///
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch(followsReset:)``.
   /// - Parameter includesLog: whether to add the lines of the node's log.
@@ -75,14 +85,61 @@ extension ClusterClient {
   public func events(
     includesLog: Bool = false
   ) async throws(ClientError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
-    let call = Call.events(includesLog ? ["members", "log"] : ["members"])
-    let parts = try await first { node throws(NodeFailure) in try await open(node, call, within: Call.longestSilence).1
+    try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
+  }
+
+  /// The same, with a client of the node that sends them.
+  package func eventsOfBestNode(
+    includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
+  ) async throws(ClientError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
+    let call = Call.events(["members", "state"] + (includesLog ? ["log"] : []))
+    let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeFailure) in
+      let (head, parts) = try await open(node, call, within: Call.longestSilence)
+      return ((node, head.state, parts), head.state)
     }
-    return Self.untilShutdown {
+    let standing = NIOLockedValueBox(Standing(state: state))
+    let events: AsyncThrowingStream<NodeEvent, any Error> = Self.untilShutdown {
       var event = NodeEvent()
-      for try await case .line(let line) in parts { if let complete = event.add(line) { return complete } }
+      for try await case .line(let line) in parts {
+        guard !self.hasBetterNode(standing) else { break }
+        guard let complete = event.add(line) else { continue }
+        guard let state = complete.state else { return complete }
+        if standing.withLockedValue({ $0.change(to: state) }), state == .alone { onCutOff(node.name) }
+      }
       return nil
     }
+    return (ClusterClient(of: node, like: self), events)
+  }
+
+  /// How good the node of a stream is.
+  private struct Standing {
+    var state: NodeState
+    var lastProbe: ContinuousClock.Instant?
+    var hasBetter = false
+
+    /// Returns whether the state is new.
+    mutating func change(to new: NodeState) -> Bool {
+      guard new != state else { return false }
+      self = Standing(state: new)
+      return true
+    }
+  }
+
+  /// Whether a probe has found a better node than that of a stream. It begins the next probes if they are due.
+  private func hasBetterNode(_ standing: NIOLockedValueBox<Standing>) -> Bool {
+    let isDue = standing.withLockedValue { standing in
+      guard standing.state != .ready, standing.lastProbe.map({ .now - $0 >= Call.probeInterval }) ?? true else {
+        return false
+      }
+      standing.lastProbe = .now
+      return true
+    }
+    if isDue {
+      finder.nodes().whenSuccess { nodes in
+        for node in nodes { self.probe(node) { standing.withLockedValue { $0.hasBetter = true } } }
+      }
+    }
+    return standing.withLockedValue { $0.hasBetter && $0.state != .ready }
   }
 
   /// A sequence that ends at a graceful shutdown, as it does when its task is cancelled.
@@ -96,6 +153,8 @@ extension ClusterClient {
 extension Call {
   /// A node sends a sign of life every 4 s. A stream that has missed two is dead.
   static let longestSilence: Duration = .seconds(9)
+  /// How often a stream from a node that is cut off or not ready looks for a better one. Nodes notice a fault no sooner.
+  static let probeInterval: Duration = .seconds(2)
 
   static func events(_ kinds: [String]) -> Call {
     var call = Call("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
@@ -117,6 +176,9 @@ public struct NodeEvent: Equatable, Sendable {
   public var member: MemberList.Member? { name == "member" ? MemberList.Member(json: data) : nil }
   /// The line, if this is a `log`.
   public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
+
+  /// What the node says about itself, if this is a `state`.
+  var state: NodeState? { name == "state" ? [String: NodeState](json: data)?["state"] : nil }
 
   /// A line of a node's log.
   public struct LogLine: Decodable, Equatable, Sendable {

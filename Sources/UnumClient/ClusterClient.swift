@@ -7,7 +7,7 @@
 
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
-package import NIOCore
+public import NIOCore
 import NIOSSL
 @_exported public import UnumCore
 
@@ -38,27 +38,30 @@ public struct ClusterSession: Codable, Equatable, Sendable {
 /// try await client.set(5)
 /// for try await case .value(let stamp) in client.watch() { print(stamp.value) }
 /// ```
+///
+/// Each call uses a node in touch with its cluster, and one that is cut off only if no other answers. Keep a client for as
+/// long as you need one: it holds connections open until it is released.
 public final class ClusterClient: Sendable {
-  /// The addresses. A call asks them in this order, beginning with the one that answered last. Errors name them in this form.
-  public var addresses: [String] { nodes.map(\.name) }
+  /// The addresses. A call asks them in this order, beginning with the last good one. Errors name them in this form.
+  public var addresses: [String] { finder.given.map(\.name) }
   /// What this client has seen; nil before its first value. Each read and write sends it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
-  let nodes: [Endpoint]
+  let finder: NodeFinder
   let timeout: Duration
+  let onCutOff: @Sendable (String) -> Void
+  let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// Where the connections and their timers run.
   package let loop: any EventLoop
-  private let httpClient: HTTPClient
-  private let token: String?
-  private let tls: TLSConfiguration?
+  private let connections: Connections
+  private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
   private let statedCluster: String?
-  private let lastGood = NIOLockedValueBox(0)
   private let seen: NIOLockedValueBox<ClusterSession?>
 
   /// Makes a client. It connects to nobody yet.
   /// - Parameters:
   ///   - addresses: `host` (port 8080), `host:port`, or an `http` or `https` URL, whose path is where the routes are
-  ///     mounted.
+  ///     mounted. A name with several IP addresses stands for all of them, and is looked up again after 5 s.
   ///   - token: sent with each request, for nodes that want one.
   ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
   ///     of the system's. A node's certificate must have the host of its address in any case.
@@ -66,69 +69,95 @@ public final class ClusterClient: Sendable {
   ///   - session: what an earlier client has seen.
   ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
   ///     holds back a write for up to 4 s after its start. The timeout of a call is added to this.
-  ///   - httpClient: makes the connections; nil for one like `HTTPClient.shared`, but without its read timeout of 90 s,
-  ///     which would end long waits early. Redirects are never followed, whatever it says. The default retries a
-  ///     failed connection, so a dead address or a bad certificate costs 2 s, and the error does not say why. To avoid
-  ///     both, pass one without `retryConnectionEstablishment`.
+  ///   - httpConfiguration: for a proxy or a client certificate, say. Its timeouts for connecting and reading are
+  ///     replaced, no failed connection is retried, and no redirect is followed.
+  ///   - eventLoopGroup: runs the connections, and must outlive the client.
+  ///   - onCutOff: gets the address whenever a call has had to use a node that is cut off from all other members. What
+  ///     it read may be stale, and what it wrote may be undone. A watch reports ``ValueWatch/Warning/cutOff`` instead.
   /// - Throws: ``ClientError/invalid(_:)``.
   public init(
     addresses: [String], token: String? = nil, authorities: String? = nil, cluster: String? = nil,
-    session: ClusterSession? = nil, timeout: Duration = .seconds(5), httpClient: HTTPClient? = nil
+    session: ClusterSession? = nil, timeout: Duration = .seconds(5),
+    httpConfiguration: HTTPClient.Configuration = HTTPClient.Configuration(),
+    eventLoopGroup: any EventLoopGroup = HTTPClient.defaultEventLoopGroup,
+    onCutOff: @escaping @Sendable (_ address: String) -> Void = { _ in }
   ) throws(ClientError) {
     guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
-    guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
-      throw .invalid("the token has a space or a character outside ASCII")
-    }
     if let cluster, let session, session.cluster != cluster {
       throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
     }
-    nodes = try addresses.map(Endpoint.init)
-    tls = try authorities.map(Self.trusting)
-    self.token = token
+    let given = try addresses.map(Endpoint.init)
     statedCluster = cluster
     self.timeout = timeout
-    self.httpClient = httpClient ?? Self.defaultHTTPClient
-    loop = self.httpClient.eventLoopGroup.any()
+    self.onCutOff = onCutOff
+    loop = eventLoopGroup.any()
+    connections = Connections(httpConfiguration, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
+    finder = NodeFinder(given, connections: connections, on: loop)
+    credentials = NIOLockedValueBox((nil, nil))
     seen = NIOLockedValueBox(session)
+    try replaceToken(with: token)
+    try replaceAuthorities(with: authorities)
   }
 
-  /// It lasts as long as the process. Each exchange has a deadline of its own.
-  private static let defaultHTTPClient: HTTPClient = {
-    var configuration = HTTPClient.Configuration.singletonConfiguration
-    configuration.timeout.read = nil
-    return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
-  }()
-
-  /// A client of one address, with another's token, authorities and connections, and without its session.
-  package init(of address: String, like other: ClusterClient) throws(ClientError) {
-    nodes = [try Endpoint(address)]
-    (token, tls, statedCluster) = (other.token, other.tls, other.statedCluster)
-    (timeout, httpClient, loop) = (other.timeout, other.httpClient, other.loop)
+  /// A client of one node. It shares another's token, authorities and connections, but not its session or warnings.
+  init(of node: Endpoint, like other: ClusterClient) {
+    statedCluster = other.statedCluster
+    timeout = other.timeout
+    onCutOff = { _ in }
+    loop = other.loop
+    connections = other.connections
+    finder = NodeFinder([node], connections: connections, on: loop)
+    credentials = other.credentials
     seen = NIOLockedValueBox(nil)
   }
 
-  /// Whether a text can be given as `authorities`.
-  package static func hasCertificates(_ text: String) -> Bool { (try? trusting(text)) != nil }
+  /// The same for an address.
+  package convenience init(of address: String, like other: ClusterClient) throws(ClientError) {
+    self.init(of: try Endpoint(address), like: other)
+  }
 
-  private static func trusting(_ authorities: String) throws(ClientError) -> TLSConfiguration {
+  /// The same for each node behind the addresses.
+  package func clientsOfEachNode() async -> [ClusterClient] { await nodes().map { ClusterClient(of: $0, like: self) } }
+
+  /// Sends this token from now on, also when a watch reconnects.
+  /// - Throws: ``ClientError/invalid(_:)``; the old one then stays.
+  public func replaceToken(with token: String?) throws(ClientError) {
+    guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
+      throw .invalid("the token has a space or a character outside ASCII")
+    }
+    credentials.withLockedValue { $0.token = token }
+  }
+
+  /// Trusts these certificates, in PEM format, for requests from now on; nil for the system's. Open streams go on.
+  /// - Throws: ``ClientError/invalid(_:)``; the old ones then stay.
+  public func replaceAuthorities(with authorities: String?) throws(ClientError) {
+    let tls = try authorities.map(trusting)
+    credentials.withLockedValue { $0.tls = tls }
+  }
+
+  private func trusting(_ authorities: String) throws(ClientError) -> TLSConfiguration {
     guard let roots = try? NIOSSLCertificate.fromPEMBytes(Array(authorities.utf8)) else {
       throw .invalid("the authorities are not certificates in PEM format")
     }
-    var tls = TLSConfiguration.makeClientConfiguration()
+    var tls = connections.configuration.tlsConfiguration ?? .makeClientConfiguration()
     tls.trustRoots = .certificates(roots)
     return tls
   }
 
-  /// Reads the value from the first node that is ready.
+  /// Two seconds are enough for one lost SYN, which is sent again after a second. Who allows more time has a slower way.
+  private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
+
+  /// Reads the value from the best node that is ready.
   /// - Throws: ``ClientError/unavailable(_:)``, ``ClientError/refused(_:)`` or ``ClientError/cancelled``.
   public func get() async throws(ClientError) -> Stamp {
-    try await first { node throws(NodeFailure) in
+    let (stamp, head): (Stamp, Head) = try await best { node throws(NodeFailure) in
       let answer = try await ask(node, Call("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
-      let stamp: Stamp = try answer.decoded()
-      keep(answer.head.session(at: stamp))
-      return stamp
+      return ((try answer.decoded(), answer.head), answer.head.state)
     }
+    // Only now: the session would carry the stamp of a node that is cut off to the next one.
+    keep(head.session(at: stamp))
+    return stamp
   }
 
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
@@ -138,11 +167,12 @@ public final class ClusterClient: Sendable {
   public func readLinearizable(timeout: Duration? = nil) async throws(ClientError) -> Stamp {
     var call = Call("get", query: ["linearizable": ""])
     call.query["timeout"] = timeout?.asParameter
-    return try await first { node throws(NodeFailure) in
+    return try await best { node throws(NodeFailure) in
       let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
       let stamp: Stamp = try answer.decoded()
       keep(answer.head.session(at: stamp))
-      return stamp
+      // The voters vouch for it, whichever node has asked them.
+      return (stamp, .ready)
     }
   }
 
@@ -218,41 +248,19 @@ public final class ClusterClient: Sendable {
   private func write<Result: Decodable>(
     _ path: String, if condition: Stamp?, query: [String: String], timeout: Duration?, stamp: (Result) -> Stamp
   ) async throws(ClientError) -> Result {
-    var failures: [NodeFailure] = []
-    // A hung node, or a proxy before a dead one, would leave the write unknown. So a read finds them first.
-    var turns = inTurn.map { (node: $0, isInDoubt: nodes.count > 1) }[...]
-    while let (node, isInDoubt) = turns.popFirst() {
-      guard !Task.isCancelled else { throw .cancelled }
-      if isInDoubt, let failure = await obstacle(at: node) {
-        // A node that has just started may still take the write, if no other does.
-        if failure.refusal == nil { failures.append(failure) } else { turns.append((node, false)) }
-        continue
-      }
-      do throws(NodeFailure) {
-        var call = Call(path, query: query.merging(sessionQuery) { $1 }, isWrite: true)
-        call.condition = condition
-        call.query["timeout"] = timeout?.asParameter
-        let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
-        let result: Result = try answer.decoded()
-        keep(answer.head.session(at: stamp(result)))
-        prefer(node)
-        return result
-      } catch {
-        keep(error.refusal?.tagged)
-        if let verdict = ClientError(endingWrite: error) { throw verdict }
-        failures.append(error)
-      }
-    }
-    throw Task.isCancelled ? .cancelled : ClientError(afterAll: failures)
-  }
-
-  /// Why this node is not ready; nil if it is.
-  func obstacle(at node: Endpoint) async -> NodeFailure? {
-    do {
-      _ = try await ask(node, Call("readyz"))
-      return nil
-    } catch {
-      return error
+    try await bestAfterProbing { node throws(NodeFailure) in
+      var call = Call(path, query: query.merging(sessionQuery) { $1 }, isWrite: true)
+      call.condition = condition
+      call.query["timeout"] = timeout?.asParameter
+      let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
+      let result: Result = try answer.decoded()
+      keep(answer.head.session(at: stamp(result)))
+      return (result, answer.head.state)
+    } verdict: { failure in
+      keep(failure.refusal?.tagged)
+      let verdict = ClientError(endingWrite: failure)
+      if case .unconfirmed = verdict, failure.state == .alone { onCutOff(failure.address) }
+      return verdict
     }
   }
 
@@ -273,32 +281,6 @@ public final class ClusterClient: Sendable {
   }
 
   // MARK: Requests
-
-  /// Tries one node after another, until one answers or says that the request itself is wrong.
-  func first<Result>(_ attempt: (Endpoint) async throws(NodeFailure) -> Result) async throws(ClientError) -> Result {
-    var failures: [NodeFailure] = []
-    for node in inTurn where !Task.isCancelled {
-      do {
-        let result = try await attempt(node)
-        prefer(node)
-        return result
-      } catch {
-        if let refusal = error.refusal, refusal.isFinal { throw .refused(refusal) }
-        failures.append(error)
-      }
-    }
-    throw Task.isCancelled ? .cancelled : ClientError(afterAll: failures)
-  }
-
-  /// The nodes in the order in which to ask them, so that a dead address costs time only once.
-  private var inTurn: [Endpoint] {
-    let first = lastGood.withLockedValue { $0 }
-    return Array(nodes[first...] + nodes[..<first])
-  }
-
-  private func prefer(_ node: Endpoint) {
-    lastGood.withLockedValue { $0 = nodes.firstIndex { $0.name == node.name } ?? 0 }
-  }
 
   /// A node's whole answer.
   func ask(_ node: Endpoint, _ call: Call, within time: Duration? = nil) async throws(NodeFailure) -> Answer {
@@ -322,7 +304,10 @@ public final class ClusterClient: Sendable {
     let cancel = start(node, call, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
     sink.onTermination = { if case .cancelled = $0 { cancel() } }
     do {
-      for try await case .head(let head) in parts { return (head, parts) }
+      for try await case .head(let head) in parts {
+        note(head.state, of: node)
+        return (head, parts)
+      }
       throw CancellationError()
     } catch {
       throw NodeFailure(node, error)
@@ -336,10 +321,10 @@ public final class ClusterClient: Sendable {
   ) -> @Sendable () -> Void {
     var call = call
     call.query["cluster"] = call.query["cluster"] ?? cluster
-    // Two seconds are enough for one lost SYN, which is sent again after a second. Who allows more time has a slower way.
-    let connectTime = max(.seconds(2), timeout * 0.4)
-    return Exchange(node, call, connectTime: connectTime, time: time, take: take, end: end).start(
-      token: token, tls: tls, with: httpClient, on: loop)
+    let (token, tls) = credentials.withLockedValue { $0 }
+    let exchange = Exchange(
+      node, call, connectTime: Self.connectTime(within: timeout), time: time, take: take, end: end)
+    return exchange.start(token: token, tls: tls, with: node.pin?.connections ?? connections, on: loop)
   }
 }
 

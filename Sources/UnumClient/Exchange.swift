@@ -19,7 +19,14 @@ import UnumCore
 
 /// Where a node's routes are.
 struct Endpoint: Sendable {
-  let name: String
+  /// For messages.
+  private(set) var name: String
+  /// The name of the address that the client was given. It differs if that stands for several nodes.
+  let given: String
+  /// The host, unless it is a number or has been resolved.
+  private(set) var hostToResolve: String?
+  /// Which of the host's addresses this is, and the connections to it.
+  private(set) var pin: (ip: String, connections: Connections)?
   private let base: URLComponents
 
   /// A node's default port. URLs keep the default of their scheme.
@@ -37,6 +44,18 @@ struct Endpoint: Sendable {
     if !isURL { base.port = base.port ?? Endpoint.port }
     self.base = base
     name = isURL ? text : String((base.string ?? url).dropFirst("http://".count))
+    given = name
+    let isNumber = host.contains(":") || (try? SocketAddress(ipAddress: host, port: 0)) != nil
+    hostToResolve = isNumber ? nil : host
+  }
+
+  /// One of the nodes that the host's name stands for.
+  func pinned(to ip: String, with connections: Connections) -> Endpoint {
+    var node = self
+    node.name = "\(given) (\(ip))"
+    node.hostToResolve = nil
+    node.pin = (ip, connections)
+    return node
   }
 
   var isSecure: Bool { base.scheme == "https" }
@@ -67,6 +86,7 @@ struct Call: Sendable {
   var accept = "application/json"
   /// Whether the time and the limit apply to each line, and not to the whole answer.
   var isStream = false
+  var closesConnection = false
   /// In bytes. The members of the largest cluster take a tenth of this.
   var limit = 4 << 20
 
@@ -76,7 +96,18 @@ struct Call: Sendable {
 }
 
 /// What a node says about itself in each answer. `alone` is ready, but cut off from all other members.
-enum NodeState: String, Decodable { case ready, alone, unready }
+enum NodeState: String, Decodable {
+  case ready, alone, unready
+
+  /// The order in which a client prefers nodes; the lowest comes first.
+  var rank: Int {
+    switch self {
+    case .ready: 0
+    case .alone: 1
+    case .unready: 2
+    }
+  }
+}
 
 /// The fields that only a node sends.
 struct Head: Sendable {
@@ -136,19 +167,22 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   /// Sends the request, and returns a function that cancels it.
-  func start(token: String?, tls: TLSConfiguration?, with client: HTTPClient, on loop: any EventLoop)
+  func start(token: String?, tls: TLSConfiguration?, with connections: Connections, on loop: any EventLoop)
     -> @Sendable () -> Void
   {
     var fields: HTTPHeaders = ["Accept": call.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
+    if call.closesConnection { fields.add(name: "Connection", value: "close") }
     if let condition = call.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
     do {
       // Writes use POST, because proxies repeat GET and PUT.
       let request = try HTTPClient.Request(
         url: node.url(of: call), method: call.isWrite ? .POST : .GET, headers: fields, body: nil, tlsConfiguration: tls)
       // The connection shares the timer's loop, so a request cannot leave while we give it up as not sent.
-      let task = client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
+      let task = connections.client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
       task.futureResult.whenFailure { self.finish($0) }
+      // A stream may outlive its client.
+      task.futureResult.whenComplete { _ in withExtendedLifetime(connections) {} }
       loop.execute { self.checkTime(of: task) }
       return { task.cancel() }
     } catch {

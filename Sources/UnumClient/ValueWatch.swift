@@ -1,8 +1,8 @@
 // The cluster's value as it changes.
 //
-// A watch follows all addresses at once, and shows the greatest stamp that a ready node holds. So a node that hangs or
-// is cut off costs no time at all. Rejected: following one node and moving on when it seems stale. That needs a rule for
-// each way of being stale, and each rule takes seconds.
+// A watch follows all addresses at once, and shows the greatest stamp that a node in touch with its cluster holds. So a
+// node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
+// That needs a rule for each way of being stale, and each rule takes seconds.
 //
 // A watch never sends the session's stamp, so it never brings an old value into a cluster that has started over.
 
@@ -14,9 +14,10 @@ public import UnumCore
 extension ClusterClient {
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
-  /// Each loop over it opens one connection to each address, and reconnects until the loop ends. It throws
+  /// Each loop over it opens one connection to each address, or two for a name with several nodes, and reconnects
+  /// until the loop ends. A node that is cut off counts only while there is no better one. It throws
   /// ``ClientError/unavailable(_:)`` or ``ClientError/refused(_:)`` if no node accepts it at the start, and the latter
-  /// also if all nodes refuse its token later.
+  /// also if all nodes refuse its token for three minutes; see ``replaceToken(with:)``.
   /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
   ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
   public func watch(followsReset: Bool = false) -> ValueWatch { ValueWatch(client: self, followsReset: followsReset) }
@@ -91,9 +92,9 @@ public struct ValueWatch: AsyncSequence, Sendable {
 private final class Streams: Sendable {
   private struct State {
     var view: WatchView
-    /// What ends each node's stream, by its place among the addresses; nil once the watch is closed.
-    var cancels: [Int: @Sendable () -> Void]? = [:]
-    var clock: RepeatedTask?
+    /// What ends each node's stream, by its name; nil once the watch is closed.
+    var cancels: [String: @Sendable () -> Void]? = [:]
+    var timers: [RepeatedTask] = []
   }
 
   /// The pause before a node is asked again: quick enough for a restart, and no burden for a node that is full.
@@ -110,23 +111,29 @@ private final class Streams: Sendable {
   init(of client: ClusterClient, followsReset: Bool) {
     self.client = client
     (news, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-    let view = WatchView(
-      of: client.nodes, cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
+    let view = WatchView(cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
     state = NIOLockedValueBox(State(view: view))
   }
 
   func open() {
-    let clock = client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() }
-    state.withLockedValue { $0.clock = clock }
-    client.loop.execute { for place in self.client.nodes.indices { self.follow(place) } }
+    let interval = TimeAmount(Call.probeInterval)
+    let timers = [
+      client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() },
+      client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
+    ]
+    state.withLockedValue { $0.timers = timers }
+    findNodes()
   }
 
   func close() {
-    let (clock, cancels) = state.withLockedValue { state in
-      defer { (state.clock, state.cancels) = (nil, nil) }
-      return (state.clock, state.cancels ?? [:])
+    let (timers, cancels) = state.withLockedValue { state in
+      defer {
+        state.timers = []
+        state.cancels = nil
+      }
+      return (state.timers, state.cancels ?? [:])
     }
-    clock?.cancel()
+    for timer in timers { timer.cancel() }
     for cancel in cancels.values { cancel() }
   }
 
@@ -141,20 +148,51 @@ private final class Streams: Sendable {
     return event
   }
 
-  private func follow(_ place: Int) {
-    guard isOpen else { return }
-    let cancel = client.start(client.nodes[place], .events(["state"]), within: Call.longestSilence) { part in
-      try self.state.withLockedValue { try $0.view.take(part, from: place) }
+  /// Follows the nodes that the addresses stand for now.
+  private func findNodes() {
+    client.finder.nodes().whenSuccess { nodes in
+      for node in self.state.withLockedValue({ $0.view.update(nodes, at: .now) }) { self.follow(node) }
+    }
+  }
+
+  /// A name may have new addresses, and an address may be that of a load balancer with other nodes behind it.
+  private func seekBetterNodes() {
+    let (lacksNodes, lastResorts) = state.withLockedValue { ($0.view.lacksNodes, $0.view.lastResorts) }
+    if lacksNodes { findNodes() }
+    for node in lastResorts {
+      client.probe(node) {
+        let cancel = self.state.withLockedValue { $0.view.foundBetter(at: node) ? $0.cancels?[node.name] : nil }
+        cancel?()
+      }
+    }
+  }
+
+  private func follow(_ node: Endpoint) {
+    let (isWanted, isSpare) = state.withLockedValue { state in
+      (state.cancels != nil && state.view.has(node) && state.cancels?[node.name] == nil, state.view.isSpare(node))
+    }
+    guard isWanted else { return }
+    guard !isSpare else { return end(node, with: nil) }
+    let cancel = client.start(node, .events(["state"]), within: Call.longestSilence) { part in
+      try self.state.withLockedValue { try $0.view.take(part, from: node) }
       // Only an empty line completes an event, and to wake the reader for each of the others costs more than the rest.
       if case .line(let line) = part, !line.isEmpty { return }
       self.wake.yield()
     } end: { failure in
-      let isDue = self.state.withLockedValue { $0.view.end(place, with: failure) }
-      self.wake.yield()
-      if self.isOpen { self.client.loop.scheduleTask(in: isDue ? .zero : Self.pause) { self.follow(place) } }
+      // An exchange may end before `start` has returned.
+      self.client.loop.execute { self.end(node, with: failure) }
     }
-    state.withLockedValue { $0.cancels?[place] = cancel }
+    state.withLockedValue { $0.cancels?[node.name] = cancel }
     if !isOpen { cancel() }
+  }
+
+  private func end(_ node: Endpoint, with failure: NodeFailure?) {
+    let isDue = state.withLockedValue { state in
+      state.cancels?[node.name] = nil
+      return state.view.end(node, with: failure)
+    }
+    wake.yield()
+    if isOpen { client.loop.scheduleTask(in: isDue ? .zero : Self.pause) { self.follow(node) } }
   }
 
   private var isOpen: Bool { state.withLockedValue { $0.cancels != nil } }

@@ -13,7 +13,8 @@ struct WatchView {
     /// Why the last stream ended.
     var failure: NodeFailure?
     var event = NodeEvent()
-    var hasBecomeReady = false
+    /// Whether the next stream should open at once.
+    var isDue = false
   }
 
   /// Trouble that is over sooner is not worth a warning: a node restarts, or a write is still on its way.
@@ -22,8 +23,13 @@ struct WatchView {
   static let resetTime: Duration = .seconds(5)
   /// How long the choice of a cluster waits for earlier addresses, so that it does not depend on who is quicker.
   static let choosingTime: Duration = .seconds(1)
+  /// How long all nodes may refuse the token. They may get a new one first, and Kubernetes takes up to two minutes to
+  /// update a mounted secret.
+  static let tokenTime: Duration = .seconds(180)
+  /// With two, a node that hangs or is cut off costs no time. With all, each watcher would burden every node.
+  private static let streamsPerName = 2
 
-  private var sources: [Source]
+  private var sources: [Source] = []
   private var cluster: String?
   /// The last stamp that was reported, or else the session's.
   private var last: Stamp?
@@ -31,49 +37,97 @@ struct WatchView {
   private var wasAnswered = false
   private var trouble: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
   private let followsReset: Bool
-  private let began: ContinuousClock.Instant
+  private var refusedSince: ContinuousClock.Instant?
+  private var began: ContinuousClock.Instant
 
-  init(of nodes: [Endpoint], cluster: String?, floor: Stamp?, followsReset: Bool, at now: ContinuousClock.Instant) {
-    sources = nodes.map { Source(node: $0) }
-    (self.cluster, last, self.followsReset, began) = (cluster, floor, followsReset, now)
+  /// It has no nodes until `update` names them.
+  init(cluster: String?, floor: Stamp?, followsReset: Bool, at now: ContinuousClock.Instant) {
+    self.cluster = cluster
+    self.followsReset = followsReset
+    last = floor
+    began = now
   }
 
   var session: ClusterSession? { cluster.flatMap { name in last.map { ClusterSession(stamp: $0, cluster: name) } } }
 
+  /// Takes the nodes that the addresses stand for now, and returns the new ones. One that is no longer among them stays
+  /// for as long as its stream is open.
+  mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
+    if sources.isEmpty { began = now }
+    sources.removeAll { source in
+      source.head == nil && source.failure != nil && !nodes.contains { $0.name == source.node.name }
+    }
+    let count = sources.count
+    for node in nodes where place(of: node) == nil { sources.append(Source(node: node)) }
+    return sources[count...].map(\.node)
+  }
+
+  func has(_ node: Endpoint) -> Bool { place(of: node) != nil }
+
+  /// Whether enough other nodes of the same name are followed.
+  func isSpare(_ node: Endpoint) -> Bool {
+    sources.count { $0.node.given == node.given && $0.node.name != node.name && isGood($0) } >= Self.streamsPerName
+  }
+
+  /// Whether an address lacks a good stream, so that it is worth another look-up.
+  var lacksNodes: Bool { sources.contains { !isGood($0) && !isSpare($0.node) } }
+
+  /// The nodes with open streams, if none of them is good.
+  var lastResorts: [Endpoint] {
+    sources.contains(where: isGood) ? [] : sources.filter { $0.head != nil && $0.head?.state != .ready }.map(\.node)
+  }
+
+  private func isGood(_ source: Source) -> Bool { source.head?.state == .ready && source.head?.cluster == cluster }
+
+  private func place(of node: Endpoint) -> Int? { sources.firstIndex { $0.node.name == node.name } }
+
   /// Takes a part of a node's stream, and throws if the stream should end.
-  mutating func take(_ part: Exchange.Part, from place: Int) throws(NodeFailure) {
+  mutating func take(_ part: Exchange.Part, from node: Endpoint) throws(NodeFailure) {
+    guard let place = place(of: node), !isSpare(node) else {
+      // From now on it must not make another node look spare.
+      _ = end(node, with: nil)
+      throw NodeFailure(node, .broken("it is not needed"))
+    }
     switch part {
     case .head(let head):
-      sources[place] = Source(node: sources[place].node, head: head)
+      sources[place] = Source(node: node, head: head)
       wasAnswered = true
     case .line(let line):
       guard let event = sources[place].event.add(line) else { return }
       if let stamp = event.stamp { sources[place].stamp = stamp }
-      guard event.name == "state", let state = [String: NodeState](json: event.data)?["state"] else { return }
+      guard let state = event.state else { return }
       // The stamp that we have is from before it was ready, and a better one may follow or not. A new stream tells.
       if sources[place].head?.state == .unready, state != .unready {
-        sources[place].hasBecomeReady = true
-        throw NodeFailure(sources[place].node, .unready)
+        sources[place].isDue = true
+        throw NodeFailure(node, .unready)
       }
       sources[place].head?.state = state
     }
   }
 
+  /// Notes that a better node has answered at this address, and returns whether to end its stream for that.
+  mutating func foundBetter(at node: Endpoint) -> Bool {
+    guard lastResorts.contains(where: { $0.name == node.name }), let place = place(of: node) else { return false }
+    sources[place].isDue = true
+    return true
+  }
+
   /// Notes that a stream has ended, and returns whether to open the next one at once.
-  mutating func end(_ place: Int, with failure: NodeFailure?) -> Bool {
-    let old = sources[place]
-    sources[place] = Source(node: old.node, failure: failure ?? NodeFailure(old.node, .broken("it ended the stream")))
-    return old.hasBecomeReady
+  mutating func end(_ node: Endpoint, with failure: NodeFailure?) -> Bool {
+    guard let place = place(of: node) else { return false }
+    let isDue = sources[place].isDue
+    sources[place] = Source(node: node, failure: failure ?? NodeFailure(node, .broken("it ended the stream")))
+    return isDue
   }
 
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(ClientError) -> ValueWatch.Event? {
-    try giveUpIfHopeless()
+    try giveUpIfHopeless(at: now)
     if cluster == nil {
       let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < Self.choosingTime) }
       cluster = first?.head?.cluster
     }
     let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
-    let stamps = ours.filter { $0.head?.state != .unready }.compactMap(\.stamp)
+    let stamps = stamps(of: ours, at: now)
     let best = stamps.max()
     if best?.generation == 0, last?.generation ?? 0 == 0 {
       if let first = initialStamp(among: stamps, at: now) {
@@ -97,11 +151,20 @@ struct WatchView {
     return isChoosing && now - began < Self.choosingTime ? nil : stamps.first
   }
 
-  /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token will not.
-  private func giveUpIfHopeless() throws(ClientError) {
+  /// The stamps of the nodes in touch with their cluster; without any such node, of those that are cut off.
+  private func stamps(of ours: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
+    let mayFindBetter = now - began < Self.warningTime && sources.contains { $0.head == nil && $0.failure == nil }
+    let wanted: NodeState = mayFindBetter || ours.contains(where: isGood) ? .ready : .alone
+    return ours.filter { $0.head?.state == wanted }.compactMap(\.stamp)
+  }
+
+  /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token may not.
+  private mutating func giveUpIfHopeless(at now: ContinuousClock.Instant) throws(ClientError) {
     let failures = sources.compactMap(\.failure)
-    guard failures.count == sources.count else { return }
-    guard !wasAnswered || failures.allSatisfy({ [401, 403].contains($0.refusal?.status) }) else { return }
+    let haveAllFailed = !sources.isEmpty && failures.count == sources.count
+    let isRefused = haveAllFailed && failures.allSatisfy { [401, 403].contains($0.refusal?.status) }
+    refusedSince = isRefused ? refusedSince ?? now : nil
+    guard wasAnswered ? now - (refusedSince ?? now) >= Self.tokenTime : haveAllFailed else { return }
     throw failures.compactMap(\.refusal).first { $0.status < 500 }.map { .refused($0) } ?? .unavailable(failures)
   }
 

@@ -221,7 +221,7 @@ extension UnumRoutes {
   /// Adds the fields that every answer has, and counts it.
   /// - Parameter time: since the request was complete; nil if the client asked to wait.
   func finish(_ reply: inout Reply, of route: Route?, after time: Duration?) {
-    reply.fields.append((.unumState, node.readiness.word))
+    reply.fields.append((.unumState, node.stateWord))
     // RFC 9110 (section 6.6.1) requires the date. The other two keep browsers from taking an answer for a script, and
     // from giving it to a page of another site.
     reply.fields.append((.date, today))

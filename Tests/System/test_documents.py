@@ -233,8 +233,9 @@ def test_the_guide_has_every_route_and_status(node):
 def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
     page = start(disk=True, keys=unum("keygen")).writable().ask("GET /metrics").text
     page += start("--voters", "a", name="a", disk=True).writable().ask("GET /metrics").text
-    # This one appears with the first error.
-    metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {"unum_datagram_send_errors_total"}
+    # The first appears with the first error, and the others with TLS.
+    metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {
+        "unum_datagram_send_errors_total", "unum_certificate_start_timestamp_seconds", "unum_certificate_expiry_timestamp_seconds"}
     assert listed("Monitoring.md", "metric") == metrics
     assert listed("Troubleshooting.md", "reason") == set(re.findall(r'^unum_refused_total\{reason="(\w+)"', page, re.M))
 

@@ -104,7 +104,8 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     assert unum("history", three.url).returncode == 1
     assert "Of 1 write to this node, 1 was overwritten." in one.ask("GET /members").text
     opened = run(f"{tool('strace')} -f -e trace=%file {PROGRAM} history 2>&1", env=ENVIRONMENT | variables)
-    assert opened.count(variables["UNUM_TOKEN_FILE"]) == 1
+    # Once, and not for each of the three members. A slow run checks it again.
+    assert opened.count(variables["UNUM_TOKEN_FILE"]) in (1, 2)
 
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)

@@ -168,8 +168,8 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     # A disk that has reported an error is used again only after a restart.
     nodes[3].start()
     until(lambda: not prometheus.firing(), within=90)
-    # Only a bug in the program can raise this one.
-    assert ALERTS - VOTERS_ALERTS - prometheus.expected == {"UnumReplayDiffers"}
+    # Only a bug in the program can raise the first, and these nodes have no certificate.
+    assert ALERTS - VOTERS_ALERTS - prometheus.expected == {"UnumReplayDiffers", "UnumCertificateExpiring"}
 
 
 @pytest.mark.slow

@@ -160,13 +160,17 @@ def test_a_node_that_is_not_ready_answers_reads_and_says_so(start):
     assert node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
 
 
-def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same(start):
+def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_draining_is_none(start):
     node = start("--drain", "600").writable()
+    other = start("--join", node.address)
     connection = node.connect()
-    assert connection.ask("GET /get").fields["unum-state"] == "ready"
+    until(lambda: other.stamp() == "1.42" and node.ask("GET /members").text.count(" alive ") == 2)
     node.process.terminate()
     until(lambda: connection.ask("GET /readyz").status == 503)
-    assert connection.ask("GET /get").fields["unum-state"] == "unready"
+    assert connection.ask("GET /get").fields["unum-state"] == "ready"
+    other.kill()
+    until(lambda: connection.ask("GET /get", ROUTED).fields["unum-state"] == "alone")
+    assert connection.ask("GET /get").fields["unum-state"] == "alone"
 
 
 def test_a_node_whose_disk_has_failed_takes_no_more_writes(start):

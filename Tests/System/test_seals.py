@@ -116,11 +116,11 @@ class Cluster:
     def use(self, *keys):
         """Gives all nodes these keys, and waits until each hears the first one from all."""
         self.key = keys[0]
+        said = {node: node.log().count("Keys: ") for node in self.running()}
         write_secret(self.file, "".join(f"{base64.b64encode(key.secret).decode()}\n" for key in keys))
-        for node in self.running():
-            said = node.log().count("Keys: ")
+        for node, count in said.items():
             node.process.send_signal(signal.SIGHUP)
-            until(lambda: node.log().count("Keys: ") > said)
+            until(lambda: node.log().count("Keys: ") > count)
         until(lambda: all(member["key"] == self.key.name.hex() for node in self.running() for member in node.members()))
 
     def rotate(self):

@@ -118,7 +118,7 @@ BROKEN = {
 def test_files_with_mistakes_for_a_node_that_runs_and_for_one_that_starts(nodes, file, option):
     for count, text in enumerate(BROKEN[file], 1):
         nodes[0].reload(file, text)
-        until(lambda: nodes[0].log().count("the tokens and keys stay as they are") == count)
+        until(lambda: nodes[0].log().count(f"Keeping the old {file}") == count)
         assert unum(option, nodes[0].directory / file) == 64
     assert_nodes_are_clean(nodes)
 

@@ -7,13 +7,14 @@ import signal
 import socket
 import ssl
 import subprocess
+import time
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
-from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROUTED, Connection, request, run, tool, until, write_secret
+from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROUTED, Connection, meanwhile, request, run, tool, until, write_secret
 
 TOKEN = "canary-7d1fe0c2b9-of-tls"
 BEARER = f"Authorization: Bearer {TOKEN}"
@@ -142,7 +143,7 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
     for count, (complaint, texts) in enumerate(MISTAKES.items(), 1):
         files(tmp_path, *texts)
         node.reload("tokens", f"write {TOKEN}")
-        lines = until(lambda: re.findall(r"SIGHUP: the certificate stays as it is: (.*)", node.log())[count - 1:])
+        lines = until(lambda: re.findall(r"Keeping the old certificate: (.*)", node.log())[count - 1:])
         assert re.match(complaint, lines[0]) and serial(connect(node)) == GOOD.serial
     # The tokens do not wait for a good certificate. New ones end streams, so this one begins afterwards.
     assert kept.ask("POST /set/5", BEARER).status == 200
@@ -151,9 +152,70 @@ def test_sighup_takes_a_new_certificate_but_no_wrong_one_and_drops_no_connection
 
     files(tmp_path, RENEWED.chain, RENEWED.key_text())
     node.process.send_signal(signal.SIGHUP)
-    until(lambda: "SIGHUP: reloaded the certificate" in node.log())
+    until(lambda: "Reloaded the certificate" in node.log())
     assert serial(connect(node)) == RENEWED.serial
     assert kept.ask("POST /set/6", BEARER).status == 200 and next(stream.events())["data"]["value"] == 6
+
+
+def mount(directory, **texts):
+    """Changes files as Kubernetes does in a mounted Secret: each is a link through `..data`, and that link is swapped."""
+    (version := directory / f"..{time.monotonic_ns()}").mkdir(parents=True)
+    for name, text in texts.items():
+        write_secret(version / name, text)
+        if not (directory / name).is_symlink():
+            (directory / name).symlink_to(f"..data/{name}")
+    (directory / "next").symlink_to(version.name)
+    (directory / "next").rename(directory / "..data")
+
+
+def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(network, tmp_path):
+    host, ours, theirs = network.join("10.0.0.1/24"), tmp_path / "node", tmp_path / "client"
+    keys = [unum("keygen")[1] for _ in range(2)]
+    old, new = f"read {'r' * 24}\nwrite {'o' * 24}", f"read {'s' * 24}\nwrite {TOKEN}"
+    mount(ours, chain=GOOD.chain, key=GOOD.key_text(), tokens=old, keys=keys[0])
+    mount(theirs, root=ROOT.chain, tokens=old)
+    node = host.start("--https", "0.0.0.0", "--tls-cert-file", ours / "chain", "--tls-key-file", ours / "key",
+                      "--token-file", ours / "tokens", "--key-file", ours / "keys")
+    trust = ["--token-file", theirs / "tokens", "--ca-file", theirs / "root", "https://localhost:8443"]
+    for command in ["watch"], ["members", "--watch"]:
+        with open(tmp_path / command[0], "w") as output:
+            network.spawn([PROGRAM, *command, *trust], stdout=output, stderr=output)
+    watched, members = (tmp_path / "watch").read_text, (tmp_path / "members").read_text
+    until(lambda: "42\n" in watched() and " alive" in members())
+
+    # The node's files change first, so its clients are refused for a while.
+    mount(ours, chain=GOOD.chain, key=RENEWED.key_text(), tokens=new)
+    until(lambda: "still trying" in watched() and "trying again" in members())
+    renewed = Certificate("localhost", issuer=(root := Certificate()), days=(-1, 30))
+    assert node.log().count("Keeping the old certificate") == node.log().count("Keeping the old keys") == 1
+    mount(ours, chain=renewed.chain, key=renewed.key_text(), tokens=new, keys="\n".join(keys))
+    until(lambda: "Reloaded the certificate" in node.log() and node.log().count("Keys: ") == 2)
+    mount(theirs, root=root.chain, tokens=new)
+    assert unum("set", "7", *trust) == (0, "7")
+    until(lambda: "\n7\n" in watched() and members().count(" alive") == 2)
+    assert node.log().count("Keeping the old") == 2 and node.log().count("Reloaded the tokens") == 1
+    page = node.ask("/metrics", headers={"Authorization": f"Bearer {TOKEN}"}).text
+    for end, days in ("start", -1), ("expiry", 30):
+        seconds = float(re.search(rf"^unum_certificate_{end}_timestamp_seconds (.*)", page, re.M)[1])
+        assert abs(seconds - time.time() - days * 86_400) < 600
+
+
+def test_a_file_that_is_still_being_written_is_not_taken(start):
+    node = start(tokens=f"write {TOKEN}")
+    # Each of these is a valid file, and none lasts from one reading to the next.
+    with open(node.directory / "tokens", "a", buffering=1) as file, meanwhile(lambda: file.write("\n"), pause=0.005):
+        file.write(f"\nread {'r' * 24}\n")
+        for count in range(1, 4):
+            node.process.send_signal(signal.SIGHUP)
+            until(lambda: node.log().count("SIGHUP") == count)
+        assert node.ask("GET /get?after=0.42&wait=1s").status == 204 and "Reloaded" not in node.log()
+    until(lambda: node.ask("GET /get").status == 401)
+
+
+@pytest.mark.parametrize("key", [ec.generate_private_key(ec.SECP521R1()), ed25519.Ed25519PrivateKey.generate(), RENEWED.key])
+def test_commands_accept_every_kind_of_key_that_a_node_can_serve(secure, tmp_path, key):
+    node = secure(Certificate("localhost", issuer=ROOT, key=key)).writable()
+    assert unum("get", "--ca-file", tmp_path / "root.pem", f"https://localhost:{node.secure_port}") == (0, "42")
 
 
 def refusal(*options):
@@ -208,7 +270,7 @@ def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
     assert unum("set", "-5", *trust) == unum("get", trust[-1], UNUM_CA_FILE=trust[1]) == (0, "-5")
     commands = re.findall(r"^  ([a-z]+) ", unum("--help")[1].partition("SUBCOMMANDS:")[2], re.M)
     asking = {command for command in commands if "<address>" in unum("help", command)[1]}
-    for command in asking - {"watch"}:
+    for command in asking - {"watch", "health"}:
         assert unum(command, *trust, UNUM_CA_FILE="/overridden")[0] == 0, command
     assert len(asking) > 5 and unum("watch", *trust, "--exec", "sh", "-c", "echo $UNUM_VALUE; kill $PPID") == (0, "-5")
 
@@ -224,7 +286,8 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
         status, text = unum("get", url, *trust)
         assert status == 2 and "is not trusted" in text and "--ca-file" in text
     for complaint, arguments in {
-            "does not use TLS": [root, url, node.url], "(No such file": ["/missing", url], "no certificate": ["/dev/null", url]}.items():
+            "does not use TLS": [root, url, node.url], "(No such file": ["/missing", url],
+            "no certificate": [tmp_path / "key.pem", url]}.items():
         status, text = unum("get", "--ca-file", *arguments)
         assert status == 64 and complaint in text
 

@@ -39,7 +39,7 @@ import Testing
       try await eventually("new keys") { read > before }
     }
 
-    private var read: Int { process.standardError.components(separatedBy: "SIGHUP: reloaded the keys").count }
+    private var read: Int { process.standardError.components(separatedBy: "Reloaded the keys").count }
 
     func get(_ path: String) async throws -> String? { try await Running.curl("http://\(http)\(path)") }
 

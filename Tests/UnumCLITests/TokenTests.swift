@@ -46,9 +46,9 @@ import Testing
     #expect(try await shell.run("cp -p tokens new; echo write > tokens").status == 0)
     node.send(SIGHUP)
     try await eventually("an explanation") {
-      node.standardError.contains("the tokens stay as they are: --token-file ")
+      node.standardError.contains("Keeping the old tokens: --token-file ")
     }
-    #expect(try await shell.run("UNUM_TOKEN_FILE=new unum set 10", at: http).standardOutput == "10\n")
+    #expect(try await shell.run("unum set 10 --token-file new", at: http).standardOutput == "10\n")
     // Once there is a token for reading, `keys` needs one.
     #expect(try await shell.run("(umask 077; cat new; sed 's/^write ./read -/' new) > tokens").status == 0)
     node.send(SIGHUP)
@@ -56,7 +56,7 @@ import Testing
       let said = try await shell.run("unum keys", at: http)
       return said.status == 1 ? said : nil
     }
-    #expect(refused.standardError.contains("name a file with one in UNUM_TOKEN_FILE"))
+    #expect(refused.standardError.contains("name a file with one in --token-file"))
     #expect(!node.standardError.contains(old))
     node.send(SIGTERM)
     #expect(try await node.outcome().status == 0)

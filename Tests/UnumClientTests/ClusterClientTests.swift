@@ -1,6 +1,8 @@
 // What the client believes, and where it sends a write, among servers that fail in every way.
 
+import AsyncHTTPClient
 import NIOConcurrencyHelpers
+import NIOCore
 import Testing
 import UnumClient
 import UnumCore
@@ -56,12 +58,63 @@ import UnumCore
   }
 
   @Test func `a node that is not ready gets a write only if no other takes it`() async throws {
-    let starting = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
+    let starting = try await FakeNode { $0.contains("/readyz") ? .node(503, "", state: "unready") : .value(5) }
     let good = try await FakeNode(.value(5))
     try await client(starting.address, good.address).set(5)
     #expect([starting, good].map(\.writes) == [0, 1])
     try await client(starting.address, FakeNode.nobody).set(5)
     #expect(starting.writes == 1)
+  }
+
+  @Test func `a node that is cut off is used only if there is no other, and then with a warning`() async throws {
+    let alone = try await FakeNode { _ in .value(9, generation: 9, state: "alone") }
+    let good = try await FakeNode(.value(5))
+    let warnings = NIOLockedValueBox([String]())
+    let warn: @Sendable (String) -> Void = { address in warnings.withLockedValue { $0.append(address) } }
+    let reader = try client(alone.address, good.address, onCutOff: warn)
+    #expect(try await reader.get().value == 5 && reader.session?.stamp.value == 5)
+    #expect(try await client(alone.address, good.address, onCutOff: warn).set(5).value == 5)
+    #expect(try await client(alone.address, good.address, onCutOff: warn).metrics().contains("5"))
+    #expect(alone.writes == 0 && warnings.withLockedValue { $0.isEmpty })
+
+    let unready = try await FakeNode { _ in .value(42, state: "unready") }
+    let last = try client(unready.address, alone.address, FakeNode.nobody, onCutOff: warn)
+    #expect(try await last.get().value == 9)
+    #expect(try await last.set(9).value == 9 && unready.writes == 0)
+    #expect(warnings.withLockedValue { $0 } == [alone.address, alone.address])
+  }
+
+  @Test func `a node that is cut off gets no write that a good one has refused for now`() async throws {
+    let alone = try await FakeNode { _ in .value(9, state: "alone") }
+    let full = try await FakeNode(.problem(503, "overloaded"))
+    await #expect(throws: ClientError.self) { try await client(alone.address, full.address).set(5) }
+    #expect([alone, full].map(\.writes) == [0, 1])
+  }
+
+  @Test func `a node that drains gets a write like any other`() async throws {
+    let draining = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
+    let other = try await FakeNode(.value(5))
+    try await client(draining.address, other.address).set(5)
+    #expect(draining.writes == 1 && other.requests.isEmpty)
+  }
+
+  @Test func `writes in quick succession need no probe each`() async throws {
+    let good = try await FakeNode(.value(5))
+    let client = try client(good.address, FakeNode.nobody)
+    for _ in 1...20 { try await client.set(5) }
+    #expect(good.writes == 20 && good.requests.count < 40)
+  }
+
+  @Test func `the first call after an outage succeeds, however many have failed`() async throws {
+    let port = try await FakeNode(.value(4)).stop()
+    let client = try ClusterClient(addresses: ["127.0.0.1:\(port)"], timeout: .seconds(90))
+    for _ in 1...30 {
+      let error = await #expect(throws: ClientError.self) { try await client.get() }
+      // With retries, it would be silence.
+      try #require(error?.description.contains("nobody listens") == true)
+    }
+    let node = try await FakeNode(port: port) { _ in .value(5) }
+    #expect(try await client.get().value == 5 && node.requests.count == 1)
   }
 
   @Test func `a hung node gets no write if there is another address`() async throws {

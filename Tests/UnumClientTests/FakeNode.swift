@@ -40,15 +40,7 @@ final class FakeNode: Sendable {
   static let nobody = "127.0.0.1:1"
   /// For the fake nodes and the client. NIO's shared loops run the nodes of other tests, which may keep them for longer
   /// than a stream may be silent.
-  private static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-  /// Like the shared client it would follow redirects, but it gives up a refused connection at once.
-  static let httpClient = {
-    var configuration = HTTPClient.Configuration(redirectConfiguration: .follow(max: 5, allowCycles: false))
-    configuration.connectionPool.retryConnectionEstablishment = false
-    // On a busy machine the default of 10 s would skip a node that a test wants asked.
-    configuration.timeout.connect = .seconds(90)
-    return HTTPClient(eventLoopGroup: loop, configuration: configuration)
-  }()
+  static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
   let address: String
   /// Has an element for each connection that has ended.
@@ -65,10 +57,11 @@ final class FakeNode: Sendable {
     try await self.init { $0.contains("/readyz") ? .node(200, "{}") : reply }
   }
 
-  init(_ reply: @escaping @Sendable (String) -> Reply) async throws {
+  init(port: Int = 0, _ reply: @escaping @Sendable (String) -> Reply) async throws {
     let (closings, closed) = AsyncStream.makeStream(of: Void.self)
     self.closings = closings
     listener = try await ServerBootstrap(group: FakeNode.loop)
+      .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelInitializer { [received] channel in
         channel.closeFuture.whenComplete { _ in closed.yield() }
         return channel.eventLoop.makeCompletedFuture {
@@ -78,8 +71,15 @@ final class FakeNode: Sendable {
               return reply(request)
             })
         }
-      }.bind(host: "127.0.0.1", port: 0).get()
+      }.bind(host: "127.0.0.1", port: port).get()
     address = "127.0.0.1:\(listener.localAddress?.port ?? 0)"
+  }
+
+  /// Stops listening, and returns the port.
+  func stop() async throws -> Int {
+    let port = listener.localAddress?.port ?? 0
+    try await listener.close()
+    return port
   }
 
   deinit { listener.close(promise: nil) }
@@ -89,7 +89,7 @@ final class FakeNode: Sendable {
     private let reply: (String) -> Reply
     private var request = ""
 
-    init(_ reply: @escaping (String) -> Reply) { self.reply = reply }
+    init(port: Int = 0, _ reply: @escaping (String) -> Reply) { self.reply = reply }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       request += String(buffer: unwrapInboundIn(data))
@@ -104,6 +104,11 @@ final class FakeNode: Sendable {
   }
 }
 
-func client(_ addresses: String..., timeout: Duration = .seconds(90)) throws -> ClusterClient {
-  try ClusterClient(addresses: addresses, timeout: timeout, httpClient: FakeNode.httpClient)
+func client(
+  _ addresses: String..., timeout: Duration = .seconds(90), onCutOff: @escaping @Sendable (String) -> Void = { _ in }
+) throws -> ClusterClient {
+  // This configuration would follow redirects.
+  try ClusterClient(
+    addresses: addresses, timeout: timeout, httpConfiguration: .singletonConfiguration, eventLoopGroup: FakeNode.loop,
+    onCutOff: onCutOff)
 }

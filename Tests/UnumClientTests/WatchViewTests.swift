@@ -7,23 +7,26 @@ import UnumCore
 
 @Suite struct WatchViewTests {
   private struct Watcher {
+    let nodes: [Endpoint]
     var view: WatchView
     var now = ContinuousClock.now
 
     init(floor: Stamp? = nil, followsReset: Bool = false) throws {
-      view = WatchView(
-        of: [try Endpoint("a"), try Endpoint("b")], cluster: floor.map { _ in "one" }, floor: floor,
-        followsReset: followsReset, at: now)
+      nodes = [try Endpoint("a"), try Endpoint("b")]
+      view = WatchView(cluster: floor.map { _ in "one" }, floor: floor, followsReset: followsReset, at: now)
+      _ = view.update(nodes, at: now)
     }
+
+    mutating func end(_ place: Int, with failure: NodeFailure?) -> Bool { view.end(nodes[place], with: failure) }
 
     mutating func open(_ place: Int, _ generation: UInt64, _ state: NodeState = .ready, cluster: String = "one") throws
     {
-      try view.take(.head(Head(state: state, cluster: cluster)), from: place)
+      try view.take(.head(Head(state: state, cluster: cluster)), from: nodes[place])
       try send(place, "value", #"{"generation":\#(generation),"value":5}"#)
     }
 
     mutating func send(_ place: Int, _ name: String, _ data: String) throws {
-      for line in [":", "event: \(name)", "data: \(data)", ""] { try view.take(.line(line), from: place) }
+      for line in [":", "event: \(name)", "data: \(data)", ""] { try view.take(.line(line), from: nodes[place]) }
     }
 
     /// All events of the next seconds.
@@ -58,14 +61,24 @@ import UnumCore
     try watcher.open(1, 1)
     #expect(try watcher.events(for: 9) == [])
     try watcher.open(1, 3, .alone)
-    #expect(try watcher.events(for: 9) == [.value(stamp(3))])
+    #expect(try watcher.events(for: 9) == [])
+    _ = watcher.end(0, with: nil)
+    #expect(try watcher.events(for: 9) == [.value(stamp(3)), .warning(.cutOff)])
+  }
+
+  @Test func `a node that is cut off does not win by answering first`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 9, .alone)
+    #expect(try watcher.events(for: 1) == [])
+    try watcher.open(1, 2)
+    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
   }
 
   @Test func `what a node held before it was ready is never reported`() throws {
     var watcher = try Watcher()
     try watcher.open(0, 0, .unready)
     #expect(throws: NodeFailure.self) { try watcher.send(0, "state", #"{"state":"ready"}"#) }
-    let isDue = watcher.view.end(0, with: nil)
+    let isDue = watcher.end(0, with: nil)
     #expect(try isDue && watcher.events() == [])
   }
 
@@ -88,7 +101,7 @@ import UnumCore
       try watcher.send(0, "state", #"{"state":"ready"}"#)
       #expect(try watcher.events() == [])
     }
-    for place in 0...1 { _ = watcher.view.end(place, with: nil) }
+    for place in 0...1 { _ = watcher.end(place, with: nil) }
     #expect(try watcher.events(for: 9).map { "\($0)".contains("no node answers") } == [true])
   }
 
@@ -105,18 +118,19 @@ import UnumCore
     try watcher.open(0, 1)
     #expect(try watcher.events() == [.value(stamp(1))])
     let refusal = NodeRefusal(status: 401, body: "", head: Head(state: .ready, cluster: "one"))
-    _ = watcher.view.end(0, with: NodeFailure(try Endpoint("a"), .refused(refusal)))
-    _ = watcher.view.end(1, with: nil)
+    _ = watcher.end(0, with: NodeFailure(try Endpoint("a"), .refused(refusal)))
+    _ = watcher.end(1, with: nil)
     #expect(try watcher.events() == [], "the other node may come back, and take the token")
-    _ = watcher.view.end(1, with: NodeFailure(try Endpoint("b"), .refused(refusal)))
-    #expect(throws: ClientError.self) { try watcher.events() }
+    _ = watcher.end(1, with: NodeFailure(try Endpoint("b"), .refused(refusal)))
+    #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
+    #expect(throws: ClientError.self) { try watcher.events(for: 60) }
   }
 
   @Test func `it gives up if no address answers at the start`() throws {
     var watcher = try Watcher()
-    _ = watcher.view.end(0, with: nil)
+    _ = watcher.end(0, with: nil)
     #expect(try watcher.events(for: 9) == [])
-    _ = watcher.view.end(1, with: nil)
+    _ = watcher.end(1, with: nil)
     #expect(throws: ClientError.self) { try watcher.events() }
   }
 }

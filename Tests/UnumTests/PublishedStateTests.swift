@@ -5,7 +5,7 @@ import UnumCore
 
 @Suite struct PublishedStateTests {
   @Test func `a node that is shown as stopping stays so`() {
-    var state = PublishedState()
+    var state = PublishedState(stamp: .initial)
     #expect(state.readiness == .starting)
     state.show(.ready(.first))
     #expect(state.readiness == .ready(.first))
@@ -15,7 +15,7 @@ import UnumCore
   }
 
   @Test func `a voter without its seat knows the value, and is not ready`() {
-    var state = PublishedState()
+    var state = PublishedState(stamp: .initial)
     state.show(.withoutSeat(.synchronised))
     #expect(state.knowsValue && !state.readiness.isReady)
   }

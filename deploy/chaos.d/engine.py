@@ -56,7 +56,7 @@ class Engine:
         stop(node)              asks the process to end, and waits for it
         wipe(node)              empties the disk of a node whose process has ended
         pause, resume           freezes the process, and lets it run again
-        hang_up(node)           sends SIGHUP, so that it reloads its keys; it may have ended meanwhile
+        hang_up(node)           sends SIGHUP, so that it reads its keys at once; it may have ended meanwhile
         disconnect, connect     takes the gossip network away, and gives it back
         client_address(node)    where this script reaches the node's HTTP port
         ended(node)             the exit status, negative for a signal; None while the process runs

@@ -12,8 +12,8 @@ kind: Kustomization
 resources: [../kubernetes]
 secretGenerator:
   # The Secret's name gets a hash of the keys. So new keys change the pods, and Kubernetes restarts them one by one.
-  # With a fixed name, pods would get the new file some time later, and nobody could send them SIGHUP: the image has no
-  # shell.
+  # With a fixed name, pods would follow the file without a restart, but `kubectl rollout status` could not tell when
+  # all have finished a step.
   - name: unum-keys
     files: [keys]
 patches:

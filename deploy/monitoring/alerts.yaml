@@ -103,6 +103,16 @@ groups:
         annotations:
           summary: "Each write on {{ $labels.instance }} waits {{ $value | humanizeDuration }} for the disk"
           description: "Give it a disk with less to do."
+      - alert: UnumCertificateExpiring
+        # Two weeks before its end, or in the last quarter of a shorter life. cert-manager renews when a third is left.
+        expr: >-
+          unum_certificate_expiry_timestamp_seconds - time()
+          < clamp_max((unum_certificate_expiry_timestamp_seconds - unum_certificate_start_timestamp_seconds) / 4,
+          14 * 86400)
+        for: 1m
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires soon, or has expired"
+          description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
       - alert: UnumClocksDiffer
         expr: unum_clocks_ahead > 0
         annotations:

@@ -219,3 +219,29 @@ tests:
               summary: "Voter b cannot vote: disk_hung"
               description: "At least one node sees it so. Voters.md says what to do for each state."
       - {eval_time: 8m, alertname: UnumVoterCannotVote, exp_alerts: []}
+  - interval: 1m
+    input_series:
+      # a lasts 40 minutes, and is renewed after 35. b and c are years old, with 13 and 15 days left.
+      - {series: 'unum_certificate_start_timestamp_seconds{instance="a"}', values: '0x34 2100x10'}
+      - {series: 'unum_certificate_expiry_timestamp_seconds{instance="a"}', values: '2400x34 4500x10'}
+      - {series: 'unum_certificate_start_timestamp_seconds{instance="b"}', values: '-99000000x10'}
+      - {series: 'unum_certificate_expiry_timestamp_seconds{instance="b"}', values: '1123200x10'}
+      - {series: 'unum_certificate_start_timestamp_seconds{instance="c"}', values: '-99000000x10'}
+      - {series: 'unum_certificate_expiry_timestamp_seconds{instance="c"}', values: '1296000x10'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: UnumCertificateExpiring
+        exp_alerts:
+          - exp_labels: {instance: b}
+            exp_annotations:
+              summary: "The certificate of b expires soon, or has expired"
+              description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
+      - {eval_time: 28m, alertname: UnumCertificateExpiring, exp_alerts: []}
+      - eval_time: 33m
+        alertname: UnumCertificateExpiring
+        exp_alerts:
+          - exp_labels: {instance: a}
+            exp_annotations:
+              summary: "The certificate of a expires soon, or has expired"
+              description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
+      - {eval_time: 38m, alertname: UnumCertificateExpiring, exp_alerts: []}

@@ -148,7 +148,7 @@ extension Agent {
   /// Says that the node is not ready, and goes on as before for this long, so that load balancers notice.
   func turnUnready(for time: Duration) async {
     guard !isLeaving else { return }
-    shown.change(.readiness) { $0.show(.leaving) }
+    shown.change(.readiness) { $0.beginDraining() }
     guard bindings.withLockedValue({ $0.workers != nil }) else { return }
     if time > .zero {
       log.logger.info("Leaving: not ready any more, but serving for another \(time.inWords)")

@@ -34,6 +34,7 @@ final class Published: Sendable {
 
   var stamp: Stamp { state.withLockedValue { $0.shown.stamp } }
   var readiness: ReadinessState { state.withLockedValue { $0.shown.readiness } }
+  var serving: Readiness? { state.withLockedValue { $0.shown.serving } }
   var knowsValue: Bool { state.withLockedValue { $0.shown.knowsValue } }
   var memberChanges: UInt64 { state.withLockedValue { $0.shown.memberChanges } }
   var lines: [LogLine] { state.withLockedValue { $0.shown.lines } }

@@ -6,8 +6,10 @@ import UnumCore
 
 /// The value and the readiness as last published.
 struct PublishedState {
-  var stamp = Stamp.initial
-  private(set) var readiness = ReadinessState.starting
+  var stamp: Stamp
+  /// The readiness that the protocol has announced last. It goes on changing while the node drains.
+  private var announced = ReadinessState.starting
+  private var isDraining = false
   /// Whether the node serves clients, or did when its stop began.
   private(set) var knowsValue = false
   /// How often the members have changed.
@@ -15,10 +17,20 @@ struct PublishedState {
   /// The last lines of the log, oldest first.
   private(set) var lines: [LogLine] = []
 
-  /// Publishes the node's readiness. A stop shows at once, before the node hears of it, and is final.
+  init(stamp: Stamp) { self.stamp = stamp }
+
+  /// The answer to `/readyz`.
+  var readiness: ReadinessState { isDraining ? .leaving : announced }
+  /// What the value is worth to clients; nil if the node does not serve them. Draining does not change it.
+  var serving: Readiness? { announced.serving }
+
+  /// Shows a stop at once, before the protocol hears of it.
+  mutating func beginDraining() { isDraining = true }
+
+  /// Publishes the protocol's readiness. Leaving is final.
   mutating func show(_ readiness: ReadinessState) {
-    guard self.readiness != .leaving else { return }
-    self.readiness = readiness
+    guard announced != .leaving else { return }
+    announced = readiness
     if readiness != .leaving { knowsValue = readiness.serving != nil }
   }
 

@@ -22,9 +22,9 @@ struct ClientOptions: ParsableArguments {
   @OptionGroup var trust: TrustOptions
 
   static let statuses = """
-    An address is host, host:port, or an http or https URL. If a node does not answer, the others are used. Default: \
-    UNUM_ADDR, else 127.0.0.1:8080. If nodes want a token, UNUM_TOKEN_FILE names a file with one, as in --token-file. \
-    UNUM_CA_FILE stands in for --ca-file, and UNUM_SESSION for --session.
+    An address is host, host:port, or an http or https URL. A node in touch with its cluster is used first. Default: \
+    UNUM_ADDR, else 127.0.0.1:8080. UNUM_TOKEN_FILE stands in for --token-file, \
+    UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
     itself is wrong.
@@ -70,9 +70,14 @@ extension ClusterClient {
     do {
       try trust.checkIsUsed(for: addresses)
       let client = try ClusterClient(
-        addresses: addresses, token: token(), authorities: trust.authorities(), session: session,
-        httpClient: HTTPClient.ofProcess.get())
-      try await command(client)
+        addresses: addresses, session: session, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
+        onCutOff: warnOfCutOff)
+      let files = try trust.load(into: client)
+      try await withThrowingTaskGroup(of: Void.self) { tasks in
+        tasks.addTask { await FollowedFiles.follow(files) { Terminal.complain($1) } }
+        defer { tasks.cancelAll() }
+        try await command(client)
+      }
     } catch ClientError.invalid(let problem) {
       throw ConfigurationError(
         given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: problem,
@@ -92,22 +97,19 @@ extension ClusterClient {
     }
   }
 
-  /// The token with the widest scope, from a file in the same format as a node's; nil if no file is named.
-  private static func token() throws(ConfigurationError) -> String? {
-    guard let path = CurrentProcess.variable("UNUM_TOKEN_FILE"), !path.isEmpty else { return nil }
-    let file = SecretFile(kind: .tokens, given: "UNUM_TOKEN_FILE=\(path)", path: path)
-    return try file.read { text throws(SecretProblem) in try AccessTokens(text: text) }.strongest
+  private static func warnOfCutOff(_ address: String) {
+    Terminal.complain(
+      "warning: \(address) is cut off from the other members, and no better node answers; its value may be stale, and "
+        + "a write there may be undone")
   }
 }
 
-extension HTTPClient {
-  /// The process's one client. It is never shut down: the end of the process does that more quickly.
-  static let ofProcess = Result {
+extension MultiThreadedEventLoopGroup {
+  /// The loop of the process's clients. It is never shut down: the end of the process does that more quickly.
+  static let ofClients = Result {
     try OpenFiles.raiseToAsk()
-    var configuration = Configuration()
-    configuration.connectionPool.retryConnectionEstablishment = false
     // Not NIO's shared loops: there is one for each processor, and each takes three of the files that may be open.
-    return HTTPClient(eventLoopGroup: MultiThreadedEventLoopGroup(numberOfThreads: 1), configuration: configuration)
+    return MultiThreadedEventLoopGroup(numberOfThreads: 1)
   }
 }
 
@@ -128,7 +130,7 @@ extension ClientError {
 
   private var advice: String {
     if refusal?.status == 401 {
-      return "the node wants a valid token; name a file with one in UNUM_TOKEN_FILE"
+      return "the node wants a valid token; name a file with one in --token-file or UNUM_TOKEN_FILE"
     }
     guard status == 2 else { return description }
     return description.contains("not trusted")

@@ -6,6 +6,7 @@
 
 import ArgumentParser
 import AsyncHTTPClient
+import NIOPosix
 import Unum
 import UnumClient
 import UnumCore
@@ -20,7 +21,7 @@ struct Health: AsyncParsableCommand {
       Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
 
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a majority of the voters. The voter \
-      itself is asked; any node can say where it is. UNUM_ADDR and UNUM_TOKEN_FILE then work as for unum get.
+      itself is asked; any node can say where it is. Addresses and tokens then work as for unum get.
       """)
 
   /// Named like the node's own option, so that one environment serves both.
@@ -60,11 +61,16 @@ struct Health: AsyncParsableCommand {
     try trust.checkIsUsed(for: ["\(target)"])
     do {
       let client = try ClusterClient(
-        addresses: ["\(target)"], timeout: Health.timeLimit, httpClient: HTTPClient.ofProcess.get())
+        addresses: ["\(target)"], timeout: Health.timeLimit, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
+      )
+      // A node needs no token for this, so only one that was typed is sent.
+      if trust.tokenFile != nil { _ = try trust.load(into: client) }
       return Health.say(try await client.readiness())
     } catch ClientError.unavailable(let failures) {
       // A node's own line begins with "not ready" too.
       for failure in failures { Health.say(failure.refusal?.detail ?? "not ready: \(failure)") }
+    } catch let error as ConfigurationError {
+      throw error
     } catch {
       Health.say("not ready: \(error)")
     }

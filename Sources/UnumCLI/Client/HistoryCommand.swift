@@ -28,9 +28,10 @@ struct HistoryCommand: AsyncParsableCommand {
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
       let members = try await client.members().members.filter(\.isActive)
-      var answers = await ask(client.addresses, like: client)
+      let named = await client.clientsOfEachNode()
+      var answers = await ask(named)
       // If all that the user named refuse, so would the others.
-      if answers.histories.isEmpty, let error = client.addresses.compactMap({ answers.errors[$0] }).first {
+      if answers.histories.isEmpty, let error = named.compactMap({ answers.errors[$0.addresses[0]] }).first {
         throw error
       }
       let others = members.filter { answers.histories[$0.address] == nil }
@@ -38,7 +39,8 @@ struct HistoryCommand: AsyncParsableCommand {
       // Behind a proxy that speaks TLS, we know no way to the others that keeps the token secret.
       let isProxied = securePort == nil && client.addresses.contains { $0.hasPrefix("https://") }
       if !isProxied {
-        answers = await ask(others.compactMap { $0.url(securePort: securePort) }, like: client, adding: answers)
+        let urls = others.compactMap { $0.url(securePort: securePort) }
+        answers = await ask(urls.compactMap { try? ClusterClient(of: $0, like: client) }, adding: answers)
       }
       for member in others where answers.histories[member.address] == nil {
         let error = member.url(securePort: securePort).flatMap { answers.errors[$0] }
@@ -56,14 +58,12 @@ struct HistoryCommand: AsyncParsableCommand {
     var errors: [String: any Error] = [:]
   }
 
-  private func ask(_ addresses: [String], like client: ClusterClient, adding earlier: Answers = Answers()) async
-    -> Answers
-  {
+  private func ask(_ nodes: [ClusterClient], adding earlier: Answers = Answers()) async -> Answers {
     var answers = earlier
-    for start in stride(from: 0, to: addresses.count, by: Self.group) {
+    for start in stride(from: 0, to: nodes.count, by: Self.group) {
       await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
-        for address in addresses[start...].prefix(Self.group) {
-          tasks.addTask { (address, await history(at: address, like: client)) }
+        for node in nodes[start...].prefix(Self.group) {
+          tasks.addTask { (node.addresses[0], await history(at: node)) }
         }
         for await (address, result) in tasks {
           switch result {
@@ -80,11 +80,11 @@ struct HistoryCommand: AsyncParsableCommand {
     let description: String
   }
 
-  private func history(at address: String, like client: ClusterClient) async -> Result<NodeHistory, any Error> {
+  private func history(at node: ClusterClient) async -> Result<NodeHistory, any Error> {
     do {
-      let text = try await ClusterClient(of: address, like: client).history(as: .json)
+      let text = try await node.history(as: .json)
       return JSON.value(NodeHistory.self, from: text).map { .success($0) }
-        ?? .failure(Unreadable(description: "the answer of \(address) is not a history"))
+        ?? .failure(Unreadable(description: "the answer of \(node.addresses[0]) is not a history"))
     } catch {
       return .failure(error)
     }

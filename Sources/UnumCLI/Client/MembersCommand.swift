@@ -22,13 +22,15 @@ struct MembersCommand: AsyncParsableCommand {
     }
   }
 
-  /// Prints the changes for as long as somebody reads them. If a stream ends, the first node that answers continues.
+  /// Prints the changes for as long as somebody reads them. If a stream ends, the best node continues.
   private func follow(_ client: ClusterClient) async throws {
     var wasAnswered = false
+    var isRefused = false
     while true {
       do {
         let events = try await client.events()
         wasAnswered = true
+        isRefused = false
         for try await event in events {
           guard let member = event.member else { continue }
           let words = [member.name.map { ForeignText.name($0) }, member.address, member.status.rawValue]
@@ -38,6 +40,10 @@ struct MembersCommand: AsyncParsableCommand {
         }
       } catch ClientError.unavailable where wasAnswered {
         // At the start, somebody may have mistyped the address. Later, the nodes will come back.
+      } catch ClientError.refused(let refusal) where wasAnswered && refusal.status == 401 {
+        // The nodes may get new tokens before we do.
+        if !isRefused { Terminal.complain("the node no longer takes the token; trying again") }
+        isRefused = true
       } catch let failure as NodeFailure {
         Terminal.complain("\(failure); trying again")
       }

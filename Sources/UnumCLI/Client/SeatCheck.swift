@@ -34,8 +34,7 @@ struct SeatCheck {
 
   /// A client of the voter itself: one of the given nodes, or else the active member with its name.
   private func find() async throws -> ClusterClient {
-    for address in client.addresses {
-      let one = try ClusterClient(of: address, like: client)
+    for one in await client.clientsOfEachNode() {
       if let list = try? await one.members(), isOwn(list) { return one }
     }
     let list = try await client.members()

@@ -24,7 +24,6 @@ struct TopCommand: AsyncParsableCommand {
     try await ClusterClient.run(addresses, trust: trust) { client in
       // If nobody answers, exit before we take over the terminal.
       let text = try await client.members(as: .text)
-      let nodes = try client.addresses.map { Node(name: $0, client: try ClusterClient(of: $0, like: client)) }
       guard let screen = Screen() else {
         try Terminal.answer(text)
         return
@@ -32,23 +31,18 @@ struct TopCommand: AsyncParsableCommand {
       // Trap the signals first: one that ended the process later would leave the terminal without a cursor.
       let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
       screen.take()
-      await show(nodes, on: screen, until: signals)
+      await show(client, on: screen, until: signals)
     }
   }
 
-  /// A picture is one node's view, so each address has a client of its own.
-  private struct Node {
-    var name: String
-    var client: ClusterClient
-  }
-
   /// Draws until somebody types q, or a signal comes.
-  private func show(_ nodes: [Node], on screen: Screen, until signals: UnixSignalsSequence) async {
-    let picture = Shared(ClusterPicture(of: nodes[0].name, at: .now))
+  private func show(_ client: ClusterClient, on screen: Screen, until signals: UnixSignalsSequence) async {
+    let picture = Shared(ClusterPicture(of: client.addresses[0], at: .now))
+    let shown = ShownNode(nil)
     let isOver = NIOLockedValueBox(false)
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { await TopCommand.follow(nodes, picture) }
-      tasks.addTask { await TopCommand.look(nodes, picture) }
+      tasks.addTask { await TopCommand.follow(client, shown, picture) }
+      tasks.addTask { await TopCommand.look(shown, picture) }
       tasks.addTask {
         for await _ in signals {
           isOver.withLockedValue { $0 = true }
@@ -68,33 +62,40 @@ struct TopCommand: AsyncParsableCommand {
   }
 
   private typealias Shared = NIOLockedValueBox<ClusterPicture>
+  /// A picture is one node's view, so that node has a client of its own.
+  private typealias ShownNode = NIOLockedValueBox<ClusterClient?>
 
-  /// Follows the events of one node; if they end, those of the next one.
-  private static func follow(_ nodes: [Node], _ picture: Shared) async {
+  /// Follows the events of the best node, and chooses again whenever they end.
+  private static func follow(_ client: ClusterClient, _ shown: ShownNode, _ picture: Shared) async {
     while !Task.isCancelled {
-      for node in nodes { try? await follow(node, picture) }
+      try? await followOnce(client, shown, picture)
       try? await Task.sleep(for: .seconds(1))
     }
   }
 
-  private static func follow(_ node: Node, _ picture: Shared) async throws {
-    let events = try await node.client.events(includesLog: true)
+  private static func followOnce(_ client: ClusterClient, _ shown: ShownNode, _ picture: Shared) async throws {
+    // A warning would land in the middle of the picture, which shows a node that is cut off anyway.
+    let (node, events) = try await client.eventsOfBestNode(includesLog: true, onCutOff: { _ in })
     // Until another node answers, the old picture is better than none.
-    picture.withLockedValue { $0 = ClusterPicture(of: node.name, at: .now) }
+    picture.withLockedValue { $0 = ClusterPicture(of: node.addresses[0], at: .now) }
+    shown.withLockedValue { $0 = node }
     for try await event in events { picture.withLockedValue { $0.take(event, at: .now) } }
   }
 
   /// Polls the displayed node for the data that no event carries.
-  private static func look(_ nodes: [Node], _ picture: Shared) async {
+  private static func look(_ shown: ShownNode, _ picture: Shared) async {
     var measured: ContinuousClock.Instant?
     while !Task.isCancelled {
-      let (name, asked) = (picture.withLockedValue(\.node), ContinuousClock.now)
-      let client = nodes.first { $0.name == name }?.client
-      if let list = try? await client?.members() {
+      guard let client = shown.withLockedValue({ $0 }) else {
+        try? await Task.sleep(for: tick)
+        continue
+      }
+      let (name, asked) = (client.addresses[0], ContinuousClock.now)
+      if let list = try? await client.members() {
         // The picture may have switched to another node meanwhile.
         picture.withLockedValue { if $0.node == name { $0.take(list, at: .now) } }
       }
-      if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = try? await client?.metrics() {
+      if measured.map({ asked - $0 >= timeBetweenFigures }) ?? true, let text = try? await client.metrics() {
         picture.withLockedValue { if $0.node == name { $0.take(metrics: text, at: .now) } }
         measured = asked
       }

@@ -1,36 +1,45 @@
-// Whose certificates a command believes when it asks nodes over https.
+// The files with which a command and a node trust each other: the command's token, and the authorities for https.
 
 import ArgumentParser
-import SystemPackage
-import Unum
 import UnumClient
+import UnumHTTP
 
-/// The option of every command that takes addresses.
+/// The options of every command that takes addresses.
 struct TrustOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp("Send the strongest token in this file, which is like a node's.", valueName: "file"),
+    completion: .file())
+  var tokenFile: String?
   @Option(
     help: ArgumentHelp(
       "For https, trust the certificates in this file (PEM), and not the system's.", valueName: "file"),
     completion: .file())
   private var caFile: String?
 
-  /// In bytes. All of a system's authorities take a quarter of this.
-  private static let longest = 1 << 20
-
-  /// The text of the file; nil if none is named.
-  func authorities() throws(ConfigurationError) -> String? {
-    let variable = CurrentProcess.variable("UNUM_CA_FILE").flatMap { $0.isEmpty ? nil : $0 }
-    guard let path = caFile ?? variable else { return nil }
-    var problem = "no certificate can be read from it"
-    do {
-      let file = try FileDescriptor.reading(path)
-      let text = String(decoding: try file.closeAfter { try file.content(limit: Self.longest) }, as: UTF8.self)
-      if ClusterClient.hasCertificates(text) { return text }
-    } catch {
-      problem += " (\(FilePath(path).explanation(of: error)))"
+  /// Gives the client what the files hold now, and returns them to be followed.
+  func load(into client: ClusterClient) throws(ConfigurationError) -> [FollowedFiles] {
+    var followed: [FollowedFiles] = []
+    if let file = try Self.given(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens) {
+      followed.append(try Self.load(file, with: client.useToken))
     }
-    throw ConfigurationError(
-      given: caFile == nil ? "UNUM_CA_FILE=\(path)" : "--ca-file \(path)", problem: problem,
-      remedy: "name a file in PEM format")
+    if let file = try Self.given(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates) {
+      followed.append(try Self.load(file, with: client.useAuthorities))
+    }
+    return followed
+  }
+
+  private static func given(_ path: String?, _ flag: String, or variable: String) -> Given? {
+    if let path { return Given(path, from: .flag(flag), mayBeSecret: true) }
+    guard let path = CurrentProcess.variable(variable), !path.isEmpty else { return nil }
+    return Given(path, from: .variable(variable), mayBeSecret: true)
+  }
+
+  private static func load(
+    _ file: SecretFile, with use: @escaping @Sendable (SecretFile.Content) throws(ConfigurationError) -> Void
+  ) throws(ConfigurationError) -> FollowedFiles {
+    let content = try file.read()
+    try use(content)
+    return FollowedFiles(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
   }
 
   /// Somebody who types the option expects TLS, and must not send a token in clear for want of a scheme.
@@ -39,5 +48,25 @@ struct TrustOptions: ParsableArguments {
     throw ConfigurationError(
       given: "--ca-file \(caFile)", problem: "\(plain) does not use TLS",
       remedy: "give addresses such as https://node1:8443")
+  }
+}
+
+extension ClusterClient {
+  fileprivate func useToken(in content: SecretFile.Content) throws(ConfigurationError) {
+    let token = try content.tokens().strongest
+    do {
+      try replaceToken(with: token)
+    } catch {
+      throw ConfigurationError(given: content.file.given, problem: "\(error)", remedy: "make another token")
+    }
+  }
+
+  fileprivate func useAuthorities(in content: SecretFile.Content) throws(ConfigurationError) {
+    do {
+      try replaceAuthorities(with: content.text)
+    } catch {
+      throw ConfigurationError(
+        given: content.file.given, problem: "no certificate can be read from it", remedy: "name a file in PEM format")
+    }
   }
 }

@@ -1,4 +1,4 @@
-// The two files of TLS: read at the start, and again on SIGHUP.
+// The two files of TLS, which only make sense together.
 
 import UnumHTTP
 
@@ -7,15 +7,19 @@ struct CertificateFiles: Sendable {
   var chain: SecretFile?
   var key: SecretFile?
 
-  /// The files' current content; nil if there are none.
-  func read() throws(ConfigurationError) -> ServerCertificate? {
+  /// The content of the chain's file and then of the key's; nil if there are none.
+  func read() throws(ConfigurationError) -> [SecretFile.Content]? {
     guard let chain, let key else { return nil }
-    let texts = (chain: try chain.text(), key: try key.text())
+    return [try chain.read(), try key.read()]
+  }
+
+  /// The certificate in what `read` has returned.
+  static func parse(_ pair: [SecretFile.Content]) throws(ConfigurationError) -> ServerCertificate {
     do {
-      return try ServerCertificate(
-        chain: String(decoding: texts.chain, as: UTF8.self), key: String(decoding: texts.key, as: UTF8.self))
+      return try ServerCertificate(chain: pair[0].text, key: pair[1].text)
     } catch {
-      throw ConfigurationError(given: (error.isOfKey ? key : chain).given, problem: error.problem, remedy: error.remedy)
+      throw ConfigurationError(
+        given: pair[error.isOfKey ? 1 : 0].file.given, problem: error.problem, remedy: error.remedy)
     }
   }
 }

@@ -1,4 +1,4 @@
-// The files of secrets, as an operator names them: read at the start, and again on SIGHUP.
+// The files of secrets, as an operator names them, and the checks that each reading of one must pass.
 
 import SystemPackage
 import Unum
@@ -6,7 +6,7 @@ import UnumCore
 import UnumHTTP
 
 /// A file of secrets, and where its name came from.
-struct SecretFile: Sendable {
+struct SecretFile: Equatable, Sendable {
   /// What it holds.
   enum Kind: String, Sendable {
     case tokens, keys, certificates
@@ -18,28 +18,35 @@ struct SecretFile: Sendable {
   let given: String
   let path: String
 
-  /// The size limit in bytes: room for far more than a hundred tokens or keys.
-  private static let longest = 65_536
+  /// What a file held at one moment.
+  struct Content: Equatable, Sendable {
+    let file: SecretFile
+    let text: String
 
-  /// Reads and parses the file's current content.
-  func read<Content>(
-    _ parse: (String) throws(SecretProblem) -> Content
-  ) throws(ConfigurationError) -> Content {
-    let text = try text()
-    do {
-      return try parse(String(decoding: text, as: UTF8.self))
-    } catch {
-      throw ConfigurationError(given: given, problem: error.problem, remedy: error.remedy)
+    func tokens() throws(ConfigurationError) -> AccessTokens {
+      do { return try AccessTokens(text: text) } catch { throw blame(error) }
+    }
+
+    func keys(mode: SealMode) throws(ConfigurationError) -> ClusterKeys {
+      do { return try ClusterKeys(text: text, mode: mode) } catch { throw blame(error) }
+    }
+
+    private func blame(_ error: SecretProblem) -> ConfigurationError {
+      ConfigurationError(given: file.given, problem: error.problem, remedy: error.remedy)
     }
   }
 
-  func text() throws(ConfigurationError) -> [UInt8] {
+  /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's authorities.
+  private var longest: Int { kind == .certificates ? 1 << 20 : 65_536 }
+
+  /// Reads the file as it is now.
+  func read() throws(ConfigurationError) -> Content {
     let (file, text): (Stat, [UInt8])
     do {
       let stored = try FileDescriptor.reading(path)
       defer { try? stored.close() }
       file = try stored.stat()
-      text = file.type == .regular ? try stored.content(limit: SecretFile.longest) : []
+      text = file.type == .regular ? try stored.content(limit: longest) : []
     } catch {
       // A path that `given` hides may be a secret, and then so are its parts.
       let reason = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : "\(error)"
@@ -56,12 +63,12 @@ struct SecretFile: Sendable {
         given: given, problem: "every user of this machine may read or change it",
         remedy: "take that away with chmod o= and make new \(kind.rawValue)")
     }
-    guard text.count < SecretFile.longest else {
+    guard text.count < longest else {
       throw ConfigurationError(
-        given: given, problem: "has \(SecretFile.longest) bytes or more",
+        given: given, problem: "has \(longest) bytes or more",
         remedy: "leave out \(kind.rawValue) that nobody uses")
     }
-    return text
+    return Content(file: self, text: String(decoding: text, as: UTF8.self))
   }
 }
 
@@ -70,17 +77,4 @@ struct SecretSettings: Sendable {
   var tokens: SecretFile?
   var keys: SecretFile?
   var seal = SealMode.require
-
-  /// Reads both files, so that neither takes effect if the other is wrong.
-  func read() throws(ConfigurationError) -> (tokens: AccessTokens?, keys: ClusterKeys?) {
-    let mode = seal
-    let tokens = try tokens?.read { text throws(SecretProblem) in try AccessTokens(text: text) }
-    return (tokens, try keys?.read { text throws(SecretProblem) in try ClusterKeys(text: text, mode: mode) })
-  }
-
-  /// `tokens`, `keys` or both, for the log; nil without any file.
-  var names: String? {
-    let names = [tokens, keys].compactMap { $0?.kind.rawValue }
-    return names.isEmpty ? nil : names.joined(separator: " and ")
-  }
 }

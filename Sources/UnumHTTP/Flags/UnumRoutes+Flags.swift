@@ -37,7 +37,7 @@ extension UnumRoutes {
       return failure(.serviceUnavailable, "GENERAL", "This node is not ready: \(node.readiness.inWords).")
     }
     let stamp = node.current
-    let metadata = FlagMetadata(state: node.readiness.word, generation: stamp.generation)
+    let metadata = FlagMetadata(state: node.stateWord, generation: stamp.generation)
     guard let flag else { return allFlags(call, of: stamp, metadata, for: body) }
     let evaluation = flag.evaluate(stamp.value, for: body).with(metadata)
     return reply(evaluation, evaluation.value == nil ? .badRequest : .ok)

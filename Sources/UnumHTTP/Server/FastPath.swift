@@ -23,7 +23,7 @@ final class FastPath {
   private let routes: UnumRoutes
   /// The last answer to `GET /get`, with all that it depends on. It is made for the first client that asks, and not
   /// when the stamp arrives: of a thousand writes a second, most are never read here.
-  private var prepared: (stamp: Stamp, readiness: ReadinessState, second: UInt64, bytes: ByteBuffer)?
+  private var prepared: (stamp: Stamp, serving: Readiness?, second: UInt64, bytes: ByteBuffer)?
 
   /// Fields that never change an answer here: what clients and proxies say about themselves.
   private static let harmless = [
@@ -110,15 +110,15 @@ final class FastPath {
 
   /// The answer to `GET /get`.
   func get() -> ByteBuffer {
-    let (stamp, readiness, second) = (routes.node.current, routes.node.readiness, Now.timeOfDay / 1_000_000)
-    if let prepared, prepared.stamp == stamp, prepared.second == second, prepared.readiness == readiness {
+    let (stamp, serving, second) = (routes.node.current, routes.node.serving, Now.timeOfDay / 1_000_000)
+    if let prepared, prepared.stamp == stamp, prepared.second == second, prepared.serving == serving {
       routes.counts.count(.get, status: 200, after: .zero)
       return prepared.bytes
     }
     var reply = routes.value(stamp, .text)
     routes.finish(&reply, of: .get, after: .zero)
     let bytes = reply.bytes
-    prepared = (stamp, readiness, second, bytes)
+    prepared = (stamp, serving, second, bytes)
     return bytes
   }
 

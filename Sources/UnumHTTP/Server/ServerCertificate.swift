@@ -25,6 +25,8 @@ public struct ServerCertificate: Sendable {
   /// The end of its validity, in UTC, as in RFC 3339.
   package let expiry: String
   let context: NIOSSLContext
+  /// Both ends of its validity. An alert needs the start too, because some certificates last hours and others years.
+  let metrics: [Metric]
 
   /// Checks that the certificate is valid now, and that the key belongs to it.
   /// - Parameters:
@@ -36,6 +38,14 @@ public struct ServerCertificate: Sendable {
     }
     try Self.checkDates(of: own)
     expiry = Self.text(seconds: own.notValidAfter)
+    metrics = [
+      Metric(
+        name: "unum_certificate_start_timestamp_seconds", help: "When the certificate in use became valid.",
+        isCounter: false, value: Double(own.notValidBefore)),
+      Metric(
+        name: "unum_certificate_expiry_timestamp_seconds", help: "When the certificate in use expires.",
+        isCounter: false, value: Double(own.notValidAfter)),
+    ]
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.privateKey(key)))
     // RFC 8996 forbids the older versions.

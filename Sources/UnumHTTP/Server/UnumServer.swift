@@ -82,6 +82,9 @@ public final class UnumServer: Service {
       share: configuration.routes.connectionsPerClient)
     var access = configuration.routes
     (access.watchers, access.connectionsPerClient) = (limits.watchers, limits.share)
+    access.extraMetrics = { [certificate] in
+      configuration.routes.extraMetrics() + (certificate.withLockedValue { $0?.metrics } ?? [])
+    }
     routes = UnumRoutes(node: node, configuration: access)
   }
 

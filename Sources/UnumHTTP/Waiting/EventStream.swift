@@ -54,7 +54,7 @@ struct EventStream: Sendable {
   /// The events that the client does not have yet. Only a value has an id, so the client keeps that of the last one.
   private mutating func news() -> String {
     var text = ""
-    if topics.contains(.readiness), case let state = node.readiness.word, state != shownState {
+    if topics.contains(.readiness), case let state = node.stateWord, state != shownState {
       shownState = state
       text += event("state", ["state": state])
     }
@@ -118,7 +118,7 @@ extension Stamp {
   }
 }
 
-extension ReadinessState {
+extension UnumNode {
   /// The value of `Unum-State`.
-  var word: String { serving.map { $0 == .alone ? "alone" : "ready" } ?? "unready" }
+  var stateWord: String { serving.map { $0 == .alone ? "alone" : "ready" } ?? "unready" }
 }

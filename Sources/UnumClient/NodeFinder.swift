@@ -1,0 +1,69 @@
+// From the addresses that a client was given to the nodes behind them. A name may stand for many, as that of a headless
+// service does, and the HTTP client alone would always take the first that accepts a connection.
+
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+
+/// Looks up the names among a client's addresses.
+final class NodeFinder: Sendable {
+  private typealias Lookup = (nodes: EventLoopFuture<[Endpoint]>, began: NIODeadline)
+
+  /// How long an answer is used. Kubernetes' name server allows the same.
+  private static let lifetime: TimeAmount = .seconds(5)
+  /// How long to wait for the name server. After that, the last answer has to do.
+  private static let patience: TimeAmount = .seconds(2)
+
+  let given: [Endpoint]
+  private let connections: Connections
+  private let loop: any EventLoop
+  /// The last look-up of each address, by its name.
+  private let lookups = NIOLockedValueBox<[String: Lookup]>([:])
+
+  init(_ given: [Endpoint], connections: Connections, on loop: any EventLoop) {
+    self.given = given
+    self.connections = connections
+    self.loop = loop
+  }
+
+  /// Every node, in the order of the addresses. It never fails: a name that does not resolve stays as it is.
+  func nodes() -> EventLoopFuture<[Endpoint]> {
+    EventLoopFuture.whenAllSucceed(given.map(nodes(at:)), on: loop).map { Array($0.joined()) }
+  }
+
+  private func nodes(at address: Endpoint) -> EventLoopFuture<[Endpoint]> {
+    guard let host = address.hostToResolve, connections.resolves(host) else {
+      return loop.makeSucceededFuture([address])
+    }
+    return lookups.withLockedValue { lookups in
+      let last = lookups[address.name]
+      if let last, .now() < last.began + Self.lifetime { return last.nodes }
+      let nodes = (last?.nodes ?? loop.makeSucceededFuture([address])).flatMap { known in
+        self.lookUp(host).map { self.nodes(at: address, host: host, ips: $0, known: known) }.recover { _ in known }
+      }
+      lookups[address.name] = (nodes, .now())
+      return nodes
+    }
+  }
+
+  private func nodes(at address: Endpoint, host: String, ips: [String], known: [Endpoint]) -> [Endpoint] {
+    // One address of each family is one machine, such as localhost.
+    let countOfIPv6 = ips.count { $0.contains(":") }
+    guard countOfIPv6 > 1 || ips.count - countOfIPv6 > 1 else { return [address] }
+    return ips.map { ip in
+      known.first { $0.pin?.ip == ip } ?? address.pinned(to: ip, with: connections.pinning(host, to: ip))
+    }
+  }
+
+  /// All addresses of a host, in random order, so that clients spread over the nodes.
+  private func lookUp(_ host: String) -> EventLoopFuture<[String]> {
+    let resolver = NIORandomizedDNSResolver(loop: loop)
+    let result = loop.makePromise(of: [String].self)
+    let timer = loop.scheduleTask(in: Self.patience) { result.fail(ChannelError.connectTimeout(Self.patience)) }
+    resolver.initiateAQuery(host: host, port: 0).and(resolver.initiateAAAAQuery(host: host, port: 0))
+      .map { ipv4, ipv6 in (ipv4 + ipv6).compactMap(\.ipAddress) }
+      .always { _ in timer.cancel() }
+      .cascade(to: result)
+    return result.futureResult
+  }
+}

@@ -1,0 +1,85 @@
+"""Which node a command uses, when one of those that it can reach is cut off from the others."""
+
+import contextlib
+import socket
+import subprocess
+import threading
+
+from conftest import is_whole, until
+from loopback import ENVIRONMENT, PATIENCE, PROGRAM
+from test_tls import ROOT, Certificate, files
+
+ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+
+
+def cut_off(node, others):
+    """Parts the first node from the others, but not from clients. It then holds 5, and they hold 6."""
+    until(lambda: others[0].ask("/set/5?wait=3", "POST").status == 200)
+    node.host.drop("ip saddr { 10.0.0.2, 10.0.0.3 }")
+    until(lambda: "no other member is active" in node.ask("/readyz").text, within=60)
+    until(lambda: others[0].ask("/set/6?wait=2", "POST").status == 200)
+
+
+def spawn(host, file, *arguments):
+    """Starts a command, and returns a function that reads all that it has printed."""
+    with open(file, "w") as output:
+        host.network.spawn([*host.enter, PROGRAM, *arguments], stdout=output, stderr=output)
+    return file.read_text
+
+
+def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, tmp_path):
+    certificate = Certificate("peers", issuer=ROOT)
+    alone, *others = network.cluster(3, "--https", "0.0.0.0", *files(tmp_path, certificate.chain, certificate.key_text()))
+    client = network.host("10.0.0.9/24")
+    client.names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
+
+    def unum(*arguments):
+        done = subprocess.run([*client.enter, PROGRAM, *arguments], env=ENVIRONMENT, capture_output=True, text=True, timeout=PATIENCE)
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip(), done.stderr
+
+    watched = spawn(client, tmp_path / "watched", "watch", "peers")
+    moved = spawn(client, tmp_path / "moved", "watch", "moving")
+    members = spawn(client, tmp_path / "members", "members", "--watch", *ADDRESSES)
+    until(lambda: watched() and moved() and members())
+    until(lambda: sum(node.metrics()["unum_http_watchers"] for node in [alone, *others]) == 2 + 1 + 1)
+    cut_off(alone, others)
+
+    # Names come in random order, so one try would prove little.
+    for addresses in [ADDRESSES] + [["peers"], ["--ca-file", tmp_path / "root.pem", "https://peers:8443"]] * 4:
+        assert unum("get", *addresses) == unum("set", "6", *addresses) == ("6", "")
+    assert alone.value() == "5" and "Value 6" in unum("members", *ADDRESSES)[0]
+    for command in ["get"], ["members"], ["set", "5"]:
+        assert "10.0.0.1:8080 is cut off" in unum(*command, "10.0.0.1", "10.0.0.9")[1]
+    until(lambda: watched().endswith("6\n") and "cut off" in moved() and "h1 10.0.0.1:7946 dead" in members())
+    assert "cut off" not in watched()
+    client.names({"moving": ADDRESSES})
+    until(lambda: moved().endswith("\n6\n"))
+
+
+def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, tmp_path):
+    alone, *others = nodes = network.cluster(3)
+    client, target = network.join("10.0.0.9/24"), ADDRESSES[:1]
+
+    def copy(source, sink):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(65536):
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)
+
+    def balance():
+        with contextlib.suppress(OSError):
+            while True:
+                ends = listener.accept()[0], socket.create_connection((target[0], 8080))
+                for pair in ends, ends[::-1]:
+                    threading.Thread(target=copy, args=pair, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 8080)) as listener:
+        threading.Thread(target=balance, daemon=True).start()
+        watched = spawn(client, tmp_path / "watched", "watch")
+        until(lambda: watched() and is_whole(nodes))
+        cut_off(alone, others)
+        until(lambda: "cut off" in watched())
+        target[0] = ADDRESSES[1]
+        until(lambda: watched().endswith("\n6\n"))
+        listener.shutdown(socket.SHUT_RDWR)
