@@ -17,7 +17,7 @@ def test_the_first_page_shows_lines_of_the_example():
 def test_the_example_and_the_program_see_each_others_writes(start, tmp_path):
     tool("swift")
     run("nice swift build --package-path deploy/examples --scratch-path .build-example $UNUM_BUILD_FLAGS", within=None)
-    node, log = start().writable(), tmp_path / "example.log"
+    node, log = start("--cluster", "demo").writable(), tmp_path / "example.log"
     node.ask("POST /set/7")
     with log.open("w") as file:
         example = subprocess.Popen([ROOT / ".build-example/debug/example", node.address], stdout=file, stderr=file)

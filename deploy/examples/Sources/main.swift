@@ -1,4 +1,4 @@
-// An application with a node inside: `example SEED…` joins a cluster, writes 5, and logs each value until Ctrl-C.
+// An application with a node inside: `example SEED…` joins the cluster "demo", writes 5, and logs each value until Ctrl-C.
 
 import Logging
 import ServiceLifecycle
@@ -7,7 +7,7 @@ import Unum
 let seeds = Array(CommandLine.arguments.dropFirst())
 
 let logger = Logger(label: "example")
-let node = UnumNode(configuration: .init(seeds: seeds, bind: "0.0.0.0:0"), logger: logger)
+let node = UnumNode(configuration: .init(seeds: seeds, cluster: "demo", bind: "0.0.0.0:0"), logger: logger)
 let services = ServiceGroup(services: [node], gracefulShutdownSignals: [.sigint, .sigterm], logger: logger)
 async let running: Void = services.run()
 
