@@ -25,6 +25,8 @@ extension ClusterClient {
     _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState)
   ) async throws(ClientError) -> Result {
     var failures: [NodeFailure] = []
+    // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
+    var refused: ClientError?
     var reserve: (node: Endpoint, state: NodeState, result: Result)?
     for node in await inTurn() where !Task.isCancelled {
       do {
@@ -32,12 +34,15 @@ extension ClusterClient {
         if state == .ready { return result }
         if reserve.map({ state.rank < $0.state.rank }) ?? true { reserve = (node, state, result) }
       } catch {
-        if let refusal = error.refusal, refusal.isFinal { throw .refused(refusal) }
+        if let refusal = error.refusal, refusal.isFinal {
+          guard error.state == .alone else { throw .refused(refusal) }
+          refused = .refused(refusal)
+        }
         failures.append(error)
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
-    guard let reserve else { throw ClientError(afterAll: failures) }
+    guard let reserve else { throw refused ?? ClientError(afterAll: failures) }
     if reserve.state == .alone { (onCutOff ?? self.onCutOff)(reserve.node.name) }
     return reserve.result
   }

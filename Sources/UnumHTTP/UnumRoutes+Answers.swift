@@ -38,7 +38,9 @@ extension UnumRoutes {
   }
 
   private func warning(_ status: StatusSnapshot) -> String? {
-    MembersText.warning(status, node.readiness, size: node.configuration.size)
+    // A node that drains is as good, or as bad, as before.
+    let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
+    return MembersText.warning(status, readiness, size: node.configuration.size)
   }
 
   private func history(_ format: Format) async -> Reply {

@@ -228,10 +228,20 @@ def test_the_file_keeps_its_owner_and_mode_and_is_put_right_whatever_happens_to_
     one = watch("--file", file, script="echo ran")
     assert one.line() == "ran"
     (link := tmp_path / "link").symlink_to(other)
-    for damage in file.unlink, lambda: os.truncate(file, 1), lambda: link.rename(file), lambda: (tmp_path / "a").rename(tmp_path / "z"):
+    (private := tmp_path / "private").touch(0o600)
+    for damage in (file.unlink, lambda: os.truncate(file, 1), lambda: link.rename(file), lambda: private.rename(file),
+                   lambda: (tmp_path / "a").rename(tmp_path / "z")):
         damage()
         assert one.line() == f"unum: --file {file}: somebody removed or changed it; it holds 1 again"
         assert (file.read_text(), access(file), other.read_text()) == ("1\n", (33, 44, 0o640), "other")
+
+
+@needs_root
+def test_a_watch_that_only_prints_stops_at_sigterm_as_a_containers_first_process(watch):
+    one = watch(before=["unshare", "--pid", "--fork", "--kill-child"])
+    assert one.line() == "1"
+    os.kill(int(pathlib.Path(f"/proc/{one.process.pid}/task/{one.process.pid}/children").read_text()), signal.SIGTERM)
+    assert one.process.wait(PATIENCE) == 0
 
 
 # Root may do anything, except without these.

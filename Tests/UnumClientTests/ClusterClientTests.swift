@@ -91,6 +91,14 @@ import UnumCore
     #expect([alone, full].map(\.writes) == [0, 1])
   }
 
+  @Test func `a node that is cut off cannot refuse a read that a good one answers`() async throws {
+    let alone = try await FakeNode(.node(401, #"{"detail":"Who?","reason":"unauthorized"}"#, state: "alone"))
+    let good = try await FakeNode(.value(5))
+    #expect(try await client(alone.address, good.address).get().value == 5)
+    let error = await #expect(throws: ClientError.self) { try await client(alone.address, FakeNode.nobody).get() }
+    guard case .refused = error else { throw try #require(error) }
+  }
+
   @Test func `a node that drains gets a write like any other`() async throws {
     let draining = try await FakeNode { $0.contains("/readyz") ? .problem(503, "not_ready") : .value(5) }
     let other = try await FakeNode(.value(5))

@@ -22,7 +22,7 @@ struct FollowedFiles: Sendable {
 
   /// A change takes effect after one or two of these. No program pauses that long in the middle of writing a small file.
   private static let interval: Duration = .seconds(2)
-  /// The same after SIGHUP, whose sender has finished writing.
+  /// The least time between two readings, and all that we wait after SIGHUP, whose sender has finished writing.
   private static let shortInterval: Duration = .milliseconds(100)
   /// A network file system may block a read for minutes, and that must not hold up other tasks.
   private static let thread = {
@@ -51,7 +51,7 @@ struct FollowedFiles: Sendable {
     guard !all.isEmpty else { return }
     let (rounds, next) = AsyncStream.makeStream(of: [Duration].self, bufferingPolicy: .bufferingOldest(2))
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { while (try? await Task.sleep(for: interval)) != nil { next.yield([.zero]) } }
+      tasks.addTask { while (try? await Task.sleep(for: interval)) != nil { next.yield([shortInterval]) } }
       if let hangUps { tasks.addTask { for await _ in hangUps { next.yield([shortInterval, shortInterval]) } } }
       var all = all
       for await pauses in rounds {

@@ -20,7 +20,7 @@ import Unum
 final class ValueFile: Sendable {
   private struct State {
     var value: Int64?
-    /// The file as it was last seen, for its owner and mode.
+    /// The file as it was last seen with the right content, or at the start, for its owner and mode.
     var original: Stat?
     var hasWarned = false
   }
@@ -57,6 +57,7 @@ final class ValueFile: Sendable {
   func write(_ value: Int64) throws {
     try state.withLockedValue { state in
       guard value != state.value else { return }
+      if !isWrong(for: state.value) { state.original = regularFile ?? state.original }
       state.value = value
       try put("\(value)\n", &state)
     }
@@ -67,9 +68,7 @@ final class ValueFile: Sendable {
   func repair() throws {
     try state.withLockedValue { state in
       guard let value = state.value else { return }
-      let found = regularFile
-      state.original = found ?? state.original
-      guard found == nil || differs(from: "\(value)\n") else { return }
+      if let found = regularFile, !isWrong(for: value) { return state.original = found }
       try put("\(value)\n", &state)
       Terminal.complain("--file \(path): somebody removed or changed it; it holds \(value) again")
     }
@@ -80,13 +79,14 @@ final class ValueFile: Sendable {
   }
 
   /// False for a file that we may not read: rewriting it would not change that.
-  private func differs(from text: String) -> Bool {
-    guard let file = try? FileDescriptor.reading(path.string) else { return false }
-    return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array(text.utf8)
+  private func isWrong(for value: Int64?) -> Bool {
+    guard let value, let file = try? FileDescriptor.reading(path.string) else { return false }
+    return (try? file.closeAfter { try file.content(limit: Self.longest) }) != Array("\(value)\n".utf8)
   }
 
   private func put(_ text: String, _ state: inout State) throws(OutputFailure) {
-    state.original = regularFile ?? state.original
+    // A file that we have made ourselves is the original from now on.
+    defer { state.original = state.original ?? regularFile }
     do {
       guard let warning = try store(text, like: state.original), !state.hasWarned else { return }
       state.hasWarned = true

@@ -46,10 +46,7 @@ struct WatchCommand: AsyncParsableCommand {
       let supervisor = Supervisor(on: client.loop)
       let command = try command(under: supervisor)
       let file = try file.map(ValueFile.init)
-      guard command != nil || file != nil else {
-        // A reader that went away, as `head` does, has seen enough.
-        return try await follow(client) { try Terminal.answer(options.line($0, $0)) }
-      }
+      guard command != nil || file != nil else { return try await printValues(of: client) }
       guard !options.json else {
         throw ConfigurationError(given: "--json", problem: "--exec and --file print nothing", remedy: "leave it out")
       }
@@ -73,6 +70,20 @@ struct WatchCommand: AsyncParsableCommand {
       throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
     }
     return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit, supervisor: supervisor)
+  }
+
+  private func printValues(of client: ClusterClient) async throws {
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      // The first process of a container ignores the signals that it does not trap.
+      if CurrentProcess.identifier == 1 {
+        let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
+        tasks.addTask { for await _ in signals { return } }
+      }
+      // A reader that went away, as `head` does, has seen enough.
+      tasks.addTask { try await follow(client) { try Terminal.answer(options.line($0, $0)) } }
+      defer { tasks.cancelAll() }
+      try await tasks.next()
+    }
   }
 
   /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all others.
