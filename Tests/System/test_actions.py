@@ -121,6 +121,11 @@ def test_a_signal_reaches_the_command_and_nothing_is_left_behind(watch, name):
     assert one.line() == f"unum: killed sleep ({child}), still running 5 s after SIGTERM"
 
 
+def test_a_run_that_is_stopped_can_still_clean_up_at_its_timeout(watch):
+    one = watch("--timeout", "1s", script="[ -e tried ] && exit; trap 'echo cleaned up; exit' TERM; : > tried; kill -STOP $$")
+    assert one.line() == "cleaned up"
+
+
 def test_what_a_run_leaves_gets_notice_and_time_and_does_not_count_against_the_timeout(node, watch):
     tidy = "trap 'sleep 0.5; echo cleaned up; exit' TERM; read line <> gate"
     one = watch("--timeout", "2s", script=f'echo "[$UNUM_PREVIOUS]"; [ $UNUM_VALUE = 2 ] || ({tidy}) &')
@@ -234,6 +239,14 @@ def test_the_file_keeps_its_owner_and_mode_and_is_put_right_whatever_happens_to_
         damage()
         assert one.line() == f"unum: --file {file}: somebody removed or changed it; it holds 1 again"
         assert (file.read_text(), access(file), other.read_text()) == ("1\n", (33, 44, 0o640), "other")
+
+
+@needs_root
+def test_a_file_of_the_same_user_keeps_its_group(watch, tmp_path):
+    (file := tmp_path / "value").touch(0o640)
+    os.chown(file, 0, 44)
+    watch("--file", file).await_file(1)
+    assert access(file) == (0, 44, 0o640)
 
 
 @needs_root

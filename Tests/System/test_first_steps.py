@@ -49,6 +49,10 @@ def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(no
         "unum: UNUM_TOKEN; did you mean UNUM_TOKEN_FILE?"]
 
 
+def test_a_port_number_is_not_taken_for_a_variable_of_kubernetes(node):
+    assert "UNUM_PORT is ignored" in unum(f"get {node.url}", UNUM_PORT="9000").stderr
+
+
 def test_a_node_warns_in_its_log_and_names_its_own_variables(start):
     variables = NO_MISTAKES | dict.fromkeys(["UNUM_ADDR", "UNUM_JOIN", "UNUM_LOG_LEVEL", "UNUM_SEEDS", "UNUM_TOKEN_FILE"], "x")
     node = start("--log-format", "json", wrapper=["env", *map("=".join, variables.items())])

@@ -200,6 +200,16 @@ def test_a_node_and_its_watchers_follow_their_mounted_files_without_a_signal(net
         assert abs(seconds - time.time() - days * 86_400) < 600
 
 
+def test_a_certificate_that_comes_too_early_is_taken_once_it_is_valid(secure, tmp_path):
+    node = secure()
+    # As from an authority whose clock is five seconds ahead.
+    early = Certificate("localhost", issuer=ROOT, days=(5 / 86_400, 1))
+    files(tmp_path, early.chain, early.key_text())
+    node.process.send_signal(signal.SIGHUP)
+    until(lambda: "Reloaded the certificate" in node.log())
+    assert serial(connect(node)) == early.serial
+
+
 def test_a_file_that_is_still_being_written_is_not_taken(start):
     node = start(tokens=f"write {TOKEN}")
     # Each of these is a valid file, and none lasts from one reading to the next.
