@@ -178,7 +178,7 @@ def test_two_pods_meet_keep_their_value_and_drain(network, build, prefix, sealed
     assert other.process.wait(LEAVING_SECONDS + 1) == 0
 
 
-def test_the_pods_of_the_overlay_with_voters_agree_and_one_alone_is_ready_again_after_a_restart(network, build, base):
+def test_the_pods_of_the_overlay_with_voters_agree_and_after_a_restart_of_all_two_are_enough(network, build, base):
     objects = build(VOTERS)
     names = [f"unum-{number}" for number in range(objects.set["replicas"])]
     assert objects.variables == base.variables | {"VOTERS": ",".join(names), "CLUSTER_SIZE": str(len(names))}
@@ -191,10 +191,11 @@ def test_the_pods_of_the_overlay_with_voters_agree_and_one_alone_is_ready_again_
     for pod in pods:
         pod.kill()
     alone = pods[0].start()
-    until(lambda: alone.ask(objects.container["readinessProbe"]["httpGet"]["path"]).status == 200)
+    probe = objects.container["readinessProbe"]["httpGet"]["path"]
+    until(lambda: "has met 1 of the 2 nodes" in alone.ask(probe).text)
     assert (alone.ask("/get").status, alone.ask("/add/1", "POST").status) == (200, 503)
     pods[2].start()
-    until(lambda: alone.ask("/get?linearizable") == (200, "7"))
+    until(lambda: alone.ask("/get?linearizable") == (200, "7") and alone.ask(probe).status == 200)
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ import pathlib
 import re
 import shutil
 import signal
+import struct
 import subprocess
 
 import pytest
@@ -151,7 +152,11 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
 
 def test_linearizable_reads_cause_no_sync_and_wait_for_none(cluster):
     stamp = add(cluster["a"]).stamp
-    until(lambda: all(node.stamp() == stamp for node in cluster.values()))
+    # A voter stores the stamp that it shows a moment after the round. It is at offset 40 of a record.
+    shown = struct.pack("<Qq", *map(int, stamp.split(".")))
+    for name in "abc":
+        file = cluster.directory / f"{name}.data/value"
+        until(lambda: any(file.read_bytes()[offset:offset + 16] == shown for offset in range(40, 6 * BLOCK, BLOCK)))
     with syncs_take(FOR_EVER, [cluster[name] for name in "abc"]) as syncs:
         answers = [read(node) for node in cluster.values() for _ in range(50)]
         assert ({(answer.status, answer.fields.get("etag")) for answer in answers}, syncs()) == ({(200, f'"{stamp}"')}, 0)
