@@ -148,9 +148,10 @@ def test_the_documents_lines_for_tokens_and_keys_work_and_only_a_restart_brings_
     assert (accepted(), sealing_keys(1)) == ([old], 1)
     give(new)
     machine.run("systemctl kill --signal HUP unum")
-    assert (sealing_keys(2), accepted()) == (1, [old])
+    until(lambda: "SIGHUP: checking the files" in machine.journal())
+    assert (sealing_keys(1), accepted()) == (1, [old])
     machine.run("systemctl restart unum")
-    assert (accepted(), sealing_keys(3)) == ([new], 2)
+    assert (accepted(), sealing_keys(2)) == ([new], 2)
 
 
 def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
