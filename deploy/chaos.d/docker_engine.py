@@ -38,8 +38,9 @@ class DockerEngine(Engine):
             volumes = ["--volume", self.data(node)] if self.keeps else []
             # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
             volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.seals else []
+            # Without the image's health check: if a pause freezes one that is just starting, Docker never ends that pause.
             command(
-                "docker", "create", "--name", self.name(node), "--label", self.label, "--hostname", f"n{node + 1}",
+                "docker", "create", "--no-healthcheck", "--name", self.name(node), "--label", self.label, "--hostname", f"n{node + 1}",
                 "--network", f"{self.label}-client", "--publish", f"127.0.0.1:{self.ports[node]}:{HTTP_PORT}",
                 "--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", *self._clock(node),
                 *_options(self.environment(node)), *volumes, self.image)
