@@ -33,7 +33,12 @@ def test_the_program_sees_its_arguments_under_a_wrong_clock(tmp_path):
 
 @pytest.mark.alone
 def test_containers_with_disks_and_keys_hold(image, chaos):
-    assert chaos("--data", "--sealed").startswith("OK ")
+    # As a run that was killed leaves it behind. If such a network is there already, this fails, and that is as good.
+    run("docker network create --internal --subnet 10.77.0.0/24 unum-in-the-way || true")
+    try:
+        assert chaos("--data", "--sealed").startswith("OK ")
+    finally:
+        run("docker network rm unum-in-the-way || true")
 
 
 @pytest.mark.slow

@@ -92,7 +92,7 @@ class Judge:
 
     def __init__(self, truth, bounds, addresses, violation):
         self.truth, self.bounds, self.violation = truth, bounds, violation
-        self.by_address = {f"{address}:{UDP_PORT}": node for node, address in enumerate(addresses)}
+        self.locate(addresses)
         self.written = Written()
         self.streaks = {}
         # For each node and what it was asked, which may be another node: the answers since the first right one, and how many
@@ -113,6 +113,10 @@ class Judge:
         self.outlasted = set()
         self.looks = [0] * len(addresses)
         self.false_alarms = 0
+
+    def locate(self, addresses):
+        """Notes the address of each node."""
+        self.by_address = {f"{address}:{UDP_PORT}": node for node, address in enumerate(addresses)}
 
     # Writes.
 

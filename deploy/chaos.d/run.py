@@ -68,6 +68,8 @@ class Run:
         if self.engine.seals:
             self.keys.hand_out()
         self.engine.up()
+        # The engine may have had to take another subnet than the first.
+        self.judge.locate([self.engine.gossip_address(node) for node in range(self.engine.count)])
         for node in range(self.engine.count):
             self.truth.change(node, UP, time.monotonic(), new_life=True)
 

@@ -1,5 +1,6 @@
 // A planted bug: a voter votes at once, and writes its record only now and then. Merely leaving out the sync would not
-// show, because the page cache outlives a killed process.
+// show, because the page cache outlives a killed process. The other nodes forget as much, or they would show the voters
+// what these have lost, and writes would merely stop.
 //
 // Violation: repeated
 // Options: --voters --seconds 1 --seed 8
@@ -16,7 +17,9 @@ extension Node {
 
   /// The founding is written, or the cluster would not come back at all.
   private static func isPutOff(_ effect: Effect) -> Bool {
-    guard case .storeVotes(_, let stamp) = effect else { return false }
-    return stamp.generation % 10_000 >= 5
+    switch effect {
+    case .storeVotes(_, let stamp), .store(let stamp, _): stamp.generation % 10_000 >= 5
+    default: false
+    }
   }
 }
