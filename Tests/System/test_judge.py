@@ -305,8 +305,12 @@ class TestJudge:
         self.ask(12.1, 503, [self.PEER])
         assert self.found == ["unready"]
 
-    def write(self, now, answer):
-        self.judge.wrote(0, self.truth.view()[0], None, 5, answer, now, now)
+    def write(self, now, answer, owed=None):
+        self.judge.wrote(0, self.truth.view()[0], owed, 5, answer, now, now)
+
+    def test_a_node_with_a_value_on_its_disk_may_wait_for_a_majority_too(self):
+        self.write(20.0, client.Refused(), owed=(7, 5))
+        assert self.found == []
 
     def test_a_node_without_a_value_may_wait_for_a_majority_but_no_longer(self):
         self.ask(1.0, 503)

@@ -101,7 +101,7 @@ class Judge:
         self.told = set()
         # For each node, the start time of the last process that was ready.
         self.ready = [None] * len(addresses)
-        # When each node was last seen with no value and no majority, and so had a reason not to become ready.
+        # When each node was last seen to start without a majority, and so had a reason not to become ready.
         self.outnumbered = [float("-inf")] * len(addresses)
         # When each node was last seen to reach nobody.
         self.alone = [float("-inf")] * len(addresses)
@@ -125,7 +125,7 @@ class Judge:
         is_settled = self.truth.view()[node].epoch == before.epoch
         if isinstance(answer, client.Unanswered):
             # Once a majority is within its reach, the node needs a moment to meet it.
-            if self._is_outnumbered(node, self.truth.view(), owed, now) or (
+            if self._is_outnumbered(node, self.truth.view(), now) or (
                     before.born <= self.outnumbered[node] and asked - self.outnumbered[node] < self.bounds.ready):
                 return
             # A process that starts or wakes up may need a moment until it answers. But once it does, it takes writes.
@@ -182,7 +182,7 @@ class Judge:
         """A process may run for some time before it is ready. Later it may be unready for as long, but not often."""
         node, is_ready, text = look.node, look.ready == 200, f"is {state}, and /readyz answers {look.ready}: {look.why}"
         was_ready = self.ready[node] == state.born
-        is_excused = self._is_outnumbered(node, look.states, look.stamp, now)
+        is_excused = self._is_outnumbered(node, look.states, now)
         since = now if was_ready else state.born + state.paused
         check("readyz", "unready", since, is_ready or is_excused, text, self.bounds.ready)
         if was_ready:
@@ -190,10 +190,13 @@ class Judge:
         elif is_ready:
             self.ready[node] = state.born
 
-    def _is_outnumbered(self, node, states, stamp, now):
-        """Whether a new process must stay unready, and refuse writes: it holds generation 0, and cannot meet a majority."""
+    def _is_outnumbered(self, node, states, now):
+        """Whether a new process may stay unready, and refuse writes, because it cannot meet a majority.
+
+        With a value on its disk it waits for a minute at most, but no fault lasts that long.
+        """
         state = states[node]
-        is_new = self.ready[node] != state.born and (stamp or FIRST)[0] == 0
+        is_new = self.ready[node] != state.born
         if is_so := is_new and 2 * sum(map(state.reaches, states)) <= len(states):
             self.outnumbered[node] = now
         return is_so
