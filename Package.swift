@@ -98,8 +98,8 @@ let package = Package(
       swiftSettings: strict),
     // Frequent operations, whose instructions and allocations `Tests/Benchmarks/counters` counts.
     .executableTarget(
-      name: "operations", dependencies: ["Unum", "UnumCore", logging, nioPosix], path: "Tests/Benchmarks/Operations",
-      swiftSettings: strict),
+      name: "operations", dependencies: ["Unum", "UnumClient", "UnumCore", logging, nioPosix],
+      path: "Tests/Benchmarks/Operations", swiftSettings: strict),
     // It has no tests, but as a test target it stays out of other builds.
     .testTarget(name: "TestHelpers", dependencies: [locks, logging], swiftSettings: strict),
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),

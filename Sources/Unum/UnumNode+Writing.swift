@@ -133,16 +133,19 @@ extension UnumNode {
   ///   ``WriteError/notReady(reason:)``. With voters, what ``readLinearizable(timeout:)`` throws, or
   ///   ``WriteError/notAgreed(current:)`` for a stamp that is ahead of theirs.
   public func merge(_ stamp: Stamp) async throws(WriteError) {
-    guard hasVoters else { return try await merge(stamp, via: nil) }
     guard stamp > current else { return }
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
+    guard hasVoters else { return try await merge(stamp, .unknown, from: "client") }
     let agreed = try await readLinearizable()
     if stamp > agreed { throw .notAgreed(current: agreed) }
   }
 
-  /// The same without voters, for a client that the history names.
-  package func merge(_ stamp: Stamp, via client: History.Client?) async throws(WriteError) {
-    // The stamp's lineage is unknown until a datagram from its writer arrives.
-    if stamp > current { try await merge(stamp, .unknown, from: "client", via: client) }
+  func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String) async throws(WriteError) {
+    await waitBrieflyForStart()
+    let error = await withCheckedContinuation { answer in
+      merge(stamp, lineage, from: notifier, via: nil) { answer.resume(returning: $0) }
+    }
+    if let error { throw error }
   }
 
   /// Whether the node knows what a majority is.
@@ -184,20 +187,15 @@ extension UnumNode {
     }
   }
 
-  /// Merges a stamp from a notify.
-  package func merge(_ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client? = nil)
-    async throws(WriteError)
-  {
-    await waitBrieflyForStart()
-    guard let agent else { throw .notReady(reason: readiness.inWords) }
-    _ = try await withCheckedContinuation { answer in
-      agent.notify(stamp, lineage, by: notifier, via: client) { answer.resume(returning: $0.stamp) }
-    }.get()
-  }
-
-  /// The same without a task, for a stamp that this node holds already.
-  package func mergeLineage(_ lineage: Lineage, of stamp: Stamp, from notifier: String) {
-    agent?.notify(stamp, lineage, by: notifier, via: nil) { _ in }
+  /// Merges a stamp from a notify or a client. It calls back once, on any thread, with the error if there is one.
+  package func merge(
+    _ stamp: Stamp, _ lineage: Lineage, from notifier: String, via client: History.Client?,
+    completion: @escaping @Sendable (WriteError?) -> Void
+  ) {
+    guard let agent else { return completion(.notReady(reason: readiness.inWords)) }
+    agent.notify(stamp, lineage, by: notifier, via: client) { answer in
+      if case .failure(let error) = answer.stamp { completion(error) } else { completion(nil) }
+    }
   }
 
   /// An application's services start together, so its first write may come a moment before `run`.

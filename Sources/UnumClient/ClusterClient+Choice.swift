@@ -118,7 +118,10 @@ extension ClusterClient {
   }
 
   /// Every node behind the addresses.
-  func nodes() async -> [Endpoint] { (try? await finder.nodes().get()) ?? finder.given }
+  func nodes() async -> [Endpoint] {
+    if let known = finder.knownNodes { return known }
+    return (try? await finder.nodes().get()) ?? finder.given
+  }
 
   /// The nodes in the order in which to ask them, so that a dead address costs time only once.
   private func inTurn() async -> [Endpoint] {

@@ -284,16 +284,25 @@ public final class ClusterClient: Sendable {
 
   /// A node's whole answer.
   func ask(_ node: Endpoint, _ call: Call, within time: Duration? = nil) async throws(NodeFailure) -> Answer {
-    let (head, lines) = try await open(node, call, within: time ?? timeout)
-    var text = ""
-    do {
-      for try await case .line(let line) in lines { text += text.isEmpty ? line : "\n" + line }
-    } catch {
-      throw NodeFailure(node, error)
+    let collected = NIOLockedValueBox<(head: Head?, lines: [String])>((nil, []))
+    // The caller's task wakes once, when all has come.
+    let (end, sink) = AsyncStream.makeStream(of: NodeFailure?.self)
+    let cancel = start(node, call, within: time ?? timeout) { part in
+      switch part {
+      case .head(let head): collected.withLockedValue { $0.head = head }
+      case .line(let line): collected.withLockedValue { $0.lines.append(line) }
+      }
+    } end: {
+      sink.yield($0)
     }
-    // Cancelling ends the lines early, without an error.
-    guard !Task.isCancelled else { throw NodeFailure(node, CancellationError()) }
-    return Answer(node: node, head: head, text: text)
+    var outcomes = end.makeAsyncIterator()
+    let outcome = await outcomes.next(isolation: #isolation)
+    if outcome == nil { cancel() }
+    let (head, lines) = collected.withLockedValue { $0 }
+    if let head { note(head.state, of: node) }
+    if let failure = outcome ?? nil { throw failure }
+    guard outcome != nil, let head else { throw NodeFailure(node, CancellationError()) }
+    return Answer(node: node, head: head, text: lines.joined(separator: "\n"))
   }
 
   /// The head of a node's answer, and its lines as they come. Dropping them closes the connection.

@@ -28,6 +28,8 @@ struct Endpoint: Sendable {
   /// Which of the host's addresses this is, and the connections to it.
   private(set) var pin: (ip: String, connections: Connections)?
   private let base: URLComponents
+  /// The same as text, without a slash at its end.
+  private let baseText: String
 
   /// A node's default port. URLs keep the default of their scheme.
   private static let port = 8080
@@ -43,7 +45,8 @@ struct Endpoint: Sendable {
     while base.path.hasSuffix("/") { base.path.removeLast() }
     if !isURL { base.port = base.port ?? Endpoint.port }
     self.base = base
-    name = isURL ? text : String((base.string ?? url).dropFirst("http://".count))
+    baseText = base.string ?? url
+    name = isURL ? text : String(baseText.dropFirst("http://".count))
     given = name
     let isNumber = host.contains(":") || (try? SocketAddress(ipAddress: host, port: 0)) != nil
     hostToResolve = isNumber ? nil : host
@@ -67,12 +70,17 @@ struct Endpoint: Sendable {
   }
 
   func url(of call: Call) -> String {
-    var url = base
-    url.path += "/" + call.path
-    url.queryItems = call.query.isEmpty ? nil : call.query.sorted { $0.key < $1.key }.map(URLQueryItem.init)
+    let query = call.query.sorted { $0.key < $1.key }.map { $0.key + "=" + Self.percentEncoded($0.value) }
+    return baseText + "/" + call.path + (query.isEmpty ? "" : "?") + query.joined(separator: "&")
+  }
+
+  /// Stamps, and nearly all names, need no encoding, and `URLComponents` takes as long as a node needs to answer.
+  private static func percentEncoded(_ value: String) -> String {
+    if value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "." || $0 == "-") }) { return value }
+    var url = URLComponents()
+    url.queryItems = [URLQueryItem(name: "", value: value)]
     // Many servers read a plus as a space.
-    url.percentEncodedQuery = url.percentEncodedQuery?.replacing("+", with: "%2B")
-    return url.string ?? ""
+    return String(url.percentEncodedQuery?.dropFirst() ?? "").replacing("+", with: "%2B")
   }
 }
 
@@ -121,8 +129,10 @@ struct Head: Sendable {
 extension Head {
   init?(_ fields: HTTPHeaders) {
     guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init) else { return nil }
-    let name = fields.first(name: "Unum-Cluster").flatMap { URLComponents(string: "?name=" + $0)?.queryItems?.first }
-    self.init(state: state, cluster: name?.value, tag: fields.first(name: "ETag").flatMap(Stamp.init(text:)))
+    let cluster = fields.first(name: "Unum-Cluster").flatMap { name in
+      name.utf8.contains(UInt8(ascii: "%")) ? URLComponents(string: "?name=" + name)?.queryItems?.first?.value : name
+    }
+    self.init(state: state, cluster: cluster, tag: fields.first(name: "ETag").flatMap(Stamp.init(text:)))
   }
 }
 
@@ -139,6 +149,7 @@ final class Exchange: HTTPClientResponseDelegate {
     var isOver = false
     /// When the time began to run.
     var since = NIODeadline.now()
+    var timer: Scheduled<Void>?
     /// The head of a node's error, whose body is then collected whole.
     var refusal: (status: Int, head: Head)?
     /// The bytes that are not passed on yet, and how many count against the limit.
@@ -197,7 +208,8 @@ final class Exchange: HTTPClientResponseDelegate {
     let allowed = isSent ? time : min(time, connectTime)
     let deadline = since + TimeAmount(allowed)
     guard deadline > .now() else { return abort(task, NodeFailure(node, .silence(allowed))) }
-    task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }
+    let timer = task.eventLoop.scheduleTask(deadline: deadline) { self.checkTime(of: task) }
+    state.withLockedValue { $0.timer = timer }
   }
 
   private func abort(_ task: HTTPClient.Task<Void>, _ error: any Error) {
@@ -211,6 +223,7 @@ final class Exchange: HTTPClientResponseDelegate {
       return (state.isOver, state.isSent, state.isAnswered)
     }
     guard !wasOver else { return }
+    state.withLockedValue { $0.timer.take() }?.cancel()
     var failure = error.map { NodeFailure(node, $0) }
     failure?.wasSent = isSent
     if !isAnswered { failure?.addHint(about: node) }

@@ -7,8 +7,6 @@ import NIOPosix
 
 /// Looks up the names among a client's addresses.
 final class NodeFinder: Sendable {
-  private typealias Lookup = (nodes: EventLoopFuture<[Endpoint]>, began: NIODeadline)
-
   /// How long an answer is used. Kubernetes' name server allows the same.
   private static let lifetime: TimeAmount = .seconds(5)
   /// How long to wait for the name server. After that, the last answer has to do.
@@ -17,8 +15,9 @@ final class NodeFinder: Sendable {
   let given: [Endpoint]
   private let connections: Connections
   private let loop: any EventLoop
-  /// The last look-up of each address, by its name.
-  private let lookups = NIOLockedValueBox<[String: Lookup]>([:])
+  /// The last look-up of all addresses, with the nodes of each, and its result once that has come.
+  private let last = NIOLockedValueBox<(nodes: EventLoopFuture<[[Endpoint]]>, began: NIODeadline)?>(nil)
+  private let result = NIOLockedValueBox<(nodes: [Endpoint], until: NIODeadline)?>(nil)
 
   init(_ given: [Endpoint], connections: Connections, on loop: any EventLoop) {
     self.given = given
@@ -26,24 +25,29 @@ final class NodeFinder: Sendable {
     self.loop = loop
   }
 
+  /// The same as ``nodes()``, without a turn of the event loop; nil if names have to be looked up first.
+  var knownNodes: [Endpoint]? { result.withLockedValue { $0.flatMap { .now() < $0.until ? $0.nodes : nil } } }
+
   /// Every node, in the order of the addresses. It never fails: a name that does not resolve stays as it is.
   func nodes() -> EventLoopFuture<[Endpoint]> {
-    EventLoopFuture.whenAllSucceed(given.map(nodes(at:)), on: loop).map { Array($0.joined()) }
-  }
-
-  private func nodes(at address: Endpoint) -> EventLoopFuture<[Endpoint]> {
-    guard let host = address.hostToResolve, connections.resolves(host) else {
-      return loop.makeSucceededFuture([address])
-    }
-    return lookups.withLockedValue { lookups in
-      let last = lookups[address.name]
-      if let last, .now() < last.began + Self.lifetime { return last.nodes }
-      let nodes = (last?.nodes ?? loop.makeSucceededFuture([address])).flatMap { known in
-        self.lookUp(host).map { self.nodes(at: address, host: host, ips: $0, known: known) }.recover { _ in known }
+    let (lookup, began) = last.withLockedValue { last in
+      if let last, .now() < last.began + Self.lifetime { return last }
+      let nodes = (last?.nodes ?? loop.makeSucceededFuture(given.map { [$0] })).flatMap { [self] known in
+        EventLoopFuture.whenAllSucceed(zip(given, known).map(nodes(at:known:)), on: loop)
       }
-      lookups[address.name] = (nodes, .now())
+      last = (nodes, .now())
+      return (nodes, .now())
+    }
+    return lookup.map { [result] groups in
+      let nodes = Array(groups.joined())
+      result.withLockedValue { $0 = (nodes, began + Self.lifetime) }
       return nodes
     }
+  }
+
+  private func nodes(at address: Endpoint, known: [Endpoint]) -> EventLoopFuture<[Endpoint]> {
+    guard let host = address.hostToResolve, connections.resolves(host) else { return loop.makeSucceededFuture(known) }
+    return lookUp(host).map { self.nodes(at: address, host: host, ips: $0, known: known) }.recover { _ in known }
   }
 
   private func nodes(at address: Endpoint, host: String, ips: [String], known: [Endpoint]) -> [Endpoint] {

@@ -6,35 +6,43 @@ import NIOConcurrencyHelpers
 import Unum
 
 extension UnumRoutes {
-  func answer(_ call: Call) async throws(Refusal) -> Reply {
+  func answer(_ call: Call) throws(Refusal) -> RouteResult {
     switch call.route {
-    case .get: return try await get(call)
-    case .set, .add: return try await write(call)
-    case .notify: return try await notify(call)
-    case .watch: return try await watch(call)
-    case .trace: return try trace(call)
-    case .flags: return await flags(call)
-    case .history: return await history(call.format)
-    case .livez: return Reply(call.format, text: "alive\n", json: ["alive": true])
-    case .readyz: return try readiness(call.format)
-    case .members:
-      let status = try await status().sortedByName
-      return Reply(call.format, text: MembersText.text(status), json: JSON.Members(status, warning: warning(status)))
-    case .metrics:
-      let others = node.metrics + configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
-      return Reply(MetricsText.render(try await status(), node.readiness, shell: others), type: MetricsText.mediaType)
+    case .get: try get(call)
+    case .set, .add: try write(call)
+    case .notify: try notify(call)
+    case .watch: try watch(call)
+    case .trace: try trace(call)
+    case .flags: .ready(flags(call))
+    case .livez: .ready(Reply(call.format, text: "alive\n", json: ["alive": true]))
+    case .readyz: .ready(try readiness(call.format))
+    case .history: report { [self] _ in history(call.format) }
+    case .members: report { [self] in memberList($0.sortedByName, call.format) }
+    case .metrics: report { [self] in metrics($0) }
     case .summary where call.wantsPage:
-      let status = try await status().sortedByName
-      return PageText.page(status, warning: warning(status), node.recentLines)
-    case .summary where call.format == .text: return PageText.summary(node.current, hasVoters: node.hasVoters)
-    case .summary, .openapi: return Reply(PageText.openapi, type: "application/json")
+      report { [self] in PageText.page($0.sortedByName, warning: warning($0), node.recentLines) }
+    case .summary where call.format == .text: .ready(PageText.summary(node.current, hasVoters: node.hasVoters))
+    case .summary, .openapi: .ready(Reply(PageText.openapi, type: "application/json"))
     }
   }
 
-  private func status() async throws(Refusal) -> StatusSnapshot {
-    await node.waitBrieflyForStart()
-    guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
-    return status
+  /// An answer about the node's whole state. It takes time in proportion to the members, which no other client should
+  /// have to wait for.
+  private func report(_ make: @escaping @Sendable (StatusSnapshot) -> Reply) -> RouteResult {
+    .task { [node] () async throws(Refusal) in
+      await node.waitBrieflyForStart()
+      guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
+      return .ready(make(status))
+    }
+  }
+
+  private func memberList(_ status: StatusSnapshot, _ format: Format) -> Reply {
+    Reply(format, text: MembersText.text(status), json: JSON.Members(status, warning: warning(status)))
+  }
+
+  private func metrics(_ status: StatusSnapshot) -> Reply {
+    let others = node.metrics + configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
+    return Reply(MetricsText.render(status, node.readiness, shell: others), type: MetricsText.mediaType)
   }
 
   private func warning(_ status: StatusSnapshot) -> String? {
@@ -43,8 +51,7 @@ extension UnumRoutes {
     return MembersText.warning(status, readiness, size: node.configuration.size)
   }
 
-  private func history(_ format: Format) async -> Reply {
-    await node.waitBrieflyForStart()
+  private func history(_ format: Format) -> Reply {
     let history = NodeHistory(
       address: node.address?.description ?? "", httpsPort: securePort.withLockedValue { $0 }, entries: node.history)
     return Reply(format, text: HistoryEntry.table(history.entries), json: history)
@@ -60,42 +67,61 @@ extension UnumRoutes {
     )
   }
 
+  /// Gives the node some work, and goes on with its result. An application's services start together, so a request may
+  /// come a moment before the node runs.
+  private func ask<Outcome: Sendable>(
+    _ start: @escaping @Sendable (_ completion: @escaping @Sendable (Outcome) -> Void) -> Void,
+    then next: @escaping @Sendable (Outcome) throws(Refusal) -> RouteResult
+  ) -> RouteResult {
+    let work = RouteResult.callback { resume in start { outcome in resume { () throws(Refusal) in try next(outcome) } }
+    }
+    guard !node.hasBegun else { return work }
+    return .task { [node] () async throws(Refusal) in
+      await node.waitBrieflyForStart()
+      return work
+    }
+  }
+
   /// Brings this node as far as the client wants it. With voters nobody may supply a stamp, so a node that is behind
   /// asks them; it shows their answer by the time that it has it. Their order puts any write after all that was seen.
-  /// - Returns: the voters' answer, if they were asked.
-  @discardableResult
-  private func catchUp(for call: Call) async throws(Refusal) -> Stamp? {
-    let (seen, isLinearizable) = (try call.stamp("seen"), try call.isLinearizable())
+  /// - Parameter next: gets the voters' answer, if they were asked.
+  private func catchUp(
+    for call: Call, then next: @escaping @Sendable (_ agreed: Stamp?) throws(Refusal) -> RouteResult
+  ) throws(Refusal) -> RouteResult {
+    let newer = try call.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
     let timeout = try call.timeout(hasVoters: node.hasVoters)
-    guard node.hasVoters || isLinearizable else {
-      try await mergeSeen(call)
-      return nil
+    if try call.isLinearizable() || node.hasVoters && newer != nil && !call.route.isWrite {
+      return ask { [node] in
+        node.perform(AgreedOperation(.read), by: nil, within: timeout, completion: $0)
+      } then: { (result: UnumNode.OperationResult) throws(Refusal) in
+        try next(result.mapError(Refusal.init).get())
+      }
     }
-    guard isLinearizable || !call.route.isWrite && seen.map({ $0 > node.current }) == true else { return nil }
-    return try await node.perform(AgreedOperation(.read), by: nil, within: timeout).mapError(Refusal.init).get()
+    // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
+    // this one will never hold.
+    guard let newer, !node.hasVoters, !call.head.isHead, newer.generation > 0 else { return try next(nil) }
+    return try merge(seen: newer, for: call) { () throws(Refusal) in try next(nil) }
   }
 
   /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
   /// and its write comes after what it has seen.
-  private func mergeSeen(_ call: Call) async throws(Refusal) {
-    // A crawler that follows a link with HEAD must change nothing.
-    guard let seen = try call.stamp("seen"), seen > node.current, call.request.method != .head else { return }
-    // Another node's initial value, which this one will never hold.
-    guard seen.generation > 0 else { return }
+  private func merge(seen: Stamp, for call: Call, then next: @escaping RouteResult.Step) throws(Refusal) -> RouteResult
+  {
     let lacks = "This node does not hold generation \(seen.generation) yet"
-    guard !rights(of: call).isDisjoint(with: [.notify, .write]) else {
+    guard allows(.write, in: call) || allows(.notify, in: call) else {
       throw .notNow(
         "behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
     }
-    do {
-      try await node.merge(seen, via: writer(of: call))
-    } catch .aboveCeiling(let ceiling) {
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
+    return ask { [self] in
+      node.merge(seen, .unknown, from: "client", via: writer(of: call), completion: $0)
+    } then: { (error: WriteError?) throws(Refusal) in
+      guard let error else { return try next() }
+      guard case .aboveCeiling(let ceiling) = error else { throw Refusal(error) }
       // If members hold it, this node will have it in a moment.
       throw .notNow(
         "above_ceiling",
         "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
-    } catch {
-      throw Refusal(error)
     }
   }
 
@@ -111,45 +137,60 @@ extension UnumRoutes {
 
 extension UnumRoutes {
   /// A read: at once, or when there is something new.
-  private func get(_ call: Call) async throws(Refusal) -> Reply {
-    let (after, wait) = (try call.stamp("after"), try call.time("wait"))
+  private func get(_ call: Call) throws(Refusal) -> RouteResult {
+    let after = try call.stamp("after")
+    let wait = try call.time("wait")
     guard after != nil || wait == nil else {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
-    let agreed = try await catchUp(for: call)
-    let tags = call.request.headers[.ifNoneMatch]
-    if let after { return try await poll(call, after: after, for: wait ?? .zero) }
-    if let known = tags.flatMap({ Stamp(text: $0) }),
-      let time = call.request.headers[.prefer].flatMap(WaitTime.preferred)
-    {
-      return try await poll(call, after: known, for: time)
+    return try catchUp(for: call) { [self] agreed throws(Refusal) in
+      if let after { return try poll(call, after: after, for: wait ?? .zero) }
+      let tags = call.head.fields.ifNoneMatch
+      if let time = call.head.fields.prefer.flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
+        return try poll(call, after: known, for: time)
+      }
+      let stamp = agreed ?? node.current
+      // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
+      let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
+        $0 == "*" || Stamp(text: String($0)) == stamp
+      }
+      return .ready(isKnown == true ? noNews(after: stamp, .notModified) : value(stamp, call.format))
     }
-    let stamp = agreed ?? node.current
-    // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
-    let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
-      $0 == "*" || Stamp(text: String($0)) == stamp
+  }
+
+  /// The answer to a read. Caches may keep it, but must revalidate it before each use.
+  private func value(_ stamp: Stamp, _ format: Format) -> Reply {
+    prepared.reply(.value(format), at: stamp, in: node.stateWord) {
+      tagged(Reply(stamp, format, caching: "no-cache"), with: stamp)
     }
-    return isKnown == true ? value(stamp, call.format).emptied(.notModified) : value(stamp, call.format)
+  }
+
+  private func noNews(after stamp: Stamp, _ status: HTTPResponse.Status) -> Reply {
+    tagged(Reply(status: status, caching: "no-cache"), with: stamp)
   }
 
   /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
   /// client would go back in time.
-  private func poll(_ call: Call, after known: Stamp, for time: Duration) async throws(Refusal) -> Reply {
-    if time > .zero, call.request.method != .head, !node.current.isNews(after: known) {
-      let seat = try seat(for: call)
+  private func poll(_ call: Call, after known: Stamp, for time: Duration) throws(Refusal) -> RouteResult {
+    let answer: @Sendable () -> RouteResult = { [self] in
+      let stamp = node.current
+      if stamp.isNews(after: known) { return .ready(value(stamp, call.format)) }
+      // Caches take a 304 to a request without a condition for a fault.
+      return .ready(noNews(after: known, call.head.fields.ifNoneMatch == nil ? .noContent : .notModified))
+    }
+    guard time > .zero, !call.head.isHead, !node.current.isNews(after: known) else { return answer() }
+    let seat = try seat(for: call)
+    return .task { [node] () async throws(Refusal) in
       await seat.wait {
         let changes = node.changes(of: .value)
         seat.dismissal.whenWithdrawn { [bell = changes.bell] in bell.finish() }
         _ = await changes.wait(atMost: time) { node.current > known }
       }
+      return answer()
     }
-    let stamp = node.current
-    if stamp.isNews(after: known) { return value(stamp, call.format) }
-    // Caches take a 304 to a request without a condition for a fault.
-    return value(known, call.format).emptied(call.request.headers.contains(.ifNoneMatch) ? .notModified : .noContent)
   }
 
-  private func watch(_ call: Call) async throws(Refusal) -> Reply {
+  private func watch(_ call: Call) throws(Refusal) -> RouteResult {
     var topics = Topics.value
     for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where call[name] != nil {
       topics.insert(topic)
@@ -158,26 +199,24 @@ extension UnumRoutes {
     let after = try call.stamp("after")
     // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
-    let last = call["flags"] != nil ? nil : call.request.headers[.lastEventID].flatMap { Stamp(text: $0) }
-    try await catchUp(for: call)
+    let last = call["flags"] != nil ? nil : call.head.fields.lastEventID.flatMap { Stamp(text: $0) }
     let stream = EventStream(
       node: node, members: members, topics: topics, isForFlags: call["flags"] != nil, seen: last ?? after)
-    var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
-    reply.fields.append((.buffering, "no"))
-    guard call.request.method != .head else { return reply }
-    let seat = try seat(for: call)
-    reply.stream = { writer in try await seat.wait { try await stream.write(to: &writer, until: seat.dismissal) } }
-    return reply
+    return try catchUp(for: call) { [self] _ throws(Refusal) in
+      var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
+      // This keeps nginx from holding back the stream.
+      reply.fields.add("X-Accel-Buffering", "no")
+      guard !call.head.isHead else { return .ready(reply) }
+      let seat = try seat(for: call)
+      reply.stream = { writer in try await seat.wait { try await stream.write(to: &writer, until: seat.dismissal) } }
+      return .ready(reply)
+    }
   }
 
   /// Traces show who said what to whom, so they are for the node's operators. A proxy on the node's machine connects
   /// from loopback for everybody, and usually says so.
-  private func trace(_ call: Call) throws(Refusal) -> Reply {
-    let isForwarded = call.request.headers.contains { field in
-      ["forwarded", "via", "x-real-ip"].contains(field.name.canonicalName)
-        || field.name.canonicalName.hasPrefix("x-forwarded-")
-    }
-    guard configuration.showsTraces || call.client.address?.isLoopback == true && !isForwarded else {
+  private func trace(_ call: Call) throws(Refusal) -> RouteResult {
+    guard configuration.showsTraces || call.client.address?.isLoopback == true && !call.head.fields.isForwarded else {
       throw Refusal(
         .forbidden, "forbidden",
         "Only this node's own machine may ask for traces, and not through a proxy; start the node with --trace-from any "
@@ -187,7 +226,8 @@ extension UnumRoutes {
     let last = try call.time("last", longest: WaitTime.longestTrace) ?? .seconds(60)
     guard last > .zero else { throw .badRequest("last= is a time above 0, as in 60s.") }
     do {
-      return TraceText.reply(try node.trace(last: last, about: call["about"]), about: call["about"], call.format)
+      let trace = try node.trace(last: last, about: call["about"])
+      return .ready(TraceText.reply(trace, about: call["about"], call.format))
     } catch {
       switch error {
       case .busy:
@@ -203,23 +243,34 @@ extension UnumRoutes {
 // MARK: Writing
 
 extension UnumRoutes {
-  private func write(_ call: Call) async throws(Refusal) -> Reply {
-    let (write, copies) = (try await call.write(hasVoters: node.hasVoters), try call.copies())
+  private func write(_ call: Call) throws(Refusal) -> RouteResult {
+    let write = try call.write(hasVoters: node.hasVoters)
     let timeout = try call.timeout(hasVoters: node.hasVoters)
+    if let copies = try call.copies() { return try self.write(write, for: call, waitingFor: copies, within: timeout) }
+    return try catchUp(for: call) { [self] _ throws(Refusal) in
+      ask { [self] in
+        node.perform(write, by: .client(writer(of: call)), within: timeout, completion: $0)
+      } then: { [self] (result: UnumNode.OperationResult) throws(Refusal) in
+        let stamp = try result.mapError(Refusal.init).get()
+        return .ready(tagged(Reply(stamp, call.format), with: stamp))
+      }
+    }
+  }
+
+  private func write(_ write: AgreedOperation, for call: Call, waitingFor copies: CopyGoal, within timeout: Duration?)
+    throws(Refusal) -> RouteResult
+  {
     // The node checks this too, but by then `seen=` would be merged.
     guard copies != .majority || node.knowsMajority else { throw Refusal(.noSize) }
-    let seat = copies == nil ? nil : try seat(for: call)
-    try await catchUp(for: call)
-    let writer = History.Source.client(writer(of: call))
-    guard let copies, let seat else {
-      return written(await node.perform(write, by: writer, within: timeout), call.format)
-    }
-    return await seat.wait {
-      switch await node.perform(
-        write, by: writer, waitFor: copies, timeout: timeout ?? WaitTime.usual, until: seat.dismissal)
-      {
-      case .success(let copied): receipt(copied, call.format)
-      case .failure(let failure): written(.failure(failure), call.format)
+    let seat = try seat(for: call)
+    return try catchUp(for: call) { [self] _ throws(Refusal) in
+      .task { [self] () async throws(Refusal) in
+        let result = await seat.wait {
+          await node.perform(
+            write, by: .client(writer(of: call)), waitFor: copies, timeout: timeout ?? WaitTime.usual,
+            until: seat.dismissal)
+        }
+        return .ready(receipt(try result.mapError(Refusal.init).get(), call.format))
       }
     }
   }
@@ -233,19 +284,18 @@ extension UnumRoutes {
     return tagged(Reply(refusal, format), with: receipt.stamp)
   }
 
-  /// The answer is empty: only then can the original's clients reuse a connection.
-  private func notify(_ call: Call) async throws(Refusal) -> Reply {
+  /// The answer is empty: only then can the Go tutorial's clients reuse a connection.
+  private func notify(_ call: Call) throws(Refusal) -> RouteResult {
     let (stamp, lineage, notifier) = try call.notify()
-    do {
-      try await node.merge(stamp, lineage, from: notifier, via: writer(of: call))
-      return Reply()
-    } catch .aboveCeiling(let ceiling) {
+    return ask { [self] in
+      node.merge(stamp, lineage, from: notifier, via: writer(of: call), completion: $0)
+    } then: { (error: WriteError?) throws(Refusal) in
+      guard let error else { return .ready(Reply()) }
+      guard case .aboveCeiling(let ceiling) = error else { throw Refusal(error) }
       throw Refusal(
         .badRequest, "above_ceiling",
         "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
           + "microseconds since 1970, plus a day.")
-    } catch {
-      throw Refusal(error)
     }
   }
 }

@@ -1,16 +1,17 @@
-// The HTTP interface as Hummingbird routes: who may ask what, and what every answer has. `UnumRoutes+Answers` has the
-// answer of each route.
+// The way of every request, in `UnumServer` and in an application's router: who may ask what, and what every answer has.
+// `UnumRoutes+Answers` has the answer of each route.
 
 import HTTPTypes
 public import Hummingbird
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NIOHTTP1
 public import Unum
 
 /// A node's HTTP interface, to mount in a router of your own. ``UnumServer`` runs it on a port by itself.
 ///
-/// Limits on connections and on the size of requests are then your server's business. If your context is a
+/// Limits on connections and on the size of a request's head are then your server's business. If your context is a
 /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the places of watchers fairly, and show
 /// traces to their own machine.
 public final class UnumRoutes: Sendable {
@@ -44,13 +45,12 @@ public final class UnumRoutes: Sendable {
   let counts = RequestCounts()
   let room: WaitingRoom
   let members = SharedMembers()
+  let prepared = PreparedReplies()
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
-  /// The value of `Unum-Cluster`.
-  private let clusterName: String
+  private let clusterField: ResponseFields
   /// Where the server of these routes speaks TLS, if it does.
   let securePort = NIOLockedValueBox<UInt16?>(nil)
-  private let date = NIOLockedValueBox((second: UInt64.zero, text: ""))
 
   /// Makes the routes of a node, which you run as a service of its own.
   public init(node: UnumNode, configuration: Configuration = Configuration()) {
@@ -62,7 +62,7 @@ public final class UnumRoutes: Sendable {
       names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
       origins: configuration.allowedOrigins)
     access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
-    clusterName = node.configuration.cluster.queryEncoded
+    clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
   }
 
   /// Adds the routes to a router, or to a group with a prefix.
@@ -78,8 +78,7 @@ public final class UnumRoutes: Sendable {
       for path in route.takesArguments ? [route.path, route.path + "/**"] : [route.path] {
         for method in methods {
           router.on(RouterPath(path), method: method) { [self] request, context in
-            let client = UnumRoutes.client(of: request, context)
-            return await respond(to: Call(route, request, arguments: context.parameters.getCatchAll(), client: client))
+            await respond(to: request, for: route, context)
           }
         }
       }
@@ -102,140 +101,119 @@ public final class UnumRoutes: Sendable {
     )
   }
 
-  private static func client(of request: Request, _ context: some RequestContext) -> Client {
-    if let context = context as? any ClientContext { return context.client }
+  /// Answers a request in an application's router.
+  private func respond(to request: Request, for route: Route, _ context: some RequestContext) async -> Response {
     let address = (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) }
-    return Client(address: address, inbound: InboundWatch(request))
-  }
-
-  private func respond(to call: Call) async -> Response {
-    let began = Instant.sinceBoot
-    var reply: Reply
-    do throws(Refusal) {
-      reply = try await admit(call)
-    } catch {
-      reply = refused(error, call.format)
-    }
-    reply.fields += browsers.grants(for: call)
-    if let inbound = call.client.inbound { reply.fields += inbound.fields(for: reply) }
-    let hasWaited = reply.stream != nil || call["wait"] != nil || call.request.headers.contains(.prefer)
-    finish(&reply, of: call.route, after: hasWaited ? nil : .sinceBoot - began)
-    guard call.request.method == .head else { return reply.response }
-    reply.stream = nil
-    return reply.response.createHeadResponse()
-  }
-
-  /// Checks what is the same for all routes, and then answers.
-  private func admit(_ call: Call) async throws(Refusal) -> Reply {
-    try call.checkCluster(node.configuration.cluster)
-    try call.checkEncryption()
-    let (method, methods) = (call.request.method, call.route.methods(hasArguments: !call.arguments.isEmpty))
-    let allowed = methods.map(\.rawValue).joined(separator: ", ")
-    guard methods.contains(method) else {
-      var refusal = Refusal(
-        .methodNotAllowed, "method_not_allowed", "\(method) is not a method of \(call.route.path); it takes \(allowed)."
-      )
-      if call.route == .set, method == .get { refusal.sentence = call.noValue.sentence }
-      refusal.fields = [(.allow, allowed)]
-      throw refusal
-    }
-    try browsers.check(call)
-    guard method != .options else {
-      var reply = Reply()
-      reply.fields.append((.allow, allowed))
-      return reply
-    }
-    // The page asks for the token.
-    if call.wantsPage, !rights(of: call).contains(.read) { return PageText.lockedPage }
-    try authorize(call)
-    try call.checkParameters()
-    return try await answer(call)
+    var fields = RequestFields(HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) }))
+    fields.host = request.head.authority
+    let body = try? await request.body.collect(upTo: HTTPLimits.body(for: route))
+    let head = RequestHead(HTTPMethod(rawValue: request.method.rawValue), RequestTarget(request.uri.string), fields)
+    let client = Client(address: address, inbound: InboundWatch(request))
+    let call = Call(route, head, argumentCount: context.parameters.getCatchAll().count, body: body, client: client)
+    return await response(to: call, from: body == nil ? refuse(call, .bodyTooLong) : handle(call))
   }
 }
 
-// MARK: What the routes and the fast path share
+// MARK: From a request to its answer
 
 extension UnumRoutes {
-  /// What a client may do.
-  /// - Parameter authorization: the values of its Authorization fields.
-  func rights(_ authorization: [String], isSealed: Bool = false) -> AccessRights {
-    access.withLockedValue { $0 }.rights(authorization, isSealed: isSealed)
-  }
-
-  func rights(of call: Call) -> AccessRights {
-    rights(call.request.headers[values: .authorization], isSealed: node.signatures?.areRequired == true)
-  }
-
-  /// Who writes, for the history.
-  func writer(_ client: Client, _ authorization: [String]) -> History.Client {
-    let name = authorization.isEmpty ? nil : access.withLockedValue { $0 }.nameOfToken(in: authorization)
-    return (client.address, name)
-  }
-
-  func writer(of call: Call) -> History.Client { writer(call.client, call.request.headers[values: .authorization]) }
-
-  /// Whether a client may post this notify. One that a member has signed needs no token.
-  func mayNotify(_ notify: Call.Notify, authorization: [String], signature: String?) -> Bool {
-    if rights(authorization, isSealed: node.signatures?.areRequired == true).contains(.notify) { return true }
-    guard let signature else { return false }
-    return node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
-  }
-
-  /// Refuses a client that lacks the route's rights.
-  func authorize(_ call: Call) throws(Refusal) {
-    guard !rights(of: call).contains(call.route.needed) else { return }
-    if call.route == .notify, let notify = try? call.notify(),
-      mayNotify(notify, authorization: [], signature: call.request.headers[.unumSignature])
-    {
-      return
+  /// Checks what is the same for all routes, and then lets the route answer.
+  func handle(_ call: Call) -> RouteResult {
+    resume(call) { () throws(Refusal) in
+      try call.checkCluster(node.configuration.cluster)
+      try call.checkEncryption()
+      try call.checkMethod()
+      try browsers.check(call)
+      if case .OPTIONS = call.method {
+        var reply = Reply()
+        reply.fields.add("Allow", call.allowedMethods)
+        return .ready(reply)
+      }
+      // The page asks for the token.
+      if call.wantsPage, !allows(.read, in: call) { return .ready(PageText.lockedPage) }
+      try authorize(call)
+      try call.checkParameters()
+      return try answer(call)
     }
-    throw access.withLockedValue { $0 }
-      .refusal(for: call.route.needed, call.request.headers[values: .authorization], hasKeys: node.signatures != nil)
   }
 
-  /// The answer to a read. Caches may keep it, but must revalidate it before each use.
-  func value(_ stamp: Stamp, _ format: Format) -> Reply {
-    tagged(Reply(format, caching: "no-cache", text: String(stamp.value), json: stamp), with: stamp)
-  }
-
-  /// The answer to a write.
-  func written(_ result: UnumNode.OperationResult, _ format: Format) -> Reply {
-    switch result {
-    case .success(let stamp): tagged(Reply(format, text: String(stamp.value), json: stamp), with: stamp)
-    case .failure(let failure): refused(Refusal(failure), format)
-    }
+  /// Takes the next step with a request. An error becomes its answer.
+  func resume(_ call: Call, with step: () throws(Refusal) -> RouteResult) -> RouteResult {
+    do { return try step() } catch { return refuse(call, error) }
   }
 
   /// An error, with the ETag of the present stamp if that is the reason.
-  func refused(_ refusal: Refusal, _ format: Format) -> Reply {
-    refusal.current == nil ? Reply(refusal, format) : tagged(Reply(refusal, format), with: refusal.current)
+  func refuse(_ call: Call, _ refusal: Refusal) -> RouteResult {
+    let reply = Reply(refusal, call.format)
+    return .ready(refusal.current == nil ? reply : tagged(reply, with: refusal.current))
+  }
+
+  /// Waits for whatever a route waits for, in a task of Hummingbird's.
+  func response(to call: Call, from first: RouteResult) async -> Response {
+    var result = first
+    while true {
+      switch result {
+      case .ready(let reply): return finished(reply, to: call).response(isHead: call.head.isHead)
+      case .callback(let start):
+        let step: RouteResult.Step = await withCheckedContinuation { next in start { next.resume(returning: $0) } }
+        result = resume(call, with: step)
+      case .task(let work):
+        do { result = try await work() } catch { result = refuse(call, error) }
+      }
+    }
+  }
+
+  /// Adds the fields that do not come from the route, and counts the answer.
+  func finished(_ reply: consuming Reply, to call: Call) -> Reply {
+    reply.fields.add(browsers.grants(for: call))
+    if let inbound = call.client.inbound { reply.fields.add(inbound.fields(for: reply)) }
+    let hasWaited = reply.stream != nil || call["wait"] != nil || call.head.fields.prefer != nil
+    return finished(reply, of: call.route, after: hasWaited ? nil : .sinceBoot - call.began)
+  }
+
+  /// The same for any answer, also one that no route has made.
+  /// - Parameter time: since the request was complete; nil if the client asked to wait.
+  func finished(_ reply: consuming Reply, of route: Route?, after time: Duration?) -> Reply {
+    reply.commonFields = prepared.commonFields(in: node.stateWord)
+    counts.count(route, status: reply.status.code, after: time)
+    return reply
   }
 
   /// Names the stamp that an answer is about, if there is one, and its cluster.
   func tagged(_ reply: consuming Reply, with stamp: Stamp?) -> Reply {
-    if let stamp { reply.fields.append((.eTag, "\"" + stamp.text + "\"")) }
-    reply.fields.append((.unumCluster, clusterName))
+    if let stamp { reply.fields.add("ETag", "\"" + stamp.text + "\"") }
+    reply.fields.add(clusterField)
     return reply
   }
+}
 
-  /// Adds the fields that every answer has, and counts it.
-  /// - Parameter time: since the request was complete; nil if the client asked to wait.
-  func finish(_ reply: inout Reply, of route: Route?, after time: Duration?) {
-    reply.fields.append((.unumState, node.stateWord))
-    // RFC 9110 (section 6.6.1) requires the date. The other two keep browsers from taking an answer for a script, and
-    // from giving it to a page of another site.
-    reply.fields.append((.date, today))
-    reply.fields.append((.xContentTypeOptions, "nosniff"))
-    reply.fields.append((.crossOriginResourcePolicy, "same-origin"))
-    counts.count(route, status: reply.status.code, after: time)
+// MARK: Access
+
+extension UnumRoutes {
+  /// Whether a client with these Authorization fields has these rights.
+  func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
+    let isSealed = needed.contains(.notify) && node.signatures?.areRequired == true
+    return access.withLockedValue { $0.rights(authorization, isSealed: isSealed) }.contains(needed)
   }
 
-  /// The value of `Date`, made once a second.
-  private var today: String {
-    let now = Now.timeOfDay
-    return date.withLockedValue { date in
-      if date.second != now / 1_000_000 { date = (now / 1_000_000, Timestamp.http(microseconds: now)) }
-      return date.text
+  func allows(_ needed: AccessRights, in call: Call) -> Bool { allows(needed, with: call.head.fields.authorization) }
+
+  /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
+  func authorize(_ call: Call) throws(Refusal) {
+    guard !allows(call.route.needed, in: call) else { return }
+    if call.route == .notify, let signature = call.head.fields.signature, let notify = try? call.notify(),
+      node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
+    {
+      return
     }
+    throw access.withLockedValue { $0 }
+      .refusal(for: call.route.needed, call.head.fields.authorization, hasKeys: node.signatures != nil)
+  }
+
+  /// Who writes, for the history.
+  func writer(of call: Call) -> History.Client {
+    let authorization = call.head.fields.authorization
+    let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }
+    return (call.client.address, name)
   }
 }

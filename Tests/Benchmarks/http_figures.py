@@ -11,9 +11,10 @@ import statistics
 import subprocess
 import time
 
+from real_requests import REQUESTS
+
 ROUNDS = 7             # The machine does other things too: a median of seven survives three bad rounds.
 ROUND_SECONDS = 2      # Some 50,000 requests. A longer round is only more likely to be disturbed.
-COUNTED = 3200         # Requests under valgrind: with this many, one of the node's own datagrams is less than 1 %.
 MIXED_SECONDS = 10
 IDLE_SECONDS = 20      # 50 probe periods.
 STARTS, JOINS, TOGETHER = 20, 10, 5
@@ -89,9 +90,9 @@ def is_ready(server):
     return server.get("/readyz")[0] == 200
 
 
-def node(binary, seeds=(), cluster="unum", prefix=(), ports=None):
+def node(binary, seeds=(), cluster="unum", ports=None):
     http_port, udp_port = ports or (free_port(socket.SOCK_STREAM), free_port(socket.SOCK_DGRAM))
-    server = Server([*prefix, binary, "--bind", f"127.0.0.1:{udp_port}", "--advertise", f"127.0.0.1:{udp_port}",
+    server = Server([binary, "--bind", f"127.0.0.1:{udp_port}", "--advertise", f"127.0.0.1:{udp_port}",
                      "--http", f"127.0.0.1:{http_port}", "--cluster", cluster, "--name", f"n{udp_port}"]
                     + (["--join", ",".join(seeds)] if seeds else []), http_port)
     server.address = f"127.0.0.1:{udp_port}"
@@ -123,77 +124,25 @@ def wrk(server, path, seconds, script=None):
     return rate, requests, float(number) * {"us": 1, "ms": 1e3, "s": 1e6}[unit]
 
 
-def fast_path(binary, responder, _):
-    """The responder, /get and /set in turn, round after round."""
-    port = free_port(socket.SOCK_STREAM)
+def requests(binary, responder, scratch):
+    """The responder and each kind of request in turn, round after round."""
+    port, script = free_port(socket.SOCK_STREAM), os.path.join(scratch, "request.lua")
     with Server([responder, str(port)], port) as bare, node(binary) as unum:
-        unum.wait(is_ready)
-        targets = {"bare responder": (bare, "/"), "/get": (unum, "/get"), "/set/7": (unum, "/set/7")}
+        unum.wait(lambda it: it.get("/set/5")[0] == 200)
+        targets = {"bare responder": (bare, REQUESTS["get"])} | {name: (unum, request) for name, request in REQUESTS.items()}
         rounds = {name: [] for name in targets}
         for _ in range(ROUNDS):
-            for name, (server, path) in targets.items():
+            for name, (server, request) in targets.items():
+                with open(script, "w") as file:
+                    file.write(request.script())
                 before = server.processor_seconds()
-                rate, count, latency = wrk(server, path, ROUND_SECONDS)
+                rate, count, latency = wrk(server, request.path, ROUND_SECONDS, script)
                 rounds[name].append((rate, (server.processor_seconds() - before) / count * 1e6, latency))
         for name, taken in rounds.items():
             rate, cost, latency = (statistics.median(column) for column in zip(*taken))
-            ratios = [[a / b for a, b in zip(ours, theirs)] for ours, theirs in zip(taken, rounds["bare responder"])]
-            of = [statistics.median(column) for column in zip(*ratios)]
+            share = statistics.median(ours[0] / theirs[0] for ours, theirs in zip(taken, rounds["bare responder"]))
             yield f"wrk -t1 -c64, {name}", (
-                f"{rate:.0f}/s ({of[0]:.2f} of bare), {cost:.1f} µs of processor each ({of[1]:.2f}), "
-                f"99 % within {latency / 1000:.2f} ms ({of[2]:.2f})")
-
-
-def flags(binary, _, scratch):
-    """An evaluation of the flag that costs most, in turn with /get: on its fast path, and through the router as flags go."""
-    script = os.path.join(scratch, "flag.lua")
-    with open(script, "w") as file:
-        file.write("""wrk.method, wrk.body = "POST", '{"context":{"targetingKey":"user-12345"}}'\n"""
-                   """wrk.headers["Content-Type"] = "application/json"\n""")
-    targets = {"/get": ("/get", None), "/get?format=json": ("/get?format=json", None),
-               "OFREP rollout": ("/ofrep/v1/evaluate/flags/rollout", script)}
-    with node(binary) as unum:
-        unum.wait(is_ready)
-        rounds = [[wrk(unum, path, ROUND_SECONDS, script) for path, script in targets.values()] for _ in range(ROUNDS)]
-    for name, taken in zip(targets, zip(*rounds)):
-        rate, _, latency = (statistics.median(column) for column in zip(*taken))
-        share = statistics.median(ours[0] / first[0] for ours, (first, *_) in zip(taken, rounds))
-        yield f"wrk -t1 -c64, {name}", f"{rate:.0f}/s ({share:.2f} of /get), 99 % within {latency / 1000:.2f} ms"
-
-
-def exact(binary, _, scratch):
-    """Instructions without the kernel. Unlike times, these counts are repeatable."""
-    stripped = os.path.join(scratch, "unum")
-    # Older releases of valgrind cannot read today's debug symbols, and stop.
-    subprocess.run(["strip", "-g", "-o", stripped, binary], check=True)
-    for path in ["/get", "/set/7"]:
-        out = os.path.join(scratch, "callgrind" + path.replace("/", "-"))
-        with node(stripped, prefix=["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]) as unum:
-            unum.wait(is_ready)
-            clients = [socket.create_connection(("127.0.0.1", unum.port)) for _ in range(16)]
-            request = f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode()
-            ask(clients, request, 20)
-            control(unum, "-z")
-            ask(clients, request, COUNTED // len(clients))
-            control(unum, "-d")
-        dumps = [open(file).read() for file in glob.glob(out + ".*")]
-        counts = [re.findall(r"^(?:totals|summary): (\d+)", dump, re.M) for dump in dumps]
-        total = sum(int(found[-1]) for found in counts if found)
-        yield f"instructions for a {path}", f"{total / COUNTED:.0f}"
-
-
-def ask(clients, request, times):
-    for _ in range(times):
-        for client in clients:
-            client.sendall(request)
-        for client in clients:
-            if not client.recv(4096).startswith(b"HTTP/1.1 200"):
-                raise Failed("an answer that is not 200")
-
-
-def control(server, what):
-    subprocess.run(["callgrind_control", what, str(server.process.pid)], stdout=subprocess.DEVNULL,
-                   stderr=subprocess.DEVNULL, check=True)
+                f"{rate:.0f}/s ({share:.2f} of bare), {cost:.1f} µs of processor each, 99 % within {latency / 1000:.2f} ms")
 
 
 def mixed(binary, _, scratch):
@@ -288,5 +237,4 @@ def together(binary, *_):
     yield "100 start together: all know all", f"{statistics.median(times):.2f} s median, {max(times):.2f} worst"
 
 
-PARTS = {"fast-path": fast_path, "flags": flags, "exact": exact, "mixed": mixed, "memory": memory, "start": start,
-         "together": together}
+PARTS = {"requests": requests, "mixed": mixed, "memory": memory, "start": start, "together": together}

@@ -33,8 +33,6 @@ ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 # Seconds to wait for what must come. It is generous, because it only costs time when a test fails.
 PATIENCE = 20
 JSON = "Accept: application/json"
-# A field that the node does not know sends a request through the router, and not the quick way on the event loop.
-ROUTED = "X-Unknown: 1"
 
 
 def until(condition, within=PATIENCE):

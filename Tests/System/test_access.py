@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from loopback import JSON, PROGRAM, ROUTED, request, until
+from loopback import JSON, PROGRAM, request, until
 
 TOKENS = {scope: scope.ljust(24, "x") for scope in ("read", "write", "admin")}
 READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.values())
@@ -147,23 +147,6 @@ def test_a_reload_of_keys_that_lets_plain_datagrams_in_warns(start):
     assert node.ask("POST /notify/5/1").status == 401 and not warns_of_opening(node)
     node.reload("keys", key + "accept\n")
     until(lambda: warns_of_opening(node), within=5)
-
-
-@pytest.mark.parametrize("line", ["GET /get", "GET /set/7", "POST /set/7", "POST /set/-9223372036854775808", "POST /set/x"])
-@pytest.mark.parametrize("field", [None, JSON, "Accept: */*", "User-Agent: curl/8", "User-Agent: Mozilla/5.0", "If-None-Match: *"])
-def test_the_event_loop_and_the_router_give_the_same_answer(node, guarded, line, field):
-    def outcome(server, *fields):
-        generation = int(server.stamp(READER).split(".")[0])
-        answer = server.ask(line, *fields)
-        written = int(server.stamp(READER).split(".")[0]) - generation
-        # Two writes differ in their generation, and perhaps in its number of digits.
-        text = answer.text.replace(f'"generation":{generation + written}', "")
-        etag = answer.fields.get("etag", "").replace(f'"{generation + written}.', "")
-        length = int(answer.fields.get("content-length", 0)) - len(answer.text.encode())
-        return answer.status, written, text, answer.fields | {"etag": etag, "content-length": length, "date": "date" in answer.fields}
-
-    for server, token in (node, None), *((guarded, token) for token in (None, STRANGER, READER, WRITER)):
-        assert outcome(server, field, token) == outcome(server, field, token, ROUTED), token
 
 
 FIREFOX = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"

@@ -5,7 +5,7 @@ import json
 import re
 import subprocess
 
-from loopback import ENVIRONMENT, JSON, PROGRAM, ROUTED, run, tool, until, write_secret
+from loopback import ENVIRONMENT, JSON, PROGRAM, run, tool, until, write_secret
 
 ALICE, NAMELESS, ADMIN = (f"Authorization: Bearer {letter * 24}" for letter in "lnx")
 TOKENS = f"write {'l' * 24} alice@ops\nwrite {'n' * 24}\nadmin {'x' * 24} root\n"
@@ -54,7 +54,7 @@ def test_the_history_names_the_client_and_its_token_whichever_way_a_write_takes(
     began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
     node = start(tokens=TOKENS, disk=True).writable(NAMELESS)
     node.ask("POST /set/2", ALICE, machine=2)
-    node.ask("POST /set/3", ALICE, ROUTED, machine=3)
+    node.ask("POST /set/3", ALICE, machine=3)
     node.ask("POST /set/4?wait=1", ADMIN, machine=4)
     assert node.ask("POST /set/666").status == 401
     node.ask("POST /notify/5/5?notifier=x%0Ay%1B", ALICE, machine=5)

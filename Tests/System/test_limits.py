@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from loopback import JSON, ROUTED, memory_limit, request, until
+from loopback import JSON, memory_limit, request, until
 
 FEW_FILES = 300
 POLL = "GET /get?after=99.9&wait=300s"
@@ -124,8 +124,8 @@ def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start
     node.await_watchers(limit)
 
 
-@pytest.mark.parametrize("data", [request("GET /get"), request("GET /get", ROUTED), request("GET /metrics"), request(POLL)],
-                         ids=["on the event loop", "through the router", "long answers", "behind a poll"])
+@pytest.mark.parametrize("data", [request("GET /get"), request("GET /metrics"), request(POLL)],
+                         ids=["on the event loop", "long answers", "behind a poll"])
 def test_a_client_that_pipelines_without_reading_is_made_to_wait_and_costs_little_memory(start, data):
     node = start()
     before = node.mebibytes("RssAnon")

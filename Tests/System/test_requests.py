@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from loopback import JSON, ROUTED, request
+from loopback import JSON, request
 
 
 def rows():
@@ -86,11 +86,11 @@ def test_a_malformed_request_gets_one_error_and_its_connection_is_closed(node, d
     assert answer.status in (400, 505) and answer.text.endswith(".\n") and connection.rest() == b""
 
 
-@pytest.mark.parametrize("way", [None, ROUTED])
+@pytest.mark.parametrize("line", ["GET /get", "GET /members"], ids=["on the event loop", "in a task"])
 @pytest.mark.parametrize("version, field", [("1.0", None), ("1.1", "Connection: close")])
-def test_the_node_closes_a_connection_that_the_client_does_not_want_to_keep(node, way, version, field):
+def test_the_node_closes_a_connection_that_the_client_does_not_want_to_keep(node, line, version, field):
     connection = node.connect()
-    assert connection.ask("GET /get", way, field, version=version).status == 200
+    assert connection.ask(line, field, version=version).status == 200
     assert connection.rest() == b""
 
 
@@ -101,15 +101,14 @@ def test_an_http_1_0_client_is_told_that_its_connection_stays(node):
 @pytest.mark.parametrize("disk", [False, True])
 def test_pipelined_requests_are_answered_in_order_and_each_read_sees_the_write_before_it(start, disk):
     connection = start(disk=disk).connect()
-    # The first write waits for the node's start. Each way of writing is followed by each way of reading.
-    ways = [(write, read) for write in (None, ROUTED) for read in (None, ROUTED)] * 50
-    connection.write(b"".join(request(f"POST /set/{n}", write) + request("GET /get", read) for n, (write, read) in enumerate(ways)))
+    # The first write waits for the node's start. One that waits for copies goes through a task.
+    connection.write(b"".join(request(f"POST /set/{n}" + "?wait=1" * (n % 2)) + request("GET /get") for n in range(200)))
     assert [connection.answer().text for _ in range(400)] == [str(n // 2) for n in range(400)]
 
 
-@pytest.mark.parametrize("way", [None, ROUTED])
-def test_a_client_that_closes_its_sending_side_gets_all_its_answers(node, way):
-    connection = node.connect().write(b"".join(request(f"POST /set/{n}", way) for n in range(100))).finish()
+@pytest.mark.parametrize("query", ["", "?wait=1"])
+def test_a_client_that_closes_its_sending_side_gets_all_its_answers(node, query):
+    connection = node.connect().write(b"".join(request(f"POST /set/{n}{query}") for n in range(100))).finish()
     assert [connection.answer().text for _ in range(100)] == [str(n) for n in range(100)]
     assert connection.rest() == b""
 

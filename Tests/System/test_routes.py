@@ -6,7 +6,7 @@ import urllib.parse
 
 import pytest
 
-from loopback import JSON, ROUTED, until
+from loopback import JSON, until
 
 LARGEST = 2**63 - 1
 
@@ -154,9 +154,8 @@ def test_a_stamp_comes_with_the_name_of_its_cluster_which_can_be_passed_back(sta
 def test_a_node_that_is_not_ready_answers_reads_and_says_so(start):
     node = start("--size", "3", "--join", "127.0.0.1:9")
     assert node.ask("GET /livez").status == 200
-    for way in None, ROUTED:
-        answer = node.ask("GET /get", way)
-        assert (answer.status, answer.text, answer.fields.get("unum-state")) == (200, "42", "unready")
+    answer = node.ask("GET /get")
+    assert (answer.status, answer.text, answer.fields.get("unum-state")) == (200, "42", "unready")
     assert node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
 
 
@@ -169,8 +168,7 @@ def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_dra
     until(lambda: connection.ask("GET /readyz").status == 503)
     assert connection.ask("GET /get").fields["unum-state"] == "ready"
     other.kill()
-    until(lambda: connection.ask("GET /get", ROUTED).fields["unum-state"] == "alone")
-    assert connection.ask("GET /get").fields["unum-state"] == "alone"
+    until(lambda: connection.ask("GET /get").fields["unum-state"] == "alone")
 
 
 def test_a_node_whose_disk_has_failed_takes_no_more_writes(start):
@@ -249,7 +247,7 @@ def test_requests_are_counted_by_route_and_status(start):
     lines = ["GET /get", "GET /get", "POST /set/5", "POST /set/x", "POST /get", "GET /nothing", "GET /", "GET /openapi.json",
              "GET /members", "GET /livez", "GET /readyz", "GET /trace", "POST /notify/1/1", "GET /watch?after=x"]
     for line in lines:
-        node.ask(line), node.ask(line, ROUTED)
+        node.ask(line), node.ask(line)
     node.ask("G(T /")
     found = node.metrics()
     counts = {" ".join(re.findall(r'"(\w+)"', name)): count for name, count in found.items() if "http_requests_total" in name}

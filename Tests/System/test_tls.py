@@ -14,7 +14,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
-from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROUTED, Connection, meanwhile, request, run, tool, until, write_secret
+from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, Connection, meanwhile, request, run, tool, until, write_secret
 
 TOKEN = "canary-7d1fe0c2b9-of-tls"
 BEARER = f"Authorization: Bearer {TOKEN}"
@@ -100,7 +100,7 @@ def unum(*arguments, **variables):
 def test_requests_of_every_kind_are_answered_in_order_and_within_the_same_limits(secure):
     connection = connect(node := secure())
     # This takes several records of TLS, and both ways through the server.
-    connection.write(b"".join(request(f"POST /set/{value}", ROUTED if value % 7 == 0 else None) for value in range(1000)))
+    connection.write(b"".join(request(f"POST /set/{value}" + "?wait=1" * (value % 7 == 0)) for value in range(1000)))
     assert [int(connection.answer().text) for _ in range(1000)] == list(range(1000))
     assert connection.ask("GET /openapi.json").json == node.ask("GET /openapi.json").json
     assert connection.ask("GET https://localhost/get", "Connection: close").text.strip() == "999" and connection.rest() == b""

@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from loopback import ENVIRONMENT, JSON, PROGRAM, ROUTED, meanwhile, run, until
+from loopback import ENVIRONMENT, JSON, PROGRAM, meanwhile, run, until
 from test_seals import cluster_hash
 
 LARGEST = 2**63 - 1
@@ -116,12 +116,11 @@ def cluster(start, tmp_path):
 # What clients are told.
 
 
-@pytest.mark.parametrize("way", [None, ROUTED], ids=["quick", "routed"])
-def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once(shared, asked, way):
+def test_each_write_raises_the_generation_by_one_and_every_node_reads_it_at_once(shared, asked):
     generation = int(read(asked).stamp.split(".")[0])
     for step, (line, value) in enumerate([("POST /set/5", 5), ("POST /add/2", 7), ("POST /add/-10", -3), ("POST /add/0", -3)], 1):
         expected = (200, str(value), f"{generation + step}.{value}")
-        answers = [asked.ask(line, way), asked.ask("GET /get", way), *(node.ask("GET /get?linearizable", way) for node in shared.values())]
+        answers = [asked.ask(line), asked.ask("GET /get"), *(node.ask("GET /get?linearizable") for node in shared.values())]
         assert [(answer.status, answer.text.strip(), answer.stamp) for answer in answers] == [expected] * len(answers)
 
 

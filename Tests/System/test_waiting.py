@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, ROUTED, request, until
+from loopback import ENVIRONMENT, JSON, PATIENCE, PROGRAM, request, until
 
 # How a stamp may come back: as it is, as an ETag, and as proxies change an ETag.
 SPELLINGS = ["{}", '"{}"', 'W/"{}"', '"{}-gzip"']
@@ -281,17 +281,16 @@ def test_a_node_stops_in_order_while_clients_keep_connecting(start):
         assert node.process.wait(20) == 0, node.log()
 
 
-@pytest.mark.parametrize("way", [None, ROUTED])
-def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_still_there(start, way):
+def test_a_write_that_waited_during_a_stall_is_applied_only_if_its_client_is_still_there(start):
     node = start().writable()
     kept, patient = node.connect(), node.connect()
     assert kept.ask("GET /get").status == patient.ask("GET /get").status == 200
     node.process.send_signal(signal.SIGSTOP)
     until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
-    kept.send("POST /set/5", way).close()
-    node.connect().send("POST /set/6", way).close()
-    finished = node.connect().send("POST /set/7", way).finish()
-    patient.send("POST /set/8", way)
+    kept.send("POST /set/5").close()
+    node.connect().send("POST /set/6").close()
+    finished = node.connect().send("POST /set/7").finish()
+    patient.send("POST /set/8")
     # This is the stall. A node takes two seconds or more for one.
     time.sleep(3.5)
     node.process.send_signal(signal.SIGCONT)

@@ -1,8 +1,6 @@
-// What servers with voters answer. Each request goes over a socket, on the fast path and through the router.
+// What servers with voters answer.
 
 import Foundation
-import NIOCore
-import NIOPosix
 import TestHelpers
 import Testing
 import Unum
@@ -13,39 +11,9 @@ import Unum
 private struct TestServer {
   let server: UnumServer
   let running: Task<Void, any Error>
-  /// A field that the fast path does not know, or nothing.
-  let detour: [String]
 
-  struct Answer {
-    var head: String
-    var body: String
-    var status: Int? { Int(head.dropFirst(9).prefix(3)) }
-    var tag: Substring? { head.firstMatch(of: /ETag: "(.*)"/.ignoresCase())?.1 }
-
-    func has(_ status: Int, _ words: String, tag: Substring? = nil) -> Bool {
-      self.status == status && body.contains(words) && self.tag == tag
-    }
-  }
-
-  func ask(_ line: String, _ fields: String...) async throws -> Answer {
-    let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-      .connect(host: "127.0.0.1", port: Int(try #require(server.address).port)) { channel in
-        channel.eventLoop.makeCompletedFuture {
-          try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
-        }
-      }
-    let request = (["\(line) HTTP/1.1", "Host: localhost"] + fields + detour + ["", ""]).joined(separator: "\r\n")
-    return try await channel.executeThenClose { input, output in
-      try await output.write(ByteBuffer(string: request))
-      var text = ""
-      for try await bytes in input {
-        text += String(buffer: bytes)
-        let parts = text.components(separatedBy: "\r\n\r\n")
-        let length = text.firstMatch(of: /Content-Length: (\d+)/.ignoresCase()).flatMap { Int($0.1) }
-        if parts.count == 2, parts[1].utf8.count == length { return Answer(head: parts[0], body: parts[1]) }
-      }
-      return Answer(head: "", body: text)
-    }
+  func ask(_ line: String, _ fields: String...) async throws -> RawAnswer {
+    try await RawAnswer(to: line, fields, atPort: Int(try #require(server.address).port))
   }
 
   func waitUntilAgreeing() async throws {
@@ -66,7 +34,7 @@ private struct TestServer {
   deinit { try? FileManager.default.removeItem(atPath: directory) }
 
   private func start(
-    _ name: String = "a", of voters: [String] = ["a"], joining seed: TestServer? = nil, isRouted: Bool = false,
+    _ name: String = "a", of voters: [String] = ["a"], joining seed: TestServer? = nil,
     tokens: AccessTokens? = nil, timeout: Duration = .seconds(60)
   ) async throws -> TestServer {
     var settings = UnumNode.Configuration(
@@ -79,13 +47,13 @@ private struct TestServer {
     let server = UnumServer(node: UnumNode(configuration: settings, logger: Log().logger), configuration: configuration)
     let running = Task { try await server.run() }
     try await server.node.waitUntilReady()
-    return TestServer(server: server, running: running, detour: isRouted ? ["X-Routed: 1"] : [])
+    return TestServer(server: server, running: running)
   }
 
-  @Test(arguments: [false, true], ["a", "d"])
-  func `a voter and a node that does not vote give the same answers`(isRouted: Bool, asked: String) async throws {
-    let voter = try await start(isRouted: isRouted)
-    let other = try await start("d", joining: voter, isRouted: isRouted)
+  @Test(arguments: ["a", "d"])
+  func `a voter and a node that does not vote give the same answers`(asked: String) async throws {
+    let voter = try await start()
+    let other = try await start("d", joining: voter)
     let one = asked == "a" ? voter : other
     try await one.waitUntilAgreeing()
     #expect(try await one.ask("POST /add/1").has(200, "43", tag: "1.43"))
@@ -100,8 +68,8 @@ private struct TestServer {
     try await voter.stop()
   }
 
-  @Test(arguments: [false, true]) func `what is refused changes nothing`(isRouted: Bool) async throws {
-    let one = try await start(isRouted: isRouted)
+  @Test func `what is refused changes nothing`() async throws {
+    let one = try await start()
     try await one.waitUntilAgreeing()
     #expect(try await one.ask("GET /add/1").has(405, "it takes POST"))
     #expect(try await one.ask("POST /add/x").has(400, "as in /add/5"))
@@ -123,9 +91,9 @@ private struct TestServer {
     try await one.stop()
   }
 
-  @Test(arguments: [false, true]) func `adding needs the token for writing`(isRouted: Bool) async throws {
+  @Test func `adding needs the token for writing`() async throws {
     let token = String(repeating: "w", count: 24)
-    let one = try await start(isRouted: isRouted, tokens: AccessTokens(text: "write \(token)"))
+    let one = try await start(tokens: AccessTokens(text: "write \(token)"))
     try await one.waitUntilAgreeing()
     #expect(try await one.ask("POST /add/1").status == 401)
     #expect(try await one.ask("GET /get?linearizable").has(200, "42", tag: "0.42"))
@@ -133,8 +101,8 @@ private struct TestServer {
     try await one.stop()
   }
 
-  @Test(arguments: [false, true]) func `without voters, the answer says to name some`(isRouted: Bool) async throws {
-    let one = try await start(of: [], isRouted: isRouted)
+  @Test func `without voters, the answer says to name some`() async throws {
+    let one = try await start(of: [])
     #expect(try await one.ask("POST /add/1").has(400, "--voters"))
     #expect(try await one.ask("POST /set/1", "If-Match: *").has(400, "--voters"))
     #expect(try await one.ask("GET /get?linearizable").has(400, "--voters"))
@@ -147,8 +115,8 @@ private struct TestServer {
     try await one.stop()
   }
 
-  @Test(arguments: [false, true]) func `a 503 names the missing voters`(isRouted: Bool) async throws {
-    let one = try await start(of: ["a", "b", "c"], isRouted: isRouted, timeout: .milliseconds(200))
+  @Test func `a 503 names the missing voters`() async throws {
+    let one = try await start(of: ["a", "b", "c"], timeout: .milliseconds(200))
     try await eventually("it knows") { try await one.ask("GET /members", json).body.contains(#""problem":"n"#) }
     for line in ["POST /add/1", "POST /set/1", "GET /get?linearizable", "GET /get?seen=1.1"] {
       let answer = try await one.ask(line)

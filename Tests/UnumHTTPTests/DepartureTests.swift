@@ -68,7 +68,7 @@ import Unum
 
   @Test(arguments: [
     ("GET /get?after=9.9&wait=300s", 0), ("GET /collected/get?after=9.9&wait=300s", 1), ("GET /watch", 0),
-    ("GET /get?after=9.9&wait=300s", 1_000_000), ("POST /set?wait=2&timeout=300s", 1),
+    ("GET /get?after=9.9&wait=300s", 4000), ("POST /set?wait=2&timeout=300s", 1),
   ])
   func `a client that has gone gives up its place`(line: String, bodyLength: Int) async throws {
     try await connected { channel, _, routes in

@@ -11,6 +11,12 @@ import Unum
 
 @testable import UnumHTTP
 
+extension HTTPField.Name {
+  fileprivate static let unumState = Self("Unum-State")!
+  fileprivate static let unumCluster = Self("Unum-Cluster")!
+  fileprivate static let unumSignature = Self("Unum-Signature")!
+}
+
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct MountedRoutesTests {
   private let token = String(repeating: "w", count: 24)
 

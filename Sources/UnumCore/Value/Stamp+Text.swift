@@ -9,12 +9,19 @@ extension Stamp {
   ///
   /// Proxies that compress an answer change its ETag: nginx makes `W/"7.5"` of it, and Apache `"7.5-gzip"`.
   public init?(text: String) {
-    var text = text[...]
-    if text.hasPrefix("W/\"") { text = text.dropFirst(2) }
-    if text.count > 2, text.hasPrefix("\""), text.hasSuffix("\"") { text = text.dropFirst().dropLast() }
-    if let dash = text.lastIndex(of: "-"), text[dash...].dropFirst().first?.isLetter == true { text = text[..<dash] }
-    let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-    guard parts.count == 2, let generation = UInt64(parts[0]), let value = Int64(parts[1]) else { return nil }
+    let quote = UInt8(ascii: "\"")
+    var text = Array(text.utf8)[...]
+    if text.starts(with: "W/\"".utf8) { text = text.dropFirst(2) }
+    if text.count > 2, text.first == quote, text.last == quote { text = text.dropFirst().dropLast() }
+    if let dash = text.lastIndex(of: UInt8(ascii: "-")), let next = text[dash...].dropFirst().first,
+      (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(next | 0x20)
+    {
+      text = text[..<dash]
+    }
+    guard let dot = text.firstIndex(of: UInt8(ascii: ".")),
+      let generation = UInt64(String(decoding: text[..<dot], as: UTF8.self)),
+      let value = Int64(String(decoding: text[(dot + 1)...], as: UTF8.self))
+    else { return nil }
     self.init(generation: generation, value: value)
   }
 }

@@ -85,15 +85,15 @@ struct AccessRules: Equatable, Sendable {
       refusal.sentence = "This node does not know the token that came with this request. " + refusal.sentence
       challenge += ", error=\"invalid_token\""
     }
-    refusal.fields = [(.wwwAuthenticate, challenge)]
+    refusal.fields = ["WWW-Authenticate": challenge]
     return refusal
   }
 
   /// The token in the value of an Authorization field (RFC 6750, section 2.1); nil if it has none.
   static func token(in field: String) -> [UInt8]? {
-    let words = field.utf8.split(separator: UInt8(ascii: " "))
-    guard words.count == 2, String(words[0])?.lowercased() == "bearer" else { return nil }
-    return Array(words[1])
+    guard field.matches("bearer ", asPrefix: true) else { return nil }
+    let words = Array(field.utf8).split(separator: UInt8(ascii: " "))
+    return words.count == 2 ? Array(words[1]) : nil
   }
 
   /// Compares in a time that depends only on the lengths.

@@ -6,7 +6,6 @@
 // escaping. Rejected: files beside the program, and hashes instead of the nonce, which would change with every edit of
 // the script.
 
-import HTTPTypes
 import Logging
 import Unum
 
@@ -37,7 +36,7 @@ enum PageText {
     let nonce = nonce()
     let frame = ["nonce": nonce, "style": style, "script": script]
     var reply = Reply(template.filled(values.merging(frame) { value, _ in value }), type: "text/html; charset=utf-8")
-    reply.fields += [(.contentSecurityPolicy, policy(nonce)), (.referrerPolicy, "no-referrer")]
+    reply.fields.add(["Content-Security-Policy": policy(nonce), "Referrer-Policy": "no-referrer"])
     return reply
   }
 

@@ -1,10 +1,11 @@
 // The views of the one integer that OpenFeature's providers can ask for. They convert no types, so each has its key.
 
 import Crypto
+import NIOCore
 import Unum
 
 /// A feature flag.
-enum Flag: Sendable {
+enum Flag: Hashable, Sendable {
   case value, text, on, rollout
   case bit(Int)
 
@@ -24,24 +25,26 @@ enum Flag: Sendable {
   }
 
   /// The flag's value, or why it has none.
-  /// - Parameter request: the body of the request. Only a rollout to some users reads it, so it can fail no other flag.
-  func evaluate(_ integer: Int64, for request: String) -> Evaluation {
+  /// - Parameter body: that of the request. Only a rollout to some users reads it, so it can fail no other flag.
+  func evaluate(_ integer: Int64, for body: ByteBuffer?) -> Evaluation {
     switch self {
     case .value: return Evaluation(key: key, value: .integer(integer), variant: String(integer), reason: "STATIC")
     case .text: return Evaluation(key: key, value: .text(String(integer)), variant: String(integer), reason: "STATIC")
     case .on: return Evaluation(key, isOn: integer != 0)
     case .bit(let number): return Evaluation(key, isOn: integer >> number & 1 == 1)
     case .rollout where integer <= 0 || integer >= 100: return Evaluation(key, isOn: integer > 0)
-    case .rollout: return split(at: integer, for: request)
+    case .rollout: return split(at: integer, for: body)
     }
   }
 
-  private func split(at percentage: Int64, for request: String) -> Evaluation {
+  private func split(at percentage: Int64, for body: ByteBuffer?) -> Evaluation {
+    // People who try a flag with curl send no body, which counts as no context.
+    let request = body.flatMap { $0.readableBytes > 0 ? String(buffer: $0) : nil } ?? "{}"
     let example = #"as in {"context":{"targetingKey":"1234"}}"#
     guard let question = JSON.value(Question.self, from: request, keepsNames: true) else {
       return JSON.value(Anything.self, from: request) == nil
         ? Evaluation(
-          key, error: "PARSE_ERROR", "The body must be JSON of at most \(HTTPLimits.context) bytes, \(example).")
+          key, error: "PARSE_ERROR", "The body must be JSON, \(example).")
         : Evaluation(
           key, error: "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
     }
@@ -102,6 +105,9 @@ struct Evaluation: Encodable {
 }
 
 extension Evaluation {
+  /// The variant or the error. With the flag and the stamp, it decides all the rest.
+  var outcome: String { variant ?? errorCode ?? "" }
+
   func with(_ metadata: FlagMetadata) -> Evaluation {
     var evaluation = self
     evaluation.metadata = metadata

@@ -1,8 +1,14 @@
 // The format of an answer, as the client wants it (RFC 9110, section 12.5.1).
 
 /// Text for people, JSON for programs.
-enum Format: String, Sendable {
+enum Format: Sendable {
   case text, json
+
+  /// Reads the value of `format=`.
+  init?(named name: String) {
+    guard name == "text" || name == "json" else { return nil }
+    self = name == "json" ? .json : .text
+  }
 
   /// JSON if Accept names it without refusing it. Everything else is text, which is what curl (`*/*`) should see.
   init(accept: String?) {
@@ -12,10 +18,15 @@ enum Format: String, Sendable {
   /// Whether one element of Accept is one of these types with a weight above zero.
   static func names(_ types: [String], in accept: String?) -> Bool {
     guard let accept, accept != "*/*" else { return false }
-    return accept.split(separator: ",").contains { element in
-      let parts = element.split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" }.lowercased() }
-      guard let type = parts.first, types.contains(type) else { return false }
-      return !parts.dropFirst().contains { $0.hasPrefix("q=") && Double($0.dropFirst(2)) == 0 }
+    // Most programs name one type and nothing else.
+    if types.contains(accept) { return true }
+    return accept.utf8.filter { $0 != UInt8(ascii: " ") && $0 != UInt8(ascii: "\t") }.split(
+      separator: UInt8(ascii: ",")
+    )
+    .contains { element in
+      let parts = element.split(separator: UInt8(ascii: ";")).map { String(decoding: $0, as: UTF8.self) }
+      guard let type = parts.first, types.contains(where: { type.matches($0) }) else { return false }
+      return !parts.dropFirst().contains { $0.matches("q=", asPrefix: true) && Double($0.dropFirst(2)) == 0 }
     }
   }
 }

@@ -13,7 +13,7 @@ struct Refusal: Error, Sendable {
   var reason: String
   /// What was wrong, and how to fix it.
   var sentence: String
-  var fields: Reply.Fields = []
+  var fields = ResponseFields()
   /// What is known of a write that waited for copies.
   var receipt: Receipt?
   /// The present stamp, if it is the reason.
@@ -29,7 +29,7 @@ struct Refusal: Error, Sendable {
   static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable) -> Refusal
   {
     var refusal = Refusal(status, reason, sentence)
-    refusal.fields = [(.retryAfter, "1")]
+    refusal.fields = ["Retry-After": "1"]
     return refusal
   }
 
@@ -121,6 +121,6 @@ extension Reply {
     case .json: self.init(JSON.text(refusal) + "\n", type: "application/problem+json")
     }
     status = refusal.status
-    fields += refusal.fields
+    fields.add(refusal.fields)
   }
 }

@@ -16,39 +16,22 @@
 // only after it has sent a simple request.
 
 import HTTPTypes
-import Hummingbird
+import NIOHTTP1
 import Unum
 
 /// What a browser says about where a request comes from (Fetch Metadata and RFC 6454).
-struct BrowserFields: Equatable {
+struct BrowserFields: Sendable {
   /// `same-origin`, `none` (typed by the user), `same-site` or `cross-site`.
-  private(set) var site: String?
-  private(set) var origin: String?
+  var site: String?
+  var origin: String?
+  /// In a preflight, the fields that the page wants to send.
+  var requestedFields: String?
   /// Whether this is a prefetch, which the user has not asked for yet.
-  private(set) var isPrefetch = false
+  var isPrefetch = false
   /// Whether the User-Agent is that of a browser.
-  private var isNamed = false
-  private var hasLanguage = false
-  private var hasMode = false
-
-  init(_ fields: HTTPFields) { for field in fields { take(field.name.canonicalName, field.value) } }
-
-  /// Takes a field, if it is one of those that matter here.
-  private mutating func take(_ name: String, _ value: String) {
-    switch name {
-    case "sec-fetch-site": site = value
-    case "origin": origin = value
-    // The last three are what browsers sent before there was a standard.
-    case "sec-purpose", "purpose", "x-purpose", "x-moz": isPrefetch = isPrefetch || value.hasPrefix("pre")
-    case "user-agent": isNamed = BrowserFields.isBrowser(named: value)
-    case "accept-language": hasLanguage = true
-    case "sec-fetch-mode": hasMode = true
-    default: break
-    }
-  }
-
-  /// Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
-  static func isBrowser(named agent: String) -> Bool { agent.hasPrefix("Mozilla/") && !agent.contains("PowerShell") }
+  var isNamed = false
+  var hasLanguage = false
+  var hasMode = false
 
   /// Whether the request has a field that only browsers send.
   fileprivate var isCertain: Bool { site != nil || origin != nil || isPrefetch }
@@ -76,32 +59,31 @@ struct BrowserRules: Sendable {
 
   /// The fields that let an allowed site's page see an answer (CORS). They grant nothing else: `check` refuses that
   /// page's writes like any other's. Rejected: Hummingbird's middleware, which would cover an application's own routes.
-  func grants(for call: Call) -> Reply.Fields {
-    guard !origins.isEmpty, [.get, .watch, .flags].contains(call.route) else { return [] }
-    guard let origin = call.request.headers[.origin], Origin(origin).map(origins.contains) == true else {
-      return [(.vary, "Origin")]
+  func grants(for call: Call) -> ResponseFields {
+    guard !origins.isEmpty, [.get, .watch, .flags].contains(call.route) else { return ResponseFields() }
+    guard let origin = call.head.fields.browser.origin, Origin(origin).map(origins.contains) == true else {
+      return ["Vary": "Origin"]
     }
-    guard call.request.method == .options else {
+    guard call.method == .OPTIONS else {
       return [
-        (.vary, "Origin"), (.accessControlAllowOrigin, origin),
-        (.accessControlExposeHeaders, "ETag, Retry-After, Unum-Cluster, Unum-State"),
+        "Vary": "Origin", "Access-Control-Allow-Origin": origin,
+        "Access-Control-Expose-Headers": "ETag, Retry-After, Unum-Cluster, Unum-State",
       ]
     }
     // A page may send any fields, such as those of its tracing. Rejected: `*`, which does not cover Authorization.
     // GET and POST need no grant. Ten minutes spare nearly all preflights; each answer needs its own grant anyway.
     return [
-      (.vary, "Origin, Access-Control-Request-Headers"), (.accessControlAllowOrigin, origin),
-      (.accessControlAllowHeaders, call.request.headers[.accessControlRequestHeaders] ?? ""),
-      (.accessControlMaxAge, "600"),
+      "Vary": "Origin, Access-Control-Request-Headers", "Access-Control-Allow-Origin": origin,
+      "Access-Control-Allow-Headers": call.head.fields.browser.requestedFields ?? "", "Access-Control-Max-Age": "600",
     ]
   }
 
   /// Refuses what a browser must not ask.
   func check(_ call: Call) throws(Refusal) {
-    let fields = BrowserFields(call.request.headers)
+    let fields = call.head.fields.browser
     // Monitors that ask whether a node is ready often pose as browsers.
     guard call.route == .livez || call.route == .readyz ? fields.isCertain : fields.mayBeBrowser else { return }
-    let host = call.request.head.authority.flatMap(Authority.init)
+    let host = call.head.fields.host.flatMap(Authority.init)
     guard let host, isOurs(host) else {
       throw Refusal(
         .misdirectedRequest, "other_host",
@@ -110,7 +92,7 @@ struct BrowserRules: Sendable {
     }
     let writes = call.route.isWrite || call.route == .notify || call["seen"] != nil
     // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.
-    guard fields.isBrowser, writes, call.request.method != .options, let reason = reason(fields, host) else { return }
+    guard fields.isBrowser, writes, call.method != .OPTIONS, let reason = reason(fields, host) else { return }
     throw Refusal(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }
 

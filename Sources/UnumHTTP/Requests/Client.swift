@@ -41,8 +41,3 @@ final class Client: Sendable {
     Address(high: address?.high ?? 0, low: address.map { $0.isIPv4 ? $0.low : 0 } ?? 0, port: 0)
   }
 }
-
-/// The context of a server that keeps a `Client` for each connection.
-protocol ClientContext {
-  var client: Client { get }
-}

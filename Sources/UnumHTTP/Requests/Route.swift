@@ -1,10 +1,10 @@
 // All paths, and the methods that each takes. Metrics count requests by route.
 
-import HTTPTypes
+import NIOHTTP1
 
 extension UnumRoutes {
   /// A part of the HTTP interface.
-  public enum Route: String, CaseIterable, Sendable {
+  public enum Route: CaseIterable, Sendable {
     /// `/get`: the value, at once or when it changes.
     case get
     /// `/set/<n>`, and `/set` with the value as its body.
@@ -39,15 +39,35 @@ extension UnumRoutes {
 typealias Route = UnumRoutes.Route
 
 extension Route {
+  /// Each route with the segments of its path, the most frequent first.
+  private static let prefixes = ([.get, .set, .flags] + allCases).map {
+    (route: $0, segments: $0.path.split(separator: "/").map(String.init))
+  }
+
+  /// The route of a path; nil if there is none.
+  init?(matching segments: [String]) {
+    let match = Route.prefixes.firstIndex { route, prefix in
+      (segments.count == prefix.count || route.takesArguments) && segments.starts(with: prefix)
+    }
+    guard let match else { return nil }
+    self = Route.prefixes[match].route
+  }
+
+  /// Its name in metrics.
+  var name: String { String(describing: self) }
+
   /// How the path begins.
   var path: String {
     switch self {
     case .summary: "/"
     case .openapi: "/openapi.json"
     case .flags: "/ofrep/v1/evaluate/flags"
-    default: "/" + rawValue
+    default: "/" + name
     }
   }
+
+  /// How many segments ``path`` has.
+  var depth: Int { self == .summary ? 0 : self == .flags ? 4 : 1 }
 
   /// Whether more segments may follow.
   var takesArguments: Bool { isWrite || self == .notify || self == .flags }
@@ -55,18 +75,19 @@ extension Route {
   /// Whether it makes a new stamp.
   var isWrite: Bool { self == .set || self == .add }
 
-  /// The methods that it takes.
+  /// Whether it takes this method.
   ///
   /// GET writes because it did in the original and every reader of the tutorial types it. HEAD never writes, because
   /// crawlers and monitors send it in the belief that it is harmless. Only POST adds, because proxies may send a GET or
   /// a PUT twice.
-  func methods(hasArguments: Bool) -> [HTTPRequest.Method] {
-    switch self {
-    case .set: (hasArguments ? [.get] : []) + [.post, .put, .options]
-    case .notify: [.get, .post, .options]
-    case .add, .flags: [.post, .options]
-    case .get, .members, .watch, .livez, .readyz, .metrics, .summary, .openapi, .trace, .history:
-      [.get, .head, .options]
+  func allows(_ method: HTTPMethod, hasArguments: Bool) -> Bool {
+    switch method {
+    case .OPTIONS: true
+    case .GET: self == .set ? hasArguments : self != .add && self != .flags
+    case .HEAD: !takesArguments
+    case .POST: takesArguments
+    case .PUT: self == .set
+    default: false
     }
   }
 

@@ -24,13 +24,20 @@ final class ByteMeter: ChannelInboundHandler {
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     guard takesMore else { return }
-    let bytes = unwrapInboundIn(data).readableBytesView
-    pending += bytes.count
-    endsWithEmptyLine = bytes.suffix(4).elementsEqual(ByteMeter.emptyLine.suffix(bytes.count))
+    let buffer = unwrapInboundIn(data)
+    pending += buffer.readableBytes
+    endsWithEmptyLine = ByteMeter.endsAsEmptyLine(buffer.readableBytesUInt8Span)
     if lineEnd.last != UInt8(ascii: "\n") {
+      let bytes = buffer.readableBytesView
       let line = bytes.firstIndex(of: UInt8(ascii: "\n")).map { bytes[...$0] } ?? bytes
       lineEnd = (lineEnd + line.suffix(ByteMeter.versionLength)).suffix(ByteMeter.versionLength)
     }
     context.fireChannelRead(data)
+  }
+
+  private static func endsAsEmptyLine(_ bytes: Span<UInt8>) -> Bool {
+    let last = bytes.extracting(last: 4)
+    for index in last.indices where last[index] != emptyLine[4 - last.count + index] { return false }
+    return true
   }
 }

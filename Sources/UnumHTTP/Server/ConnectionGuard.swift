@@ -1,16 +1,17 @@
-// Bounds what one connection may cost, which Hummingbird leaves to the application.
+// Lets the routes answer a connection's requests on the event loop, and bounds what the connection may cost.
 //
-// It hands on one complete request at a time, and reads no further while another one waits. So a request has a deadline,
+// It takes one complete request at a time, and reads no further while another one waits. So a request has a deadline,
 // answers keep their order whichever way they take, and a client that pipelines without reading makes us hold one read
-// and one socket's worth of answers. Rejected: NIO's pipelining handler, which cannot take the fast path's bytes and
+// and one socket's worth of answers. Rejected: NIO's pipelining handler, which cannot take an answer as bytes and
 // does not notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
 
 import HTTPTypes
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 import Unum
 
-/// Stands between NIO's decoder and Hummingbird. Used only on its loop.
+/// Stands between NIO's decoder and Hummingbird, which gets only what waits or streams. Used only on its loop.
 final class ConnectionGuard: ChannelDuplexHandler {
   typealias InboundIn = HTTPServerRequestPart
   typealias InboundOut = HTTPServerRequestPart
@@ -20,10 +21,17 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private enum Phase {
     /// Waits for a request, or the rest of one. Can move to: answering, closing.
     case reading
-    /// Waits for the answer to a request of this version. Can move to: reading, closing.
-    case answering(HTTPVersion, isLast: Bool)
+    /// Waits for the answer to a request. Can move to: reading, closing.
+    case answering(Arrival.Framing)
     /// The last answer is written, and we throw away input until the client closes. Can move to: nothing.
     case closing(isFlushed: Bool)
+  }
+
+  /// What the decoder has delivered, and we have not started yet.
+  enum Entry {
+    case request(Call, Arrival.Framing)
+    case noSuchPath(RequestHead, Arrival.Framing)
+    indirect case failure(Refusal)
   }
 
   /// What a connection is doing, and the sweep at which it began that. The lowest has least to lose.
@@ -43,12 +51,13 @@ final class ConnectionGuard: ChannelDuplexHandler {
   let client: Client
   let meter = ByteMeter()
   private let table: ConnectionTable
+  private let handover: Handover
   private var context: ChannelHandlerContext?
   /// The place in the pipeline from which bytes go straight to the socket, or to its TLS.
   private var wire: ChannelHandlerContext?
   private var phase = Phase.reading
   private var arriving: Arrival?
-  private var queue = CircularBuffer<Result<Arrival, Refusal>>(initialCapacity: 2)
+  private var queue = CircularBuffer<Entry>(initialCapacity: 2)
   private var knownHost = ""
   /// The channel does not read by itself: we ask for each read, which also saves a trip through all handlers.
   private var isReadDue = false
@@ -63,8 +72,12 @@ final class ConnectionGuard: ChannelDuplexHandler {
   /// The sweep after which something last happened.
   private var lastMoved: Int
 
-  init(client: Client, table: ConnectionTable, wire: ChannelHandlerContext) {
-    (self.client, self.table, self.wire, lastMoved) = (client, table, wire, table.tick)
+  init(client: Client, table: ConnectionTable, wire: ChannelHandlerContext, handover: Handover) {
+    self.client = client
+    self.table = table
+    self.wire = wire
+    self.handover = handover
+    lastMoved = table.tick
   }
 
   // MARK: From the client
@@ -84,6 +97,8 @@ final class ConnectionGuard: ChannelDuplexHandler {
     (self.context, wire) = (nil, nil)
     table.remove(self)
     client.presence.withdraw()
+    // A request that no task has taken may hold a place among the watchers.
+    _ = handover.withLockedValue { $0.take() }
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -93,7 +108,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
       case .head where meter.isOtherProtocol: throw .otherProtocol
       case .head(let head): arriving = try Arrival(head, isSecure: client.isSecure, knownHost: &knownHost)
       case .body(let bytes): try add(bytes)
-      case .end: if let request = arriving.take() { enqueue(.success(request)) }
+      case .end:
+        guard let request = arriving.take() else { return }
+        hadBody = request.body != nil
+        enqueue(request.entry(from: client))
       }
     } catch {
       enqueue(.failure(error))
@@ -146,13 +164,13 @@ final class ConnectionGuard: ChannelDuplexHandler {
     wire?.read()
   }
 
-  private func enqueue(_ entry: Result<Arrival, Refusal>) {
+  private func enqueue(_ entry: Entry) {
     switch entry {
-    case .success(let request):
-      (meter.takesMore, hadBody) = (!request.isLast, request.body != nil)
+    case .request(_, let framing), .noSuchPath(_, let framing): if framing.isLast { meter.takesMore = false }
     // Nobody knows where the next request would begin.
     case .failure:
-      (meter.takesMore, arriving) = (false, nil)
+      meter.takesMore = false
+      arriving = nil
       table.releaseBody(of: self)
     }
     queue.append(entry)
@@ -168,10 +186,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     defer { isAdvancing = false }
     repeat {
       while case .reading = phase, isWritable, let entry = queue.popFirst() {
-        switch entry {
-        case .success(let request): start(request, context)
-        case .failure(let refusal): refuse(refusal)
-        }
+        start(entry, on: context.eventLoop)
       }
       settle(context)
       wire?.flush()
@@ -194,64 +209,93 @@ final class ConnectionGuard: ChannelDuplexHandler {
     send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
   }
 
-  private func start(_ request: Arrival, _ context: ChannelHandlerContext) {
-    phase = .answering(request.head.version, isLast: request.isLast)
-    guard table.hasStalled, ["/set", "/add"].contains(where: { request.head.uri.contains($0) }) else {
-      return answer(request, context)
+  private func start(_ entry: Entry, on loop: any EventLoop) {
+    switch entry {
+    case .request(let call, let framing):
+      phase = .answering(framing)
+      start(call, on: loop)
+    case .noSuchPath(let head, let framing):
+      phase = .answering(framing)
+      answer(table.routes.finished(Reply(.noSuchPath, head.format), of: nil, after: .zero), isHead: head.isHead)
+    case .failure(let refusal): refuse(refusal)
     }
+  }
+
+  private func start(_ call: Call, on loop: any EventLoop) {
+    guard call.route.isWrite, table.hasStalled else { return proceed(call, with: table.routes.handle(call), on: loop) }
     // The client of a write that we read late may have given up, and written something else on another node. Then the
     // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
-    context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
-      guard let context = self.context, case .answering = phase else { return }
-      if inputEnded { refuse(.stalled) } else { answer(request, context) }
+    loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
+      guard context != nil, case .answering = phase else { return }
+      if inputEnded { refuse(.stalled) } else { proceed(call, with: table.routes.handle(call), on: loop) }
       advance()
     }
   }
 
-  private func answer(_ request: Arrival, _ context: ChannelHandlerContext) {
-    switch table.isDraining ? nil : table.fastPath.command(of: request, from: client) {
-    case .get:
-      send(table.fastPath.get())
-      finishAnswer()
-    case .notify(let notify):
-      send(table.fastPath.take(notify))
-      finishAnswer()
-    case .operation(let operation, let authorization):
-      let writer = table.routes.writer(client, authorization)
-      table.fastPath.perform(operation, by: writer, on: context.eventLoop) { [self] bytes in
-        send(bytes)
-        finishAnswer()
-        advance()
+  private func proceed(_ call: Call, with result: RouteResult, on loop: any EventLoop) {
+    switch result {
+    case .ready(let reply) where reply.stream == nil:
+      answer(table.routes.finished(reply, to: call), isHead: call.head.isHead)
+    case .callback(let start):
+      let connection = NIOLoopBound(self, eventLoop: loop)
+      start { step in
+        guard !loop.inEventLoop else { return connection.value.resume(call, with: step, on: loop) }
+        loop.execute { connection.value.resume(call, with: step, on: loop) }
       }
-    case nil:
-      context.fireChannelRead(wrapInboundOut(.head(request.head)))
-      if let body = request.body { context.fireChannelRead(wrapInboundOut(.body(body))) }
+    case .ready, .task:
+      guard let context else { return }
+      handover.withLockedValue { $0 = (call, result) }
+      // Hummingbird needs a request to answer, but not its content.
+      context.fireChannelRead(wrapInboundOut(.head(HTTPRequestHead(version: .http1_1, method: .GET, uri: "/"))))
       context.fireChannelRead(wrapInboundOut(.end(nil)))
       context.fireChannelReadComplete()
     }
   }
 
+  private func resume(_ call: Call, with step: RouteResult.Step, on loop: any EventLoop) {
+    proceed(call, with: table.routes.resume(call, with: step), on: loop)
+    advance()
+  }
+
   // MARK: To the client
+
+  private func answer(_ reply: consuming Reply, isHead: Bool) {
+    guard case .answering = phase else { return }
+    if let connection = connectionField(isStream: false) { reply.fields.add("Connection", connection) }
+    send(reply.bytes(isHead: isHead))
+    finishAnswer()
+  }
 
   /// Takes Hummingbird's answers, which assume HTTP/1.1 and a connection that stays open.
   func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-    guard case .answering(let version, var isLast) = phase else {
-      return promise?.fail(ChannelError.outputClosed) ?? ()
-    }
+    guard case .answering(let framing) = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
     switch unwrapOutboundIn(data) {
     case .head(var head):
       let isStream = !head.headers.contains(name: "Content-Length")
       if isStream { prepareForStream(context) }
-      isLast = isLast || isStream && version == .http1_0 || table.isDraining
-      phase = .answering(version, isLast: isLast)
-      head.version = version
-      if isLast || version == .http1_0 { head.headers.add(name: "Connection", value: isLast ? "close" : "keep-alive") }
+      // This keeps the encoder from making chunks.
+      if isStream, framing.isHTTP10 { head.version = .http1_0 }
+      if let connection = connectionField(isStream: isStream) {
+        head.headers.add(name: "Connection", value: connection)
+      }
       context.write(wrapOutboundOut(.head(head)), promise: promise)
     case .body: context.write(data, promise: promise)
     case .end:
       context.write(data, promise: promise)
       finishAnswer()
     }
+  }
+
+  /// Decides whether the connection ends with the present answer.
+  /// - Returns: the value of its Connection field; nil if it needs none.
+  private func connectionField(isStream: Bool) -> String? {
+    guard case .answering(var framing) = phase else { return nil }
+    guard framing.isLast || isStream && framing.isHTTP10 || table.isDraining else {
+      return framing.isHTTP10 ? "keep-alive" : nil
+    }
+    framing.isLast = true
+    phase = .answering(framing)
+    return "close"
   }
 
   func flush(context: ChannelHandlerContext) {
@@ -277,26 +321,28 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   private func finishAnswer() {
-    guard case .answering(_, let isLast) = phase else { return }
+    guard case .answering(let framing) = phase else { return }
     (phase, lastMoved) = (.reading, table.tick)
     table.releaseBody(of: self)
     // The client could not send the rest of its next request while we did not read.
     if requestBegan != nil { requestBegan = table.tick }
-    if isLast { closeAfterWrites() }
+    if framing.isLast { closeAfterWrites() }
   }
 
   private func refuse(_ refusal: Refusal) {
-    var reply = Reply(refusal, .text)
-    table.routes.finish(&reply, of: nil, after: nil)
-    reply.fields.append((.connection, "close"))
-    send(reply.bytes)
+    var reply = table.routes.finished(Reply(refusal, .text), of: nil, after: nil)
+    reply.fields.add("Connection", "close")
+    send(reply.bytes(isHead: false))
     closeAfterWrites()
   }
 
   /// We close our side once the last answer is written; the other side closes when the client does, or after a moment.
   private func closeAfterWrites() {
     guard let context else { return }
-    (phase, lastMoved, meter.takesMore, arriving) = (.closing(isFlushed: false), table.tick, false, nil)
+    phase = .closing(isFlushed: false)
+    lastMoved = table.tick
+    meter.takesMore = false
+    arriving = nil
     queue.removeAll()
     table.releaseBody(of: self)
     let written = context.eventLoop.makePromise(of: Void.self)

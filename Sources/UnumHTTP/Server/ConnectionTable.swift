@@ -20,7 +20,6 @@ final class ConnectionTable {
   }
 
   let routes: UnumRoutes
-  let fastPath: FastPath
   /// Whether connections end with their next answer.
   var isDraining = false
   /// Sweeps so far.
@@ -44,7 +43,8 @@ final class ConnectionTable {
   private static let crowd = 256
 
   init(routes: UnumRoutes, limits: HTTPLimits) {
-    (self.routes, self.limits, fastPath) = (routes, limits, FastPath(routes))
+    self.routes = routes
+    self.limits = limits
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
 

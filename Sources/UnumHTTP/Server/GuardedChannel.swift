@@ -1,10 +1,8 @@
-// Hummingbird's HTTP/1.1, with our guard in each connection's pipeline, and the client in each request's context.
+// Hummingbird's HTTP/1.1, with our guard in each connection's pipeline. Only requests that wait or stream get past it.
 //
 // Each connection with TLS takes the certificate of the moment, and keeps it. Rejected: HummingbirdTLS, which fixes the
 // certificate at the start.
 
-import HTTPTypes
-import Hummingbird
 import HummingbirdCore
 import Logging
 import NIOConcurrencyHelpers
@@ -13,18 +11,8 @@ import NIOHTTP1
 import NIOSSL
 import Unum
 
-/// The context of `UnumServer`'s own router.
-struct ServerContext: RequestContext, ClientContext {
-  struct Source: RequestContextSource {
-    let logger: Logger
-    let client: Client
-  }
-
-  var coreContext: CoreRequestContextStorage
-  let client: Client
-
-  init(source: Source) { (coreContext, client) = (CoreRequestContextStorage(source: source), source.client) }
-}
+/// Where a connection's guard leaves the request that Hummingbird's task is to finish.
+typealias Handover = NIOLockedValueBox<(call: Call, result: RouteResult)?>
 
 /// Sets up and serves the connections of one server.
 struct GuardedChannel {
@@ -32,11 +20,14 @@ struct GuardedChannel {
   /// NIO traps if such a channel is just dropped, so we close it.
   final class Value: Sendable {
     let http: HTTP1Channel.Value
-    let client: Client
+    let handover: Handover
     let isHandled = NIOLockedValueBox(false)
     var channel: any Channel { http.channel }
 
-    init(http: HTTP1Channel.Value, client: Client) { (self.http, self.client) = (http, client) }
+    init(http: HTTP1Channel.Value, handover: Handover) {
+      self.http = http
+      self.handover = handover
+    }
 
     deinit {
       guard !isHandled.withLockedValue({ $0 }) else { return }
@@ -47,7 +38,6 @@ struct GuardedChannel {
   private let routes: UnumRoutes
   private let isSecure: Bool
   private let certificate: NIOLockedValueBox<ServerCertificate?>
-  private let responder: RouterResponder<ServerContext>
   private let table: NIOLoopBound<ConnectionTable>
 
   /// - Parameters:
@@ -57,18 +47,19 @@ struct GuardedChannel {
     routes: UnumRoutes, table: NIOLoopBound<ConnectionTable>, isSecure: Bool,
     certificate: NIOLockedValueBox<ServerCertificate?>
   ) {
-    (self.isSecure, self.certificate) = (isSecure, certificate)
-    let router = Router(context: ServerContext.self)
-    routes.add(to: router)
-    (self.routes, self.table, responder) = (routes, table, router.buildResponder())
+    self.routes = routes
+    self.table = table
+    self.isSecure = isSecure
+    self.certificate = certificate
   }
 
   func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
     let (address, tls) = (channel.remoteAddress.flatMap { Address($0) }, certificate.withLockedValue { $0?.context })
     let avoidsTLS = tls != nil && !isSecure && !Self.isLocal(address, on: channel)
     let client = Client(address: address, isSecure: isSecure, avoidsTLS: avoidsTLS)
-    return http(for: client, logger).setup(channel: channel, logger: logger).flatMapThrowing { http in
-      let value = Value(http: http, client: client)
+    let handover = Handover(nil)
+    return http(handover).setup(channel: channel, logger: logger).flatMapThrowing { http in
+      let value = Value(http: http, handover: handover)
       try channel.syncOptions?.setOption(
         .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
       try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
@@ -77,7 +68,7 @@ struct GuardedChannel {
       if isSecure, let tls { try pipeline.addHandler(NIOSSLServerHandler(context: tls), position: .first) }
       let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
       let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
-      let connection = ConnectionGuard(client: client, table: table.value, wire: wire)
+      let connection = ConnectionGuard(client: client, table: table.value, wire: wire, handover: handover)
       try pipeline.addHandler(connection.meter, position: .before(decoder))
       try pipeline.addHandler(connection, position: .after(decoder))
       return value
@@ -92,28 +83,18 @@ struct GuardedChannel {
 
   func handle(value: Value, logger: Logger) async {
     value.isHandled.withLockedValue { $0 = true }
-    await http(for: value.client, logger).handle(value: value.http, logger: logger)
+    await http(value.handover).handle(value: value.http, logger: logger)
   }
 
-  private func http(for client: Client, _ logger: Logger) -> HTTP1Channel {
+  private func http(_ handover: Handover) -> HTTP1Channel {
     let limits = HTTP1Channel.Configuration.DecoderConfiguration(
       maxHeaderFieldSize: HTTPLimits.head, maxHeaderListSize: HTTPLimits.head,
       maxHeaderFieldCount: HTTPLimits.fieldCount)
     return HTTP1Channel(
-      responder: { (request, writer: consuming ResponseWriter, _) in
-        let context = ServerContext(source: ServerContext.Source(logger: logger, client: client))
-        var response = try await responder.respond(to: request, context: context)
-        // Every answer of our routes has the field, so the router has found none.
-        if response.status == .notFound, !response.headers.contains(.unumState) {
-          response = noSuchPath(request, client)
-        }
+      responder: { (_, writer: consuming ResponseWriter, _) in
+        guard let (call, result) = handover.withLockedValue({ $0.take() }) else { throw ChannelError.ioOnClosedChannel }
+        let response = await routes.response(to: call, from: result)
         try await writer.write(response: response.head, body: response.body)
       }, configuration: HTTP1Channel.Configuration(httpDecoderConfiguration: limits))
-  }
-
-  private func noSuchPath(_ request: Request, _ client: Client) -> Response {
-    var reply = Reply(.noSuchPath, Call(.summary, request, arguments: [], client: client).format)
-    routes.finish(&reply, of: nil, after: .zero)
-    return request.method == .head ? reply.response.createHeadResponse() : reply.response
   }
 }

@@ -20,6 +20,8 @@ struct HTTPLimits: Sendable {
   /// Bytes of the body that asks for flags. An application has one context for all of its flags, perhaps with hundreds
   /// of a user's groups.
   static let context = 65_536
+  /// Only flags take a large body. They are answered at once, so no client that waits can make us keep one.
+  static func body(for route: Route?) -> Int { route == .flags ? context : body }
   /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without
   /// this bound, clients that never finish theirs would take 64 MiB, which is half of what the manifests allow a node.
   static let largeBodies = 8 << 20

@@ -175,8 +175,7 @@ public final class UnumServer: Service {
 
   /// Lets the node begin. It waits for all listeners, so that members never meet a node that cannot have its ports.
   private func begin() {
-    let rights = routes.rights([], isSealed: node.signatures?.areRequired == true)
-    let isOpen = !rights.isDisjoint(with: [.write, .notify])
+    let isOpen = routes.allows(.write) || routes.allows(.notify)
     routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }
     node.begin(http: address, isOpen: isOpen)
     guard let secureAddress, let expiry = configuration.certificate?.expiry else { return }

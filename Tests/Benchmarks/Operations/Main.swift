@@ -4,7 +4,7 @@
 //
 // It counts and does not time. Counts are the same on a busy machine as on a quiet one, to a fraction of a percent, so
 // a change that costs two percent shows. Rejected: a benchmark framework, which measures times and takes minutes for
-// each. Only `operations embedded [NODES]` measures times, of nodes inside this process.
+// each. Only `operations embedded [NODES]` and `operations client ADDRESS` measure times.
 
 #if canImport(Glibc)
   import Glibc
@@ -48,6 +48,7 @@ enum Main {
     if words.first == "embedded", let count = words.last.flatMap({ Int($0) }) {
       return try await Embedded.measure(crowd: count)
     }
+    if words.first == "client", let address = words.last { return try await ClientLoop.measure(address: address) }
     guard let name = words.first, let operation = Operation(rawValue: name), let count = words.last.flatMap({ Int($0) })
     else {
       print("usage: operations NAME COUNT, with a NAME of:", Operation.allCases.map(\.rawValue).joined(separator: " "))

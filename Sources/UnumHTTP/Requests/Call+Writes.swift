@@ -1,0 +1,117 @@
+// Reads from a request what the node is to do: a write with its condition, a notify or a linearizable read, and how long
+// that may take.
+
+import HTTPTypes
+import NIOCore
+import Unum
+
+extension Call {
+  /// What a member, or anybody else, tells this node.
+  typealias Notify = (stamp: Stamp, lineage: Lineage, notifier: String)
+
+  private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
+
+  /// The write that `/set` or `/add` asks for.
+  func write(hasVoters: Bool) throws(Refusal) -> AgreedOperation {
+    // A client that sends this believes that it may try again, and would add twice.
+    guard !hasVoters || !head.fields.hasIdempotencyKey else {
+      throw Refusal(
+        .badRequest, "idempotency_key",
+        "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
+          + "ETag that you read makes a write safe to repeat.")
+    }
+    guard head.fields.ifNoneMatch == nil else {
+      throw .badRequest(
+        "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
+    }
+    guard hasVoters || route == .set && head.fields.ifMatch == nil else { throw Refusal(.noVoters) }
+    let number = try value()
+    return AgreedOperation(route == .add ? .add(number) : .set(number), if: try condition())
+  }
+
+  /// The value to write or to add, from the path, or else from the body.
+  private func value() throws(Refusal) -> Int64 {
+    let text =
+      arguments.count == 1 ? arguments[0] : arguments.isEmpty ? try bodyText() : arguments.joined(separator: "/")
+    guard !text.isEmpty else { throw noValue }
+    guard let value = Int64(text) else {
+      throw .badRequest("A value is \(Call.integer), as in \(route.path)/5, and \(quoted(text)) is not.")
+    }
+    return value
+  }
+
+  var noValue: Refusal {
+    .badRequest(
+      "Nothing was written, because there is no value: give one as in \(route.path)/5, or as the body of POST "
+        + "\(route.path).")
+  }
+
+  /// The body without the whitespace that files and shells add. A value has twenty characters at most.
+  private func bodyText() throws(Refusal) -> String {
+    guard let body else { return "" }
+    guard body.readableBytes <= ForeignText.shown else {
+      throw .badRequest("Nothing was written: a value is \(Call.integer), and the body is longer than that.")
+    }
+    return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
+  }
+
+  /// The stamp that must be the present one; nil if any will do.
+  private func condition() throws(Refusal) -> Stamp? {
+    guard let tag = head.fields.ifMatch, tag != "*" else { return nil }
+    guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
+      throw .badRequest(
+        "Nothing was written: If-Match is one ETag, as in \"7.5\", or *, and \(ForeignText.visible(tag)) is not.")
+    }
+    return stamp
+  }
+
+  /// How many members must hold a write before it is answered; nil for none.
+  func copies() throws(Refusal) -> CopyGoal? {
+    try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
+      text == "majority"
+        ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
+    }
+  }
+
+  func notify() throws(Refusal) -> Notify {
+    guard arguments.count == 2 else {
+      throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
+    }
+    guard let value = Int64(arguments[0]) else {
+      throw .badRequest("A value is \(Call.integer), and \(quoted(arguments[0])) is not.")
+    }
+    guard let generation = UInt64(arguments[1]) else {
+      throw .badRequest("A generation is an integer from 0 to \(UInt64.max), and \(quoted(arguments[1])) is not.")
+    }
+    guard self["wait"] == nil else {
+      throw .badRequest("A notify waits for no copies: leave wait= out, or write with /set.")
+    }
+    // People and the Go tutorial send no lineage.
+    let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
+    // We cut a long name instead of refusing it: a name is no reason to lose the value that comes with it.
+    let notifier = ForeignText.prefix(self["notifier"] ?? "", bytes: Wire.maximumName)
+    return (Stamp(generation: generation, value: value), lineage, notifier)
+  }
+
+  /// How long the node may wait for other nodes, which are the voters and then the holders of copies; nil if the client
+  /// does not say.
+  func timeout(hasVoters: Bool) throws(Refusal) -> Duration? {
+    guard let time = try time("timeout", longest: hasVoters ? Settings.longestAgreementTimeout : WaitTime.longest)
+    else { return nil }
+    guard try isLinearizable() || route.isWrite else {
+      throw .badRequest(
+        "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
+    }
+    guard !route.isWrite || hasVoters || self["wait"] != nil else {
+      throw .badRequest(
+        "Nothing was written: without --voters (VOTERS), timeout= is only for copies; say how many too, as in wait=majority."
+      )
+    }
+    return time
+  }
+
+  /// Whether the client wants a read that is never behind.
+  func isLinearizable() throws(Refusal) -> Bool {
+    try parameter("linearizable", is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
+  }
+}

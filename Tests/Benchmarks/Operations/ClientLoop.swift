@@ -1,0 +1,12 @@
+// Times `ClusterClient.get` in a loop, against a node in another process.
+
+import UnumClient
+
+enum ClientLoop {
+  static func measure(address: String, reads: Int = 20_000) async throws {
+    let client = try ClusterClient(addresses: [address])
+    _ = try await client.get()
+    let time = try await ContinuousClock().measure { for _ in 0..<reads { _ = try await client.get() } }
+    print("ClusterClient.get: \((time / reads).microseconds) µs")
+  }
+}
