@@ -3,6 +3,8 @@
 import HTTPTypes
 import Hummingbird
 import NIOConcurrencyHelpers
+import NIOCore
+import NIOHTTP1
 import Unum
 
 extension UnumRoutes {
@@ -12,11 +14,14 @@ extension UnumRoutes {
     case .set, .add: try write(call)
     case .notify: try notify(call)
     case .watch: try watch(call)
-    case .trace: try trace(call)
+    case .trace: .task { [self] () async throws(Refusal) in try trace(call) }
+    // Decoding a large context takes up to a millisecond.
+    case .flags where call.body?.readableBytes ?? 0 > HTTPLimits.body:
+      .task { [self] () async throws(Refusal) in .ready(flags(call)) }
     case .flags: .ready(flags(call))
     case .livez: .ready(Reply(call.format, text: "alive\n", json: ["alive": true]))
     case .readyz: .ready(try readiness(call.format))
-    case .history: report { [self] _ in history(call.format) }
+    case .history: .task { [self] () async throws(Refusal) in .ready(await history(call.format)) }
     case .members: report { [self] in memberList($0.sortedByName, call.format) }
     case .metrics: report { [self] in metrics($0) }
     case .summary where call.wantsPage:
@@ -51,7 +56,8 @@ extension UnumRoutes {
     return MembersText.warning(status, readiness, size: node.configuration.size)
   }
 
-  private func history(_ format: Format) -> Reply {
+  private func history(_ format: Format) async -> Reply {
+    await node.waitBrieflyForStart()
     let history = NodeHistory(
       address: node.address?.description ?? "", httpsPort: securePort.withLockedValue { $0 }, entries: node.history)
     return Reply(format, text: HistoryEntry.table(history.entries), json: history)
@@ -99,7 +105,7 @@ extension UnumRoutes {
     }
     // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
     // this one will never hold.
-    guard let newer, !node.hasVoters, !call.head.isHead, newer.generation > 0 else { return try next(nil) }
+    guard let newer, !node.hasVoters, !call.isHead, newer.generation > 0 else { return try next(nil) }
     return try merge(seen: newer, for: call) { () throws(Refusal) in try next(nil) }
   }
 
@@ -145,8 +151,8 @@ extension UnumRoutes {
     }
     return try catchUp(for: call) { [self] agreed throws(Refusal) in
       if let after { return try poll(call, after: after, for: wait ?? .zero) }
-      let tags = call.head.fields.ifNoneMatch
-      if let time = call.head.fields.prefer.flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
+      let tags = call.fields["if-none-match"]
+      if let time = call.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
         return try poll(call, after: known, for: time)
       }
       let stamp = agreed ?? node.current
@@ -160,7 +166,7 @@ extension UnumRoutes {
 
   /// The answer to a read. Caches may keep it, but must revalidate it before each use.
   private func value(_ stamp: Stamp, _ format: Format) -> Reply {
-    prepared.reply(.value(format), at: stamp, in: node.stateWord) {
+    prepared.reply(.value(isJSON: format == .json), at: stamp, in: node.stateWord) {
       tagged(Reply(stamp, format, caching: "no-cache"), with: stamp)
     }
   }
@@ -176,9 +182,9 @@ extension UnumRoutes {
       let stamp = node.current
       if stamp.isNews(after: known) { return .ready(value(stamp, call.format)) }
       // Caches take a 304 to a request without a condition for a fault.
-      return .ready(noNews(after: known, call.head.fields.ifNoneMatch == nil ? .noContent : .notModified))
+      return .ready(noNews(after: known, call.fields["if-none-match"] == nil ? .noContent : .notModified))
     }
-    guard time > .zero, !call.head.isHead, !node.current.isNews(after: known) else { return answer() }
+    guard time > .zero, !call.isHead, !node.current.isNews(after: known) else { return answer() }
     let seat = try seat(for: call)
     return .task { [node] () async throws(Refusal) in
       await seat.wait {
@@ -199,14 +205,14 @@ extension UnumRoutes {
     let after = try call.stamp("after")
     // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
     // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
-    let last = call["flags"] != nil ? nil : call.head.fields.lastEventID.flatMap { Stamp(text: $0) }
+    let last = call["flags"] != nil ? nil : call.fields["last-event-id"].flatMap { Stamp(text: $0) }
     let stream = EventStream(
       node: node, members: members, topics: topics, isForFlags: call["flags"] != nil, seen: last ?? after)
     return try catchUp(for: call) { [self] _ throws(Refusal) in
       var reply = tagged(Reply(type: EventStream.mediaType), with: nil)
       // This keeps nginx from holding back the stream.
       reply.fields.add("X-Accel-Buffering", "no")
-      guard !call.head.isHead else { return .ready(reply) }
+      guard !call.isHead else { return .ready(reply) }
       let seat = try seat(for: call)
       reply.stream = { writer in try await seat.wait { try await stream.write(to: &writer, until: seat.dismissal) } }
       return .ready(reply)
@@ -216,7 +222,10 @@ extension UnumRoutes {
   /// Traces show who said what to whom, so they are for the node's operators. A proxy on the node's machine connects
   /// from loopback for everybody, and usually says so.
   private func trace(_ call: Call) throws(Refusal) -> RouteResult {
-    guard configuration.showsTraces || call.client.address?.isLoopback == true && !call.head.fields.isForwarded else {
+    let isForwarded = call.fields.all.contains { name, _ in
+      ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
+    }
+    guard configuration.showsTraces || call.client.address?.isLoopback == true && !isForwarded else {
       throw Refusal(
         .forbidden, "forbidden",
         "Only this node's own machine may ask for traces, and not through a proxy; start the node with --trace-from any "

@@ -78,7 +78,7 @@ public final class UnumRoutes: Sendable {
       for path in route.takesArguments ? [route.path, route.path + "/**"] : [route.path] {
         for method in methods {
           router.on(RouterPath(path), method: method) { [self] request, context in
-            await respond(to: request, for: route, context)
+            try await respond(to: request, for: route, context)
           }
         }
       }
@@ -102,14 +102,16 @@ public final class UnumRoutes: Sendable {
   }
 
   /// Answers a request in an application's router.
-  private func respond(to request: Request, for route: Route, _ context: some RequestContext) async -> Response {
+  private func respond(to request: Request, for route: Route, _ context: some RequestContext) async throws -> Response {
     let address = (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) }
-    var fields = RequestFields(HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) }))
-    fields.host = request.head.authority
-    let body = try? await request.body.collect(upTo: HTTPLimits.body(for: route))
-    let head = RequestHead(HTTPMethod(rawValue: request.method.rawValue), RequestTarget(request.uri.string), fields)
-    let client = Client(address: address, inbound: InboundWatch(request))
-    let call = Call(route, head, argumentCount: context.parameters.getCatchAll().count, body: body, client: client)
+    var headers = HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) })
+    if let host = request.head.authority { headers.replaceOrAdd(name: "host", value: host) }
+    var body: ByteBuffer?
+    do { body = try await request.body.collect(upTo: HTTPLimits.body(for: route)) } catch is NIOTooManyBytesError {}
+    let call = Call(
+      route, HTTPMethod(rawValue: request.method.rawValue), RequestTarget(request.uri.string),
+      argumentCount: context.parameters.getCatchAll().count, fields: RequestFields(headers), body: body,
+      client: Client(address: address, inbound: InboundWatch(request)))
     return await response(to: call, from: body == nil ? refuse(call, .bodyTooLong) : handle(call))
   }
 }
@@ -153,7 +155,7 @@ extension UnumRoutes {
     var result = first
     while true {
       switch result {
-      case .ready(let reply): return finished(reply, to: call).response(isHead: call.head.isHead)
+      case .ready(let reply): return finished(reply, to: call).response(isHead: call.isHead)
       case .callback(let start):
         let step: RouteResult.Step = await withCheckedContinuation { next in start { next.resume(returning: $0) } }
         result = resume(call, with: step)
@@ -167,7 +169,7 @@ extension UnumRoutes {
   func finished(_ reply: consuming Reply, to call: Call) -> Reply {
     reply.fields.add(browsers.grants(for: call))
     if let inbound = call.client.inbound { reply.fields.add(inbound.fields(for: reply)) }
-    let hasWaited = reply.stream != nil || call["wait"] != nil || call.head.fields.prefer != nil
+    let hasWaited = reply.stream != nil || call["wait"] != nil || call.fields["prefer"] != nil
     return finished(reply, of: call.route, after: hasWaited ? nil : .sinceBoot - call.began)
   }
 
@@ -196,23 +198,25 @@ extension UnumRoutes {
     return access.withLockedValue { $0.rights(authorization, isSealed: isSealed) }.contains(needed)
   }
 
-  func allows(_ needed: AccessRights, in call: Call) -> Bool { allows(needed, with: call.head.fields.authorization) }
+  func allows(_ needed: AccessRights, in call: Call) -> Bool {
+    allows(needed, with: call.fields.values("authorization"))
+  }
 
   /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
   func authorize(_ call: Call) throws(Refusal) {
     guard !allows(call.route.needed, in: call) else { return }
-    if call.route == .notify, let signature = call.head.fields.signature, let notify = try? call.notify(),
+    if call.route == .notify, let signature = call.fields["unum-signature"], let notify = try? call.notify(),
       node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
     {
       return
     }
     throw access.withLockedValue { $0 }
-      .refusal(for: call.route.needed, call.head.fields.authorization, hasKeys: node.signatures != nil)
+      .refusal(for: call.route.needed, call.fields.values("authorization"), hasKeys: node.signatures != nil)
   }
 
   /// Who writes, for the history.
   func writer(of call: Call) -> History.Client {
-    let authorization = call.head.fields.authorization
+    let authorization = call.fields.values("authorization")
     let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }
     return (call.client.address, name)
   }

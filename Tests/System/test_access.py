@@ -185,6 +185,11 @@ def test_a_browser_asks_only_under_the_nodes_names_and_writes_only_for_its_user(
     assert (node.stamp() == before) == (write != 200)
 
 
+def test_a_browser_is_judged_by_the_host_of_an_absolute_target(node):
+    assert node.ask("GET http://evil.example/get", OWN, host="localhost").status == 421
+    assert node.ask("GET http://localhost/get", OWN, host="evil.example").status == 200
+
+
 def test_a_monitor_that_passes_for_a_browser_may_probe_under_any_name(node):
     assert statuses(node, ["GET /livez", "GET /readyz"], FIREFOX, host="evil.example") == {200}
     assert "--allowed-host" in node.ask("GET /get", FIREFOX, host="evil.example").text

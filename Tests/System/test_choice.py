@@ -6,7 +6,7 @@ import subprocess
 import threading
 
 from conftest import is_whole, until
-from loopback import ENVIRONMENT, PATIENCE, PROGRAM
+from loopback import ENVIRONMENT, PATIENCE, PROGRAM, run
 from test_tls import ROOT, Certificate, files
 
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -83,3 +83,21 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, t
         target[0] = ADDRESSES[1]
         until(lambda: watched().endswith("\n6\n"))
         listener.shutdown(socket.SHUT_RDWR)
+
+
+def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, tmp_path):
+    old, _ = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
+    client = network.host("10.0.0.9/24")
+    # The client keeps addresses only if a name has several. Nobody listens at the second.
+    client.names({"moving": ["10.0.0.1", "10.0.0.9"]})
+    members = spawn(client, tmp_path / "members", "members", "--watch", "moving")
+    until(lambda: "h1 10.0.0.1:7946" in members())
+    client.names({"moving": ["10.0.0.2", "10.0.0.9"]})
+    old.process.kill()
+    until(lambda: "h2 10.0.0.2:7946" in members())
+
+
+def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_silent(node):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        value = run([PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], within=PATIENCE, env=ENVIRONMENT)
+    assert value == node.ask("GET /get").text

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from loopback import JSON, request
+from loopback import JSON, request, until
 
 
 def rows():
@@ -96,6 +96,21 @@ def test_the_node_closes_a_connection_that_the_client_does_not_want_to_keep(node
 
 def test_an_http_1_0_client_is_told_that_its_connection_stays(node):
     assert node.ask("GET /get", "Connection: keep-alive", version="1.0").fields["connection"] == "keep-alive"
+
+
+@pytest.mark.parametrize("version, wish", [("1.0", "keep-alive"), ("1.1", "close")])
+def test_an_answer_from_a_task_says_what_becomes_of_its_connection(node, version, wish):
+    assert node.ask("GET /members", f"Connection: {wish}", version=version).fields.get("connection") == wish
+
+
+def test_each_line_of_a_repeated_field_counts(node):
+    fields = [f'If-None-Match: "{stamp}"' for stamp in (node.stamp(), "0.41")]
+    assert [node.ask("GET /get", *order).status for order in (fields, fields[::-1])] == [304, 304]
+
+
+def test_the_date_advances_while_nothing_else_changes(node):
+    first = node.ask("GET /get").fields["date"]
+    until(lambda: node.ask("GET /get").fields["date"] != first)
 
 
 @pytest.mark.parametrize("disk", [False, True])

@@ -125,6 +125,22 @@ import UnumCore
     #expect(try await client.get().value == 5 && node.requests.count == 1)
   }
 
+  @Test func `a cancelled read closes its connection`() async throws {
+    let (arrivals, arrived) = AsyncStream.makeStream(of: Void.self)
+    let hung = try await FakeNode { _ in
+      arrived.yield()
+      return .hold("")
+    }
+    // Longer than the suite's time limit, so that the timeout cannot be what closes it.
+    let client = try client(hung.address, timeout: .seconds(3600))
+    let reading = Task { try await client.get() }
+    for await _ in arrivals.prefix(1) {}
+    reading.cancel()
+    await #expect(throws: (any Error).self) { try await reading.value }
+    for await _ in hung.closings.prefix(1) {}
+    withExtendedLifetime(client) {}
+  }
+
   @Test func `a hung node gets no write if there is another address`() async throws {
     let hung = try await FakeNode { _ in .hold("") }
     let error = await #expect(throws: ClientError.self) {

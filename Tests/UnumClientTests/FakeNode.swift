@@ -43,7 +43,7 @@ final class FakeNode: Sendable {
   static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
   let address: String
-  /// Has an element for each connection that has ended.
+  /// Has an element for each request whose connection has ended. The client also opens connections that it never uses.
   let closings: AsyncStream<Void>
   private let listener: any Channel
   private let received = NIOLockedValueBox([String]())
@@ -63,10 +63,10 @@ final class FakeNode: Sendable {
     listener = try await ServerBootstrap(group: FakeNode.loop)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelInitializer { [received] channel in
-        channel.closeFuture.whenComplete { _ in closed.yield() }
-        return channel.eventLoop.makeCompletedFuture {
+        channel.eventLoop.makeCompletedFuture {
           try channel.pipeline.syncOperations.addHandler(
             Responder { request in
+              channel.closeFuture.whenComplete { _ in closed.yield() }
               received.withLockedValue { $0.append(request) }
               return reply(request)
             })

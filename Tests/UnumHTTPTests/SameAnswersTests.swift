@@ -113,7 +113,7 @@ import Unum
     let prepared = PreparedReplies()
     var made = 0
     func ask(_ format: Format, _ generation: UInt64, _ state: String) -> String {
-      prepared.reply(.value(format), at: Stamp(generation: generation, value: 5), in: state) {
+      prepared.reply(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
         made += 1
         return Reply("\(made)")
       }.body

@@ -47,7 +47,7 @@ extension UnumRoutes {
     // A page keeps its tag when another user signs in, so the tag must cover all that the context decides.
     let tag = "\"\(stamp.text)-\(metadata.state)-\(rollout.outcome)\""
     var answer = Reply(status: .notModified)
-    if call.head.fields.ifNoneMatch?.contains(tag) != true {
+    if call.fields["if-none-match"]?.contains(tag) != true {
       let stream = streamPath(for: call)
       answer = prepared.reply(.allFlags(outcome: rollout.outcome, stream: stream), at: stamp, in: metadata.state) {
         let flags = Flag.all.map { $0 == .rollout ? rollout : $0.evaluate(stamp.value, for: nil).with(metadata) }
@@ -63,7 +63,7 @@ extension UnumRoutes {
   private func streamPath(for call: Call) -> String? {
     guard allows(Route.watch.needed) else { return nil }
     // An application may have mounted the routes under a prefix.
-    return call.head.target.segments.dropLast(Route.flags.depth).map { "/" + $0 }.joined() + "/watch?flags"
+    return call.target.segments.dropLast(Route.flags.depth).map { "/" + $0 }.joined() + "/watch?flags"
   }
 
   private func reply(_ answer: some Encodable, _ status: HTTPResponse.Status) -> Reply {

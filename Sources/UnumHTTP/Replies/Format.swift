@@ -1,18 +1,14 @@
 // The format of an answer, as the client wants it (RFC 9110, section 12.5.1).
 
 /// Text for people, JSON for programs.
-enum Format: Sendable {
+enum Format: String, Sendable {
   case text, json
 
-  /// Reads the value of `format=`.
-  init?(named name: String) {
-    guard name == "text" || name == "json" else { return nil }
-    self = name == "json" ? .json : .text
-  }
-
-  /// JSON if Accept names it without refusing it. Everything else is text, which is what curl (`*/*`) should see.
-  init(accept: String?) {
-    self = Format.names(["application/json", "application/problem+json"], in: accept) ? .json : .text
+  /// What `format=` says. Otherwise JSON if Accept names it, and else text, which is what curl (`*/*`) should see.
+  init(of target: RequestTarget, _ fields: RequestFields) {
+    let named = target.parameters.first { $0.name == "format" }.flatMap { Format(rawValue: $0.value) }
+    self =
+      named ?? (Format.names(["application/json", "application/problem+json"], in: fields["accept"]) ? .json : .text)
   }
 
   /// Whether one element of Accept is one of these types with a weight above zero.

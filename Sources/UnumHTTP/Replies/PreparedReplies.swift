@@ -7,7 +7,7 @@ import Unum
 /// The answers for the present stamp and state.
 final class PreparedReplies: Sendable {
   enum Kind: Hashable {
-    case value(Format)
+    case value(isJSON: Bool)
     /// One flag, with its variant or its error.
     case flag(Flag, outcome: String)
     /// All flags, with the outcome of the rollout, and the path of the stream that they name.

@@ -58,38 +58,28 @@ struct Reply: Sendable {
 
   /// The answer in HTTP/1.1. Rejected: NIO's encoder, which costs a read a third of its throughput.
   func bytes(isHead: Bool) -> ByteBuffer {
-    let line = status.code == 200 ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n"
-    // The last two lines of the head have 40 bytes at most.
-    let size = line.utf8.count + fields.bytes.count + commonFields.bytes.count + 40 + body.utf8.count
-    var bytes = ByteBufferAllocator().buffer(capacity: size)
-    unsafe bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { space in
-      var writer = unsafe ByteWriter(space: space)
-      unsafe writer.add(line.utf8)
-      unsafe writer.add(fields.bytes)
-      unsafe writer.add(commonFields.bytes)
-      // These two have no body, and so no length (RFC 9110, section 8.6).
-      if status.code != 204 && status.code != 304 {
-        unsafe writer.add("Content-Length: ".utf8)
-        unsafe writer.add(String(body.utf8.count).utf8)
-        unsafe writer.add("\r\n".utf8)
-      }
-      unsafe writer.add("\r\n".utf8)
-      if !isHead { unsafe writer.add(body.utf8) }
-      return unsafe writer.count
-    }
-    return bytes
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(512 + body.utf8.count)
+    bytes.add(status.code == 200 ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
+    bytes += fields.bytes
+    bytes += commonFields.bytes
+    // These two have no body, and so no length (RFC 9110, section 8.6).
+    if status.code != 204 && status.code != 304 { bytes.add("Content-Length", String(body.utf8.count)) }
+    bytes.add("\r\n")
+    if !isHead { bytes.add(body) }
+    return ByteBuffer(bytes: bytes)
   }
 }
 
-/// Copies bytes one after the other, and checks that they fit. A write to a `ByteBuffer` costs ten times as much.
-@unsafe private struct ByteWriter {
-  let space: UnsafeMutableRawBufferPointer
-  var count = 0
+extension [UInt8] {
+  /// Appending `text.utf8`, or writing to a `ByteBuffer`, takes several times as long.
+  fileprivate mutating func add(_ text: consuming String) { text.withUTF8 { unsafe append(contentsOf: $0) } }
 
-  mutating func add(_ bytes: some Collection<UInt8>) {
-    unsafe precondition(count + bytes.count <= space.count)
-    unsafe UnsafeMutableRawBufferPointer(rebasing: space[count...]).copyBytes(from: bytes)
-    unsafe count += bytes.count
+  fileprivate mutating func add(_ name: String, _ value: String) {
+    add(name)
+    add(": ")
+    add(value)
+    add("\r\n")
   }
 }
 
@@ -103,18 +93,10 @@ struct ResponseFields: Sendable {
   /// - Parameter value: without line ends, which no value of a request has either.
   mutating func add(_ name: String, _ value: String) {
     if bytes.isEmpty { bytes.reserveCapacity(Self.usualSize) }
-    append(name)
-    bytes.append(UInt8(ascii: ":"))
-    bytes.append(UInt8(ascii: " "))
-    append(value)
-    bytes.append(UInt8(ascii: "\r"))
-    bytes.append(UInt8(ascii: "\n"))
+    bytes.add(name, value)
   }
 
   mutating func add(_ other: ResponseFields) { if !other.bytes.isEmpty { bytes += other.bytes } }
-
-  /// Appending `text.utf8` takes several times as long.
-  private mutating func append(_ text: consuming String) { text.withUTF8 { unsafe bytes.append(contentsOf: $0) } }
 
   fileprivate var parsed: HTTPFields {
     let fields = bytes.split(separator: UInt8(ascii: "\n")).compactMap { line in

@@ -20,28 +20,37 @@ import NIOHTTP1
 import Unum
 
 /// What a browser says about where a request comes from (Fetch Metadata and RFC 6454).
-struct BrowserFields: Sendable {
+private struct BrowserFields {
   /// `same-origin`, `none` (typed by the user), `same-site` or `cross-site`.
-  var site: String?
-  var origin: String?
-  /// In a preflight, the fields that the page wants to send.
-  var requestedFields: String?
+  let site: String?
+  let origin: String?
   /// Whether this is a prefetch, which the user has not asked for yet.
-  var isPrefetch = false
+  let isPrefetch: Bool
   /// Whether the User-Agent is that of a browser.
-  var isNamed = false
-  var hasLanguage = false
-  var hasMode = false
+  private let isNamed: Bool
+  private let hasLanguageButNoMode: Bool
+
+  init(_ fields: RequestFields) {
+    site = fields["sec-fetch-site"]
+    origin = fields["origin"]
+    // The last three are what browsers sent before there was a standard.
+    isPrefetch = ["sec-purpose", "purpose", "x-purpose", "x-moz"].contains {
+      fields.values($0).contains { $0.hasPrefix("pre") }
+    }
+    // Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
+    isNamed = fields.values("user-agent").contains { $0.hasPrefix("Mozilla/") && !$0.contains("PowerShell") }
+    hasLanguageButNoMode = fields["accept-language"] != nil && fields["sec-fetch-mode"] == nil
+  }
 
   /// Whether the request has a field that only browsers send.
-  fileprivate var isCertain: Bool { site != nil || origin != nil || isPrefetch }
+  var isCertain: Bool { site != nil || origin != nil || isPrefetch }
 
   /// Whether a browser sent this.
   var isBrowser: Bool { isCertain || isNamed }
 
   /// Whether a page may have sent this with a false User-Agent. Node.js sends Accept-Language too, but with
   /// Sec-Fetch-Mode, which browsers send only together with Sec-Fetch-Site.
-  var mayBeBrowser: Bool { isBrowser || hasLanguage && !hasMode }
+  var mayBeBrowser: Bool { isBrowser || hasLanguageButNoMode }
 }
 
 /// The rules of one node.
@@ -61,7 +70,7 @@ struct BrowserRules: Sendable {
   /// page's writes like any other's. Rejected: Hummingbird's middleware, which would cover an application's own routes.
   func grants(for call: Call) -> ResponseFields {
     guard !origins.isEmpty, [.get, .watch, .flags].contains(call.route) else { return ResponseFields() }
-    guard let origin = call.head.fields.browser.origin, Origin(origin).map(origins.contains) == true else {
+    guard let origin = call.fields["origin"], Origin(origin).map(origins.contains) == true else {
       return ["Vary": "Origin"]
     }
     guard call.method == .OPTIONS else {
@@ -74,16 +83,17 @@ struct BrowserRules: Sendable {
     // GET and POST need no grant. Ten minutes spare nearly all preflights; each answer needs its own grant anyway.
     return [
       "Vary": "Origin, Access-Control-Request-Headers", "Access-Control-Allow-Origin": origin,
-      "Access-Control-Allow-Headers": call.head.fields.browser.requestedFields ?? "", "Access-Control-Max-Age": "600",
+      "Access-Control-Allow-Headers": call.fields["access-control-request-headers"] ?? "",
+      "Access-Control-Max-Age": "600",
     ]
   }
 
   /// Refuses what a browser must not ask.
   func check(_ call: Call) throws(Refusal) {
-    let fields = call.head.fields.browser
+    let fields = BrowserFields(call.fields)
     // Monitors that ask whether a node is ready often pose as browsers.
     guard call.route == .livez || call.route == .readyz ? fields.isCertain : fields.mayBeBrowser else { return }
-    let host = call.head.fields.host.flatMap(Authority.init)
+    let host = call.fields["host"].flatMap(Authority.init)
     guard let host, isOurs(host) else {
       throw Refusal(
         .misdirectedRequest, "other_host",

@@ -14,17 +14,17 @@ extension Call {
   /// The write that `/set` or `/add` asks for.
   func write(hasVoters: Bool) throws(Refusal) -> AgreedOperation {
     // A client that sends this believes that it may try again, and would add twice.
-    guard !hasVoters || !head.fields.hasIdempotencyKey else {
+    guard !hasVoters || fields["idempotency-key"] == nil else {
       throw Refusal(
         .badRequest, "idempotency_key",
         "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
           + "ETag that you read makes a write safe to repeat.")
     }
-    guard head.fields.ifNoneMatch == nil else {
+    guard fields["if-none-match"] == nil else {
       throw .badRequest(
         "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
     }
-    guard hasVoters || route == .set && head.fields.ifMatch == nil else { throw Refusal(.noVoters) }
+    guard hasVoters || route == .set && fields["if-match"] == nil else { throw Refusal(.noVoters) }
     let number = try value()
     return AgreedOperation(route == .add ? .add(number) : .set(number), if: try condition())
   }
@@ -57,7 +57,7 @@ extension Call {
 
   /// The stamp that must be the present one; nil if any will do.
   private func condition() throws(Refusal) -> Stamp? {
-    guard let tag = head.fields.ifMatch, tag != "*" else { return nil }
+    guard let tag = fields["if-match"], tag != "*" else { return nil }
     guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
       throw .badRequest(
         "Nothing was written: If-Match is one ETag, as in \"7.5\", or *, and \(ForeignText.visible(tag)) is not.")

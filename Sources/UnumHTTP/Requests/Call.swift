@@ -8,33 +8,40 @@ import Unum
 /// A complete request for a route.
 final class Call: Sendable {
   let route: Route
-  let head: RequestHead
+  let method: HTTPMethod
+  let target: RequestTarget
   /// The segments of the path after the route's own, decoded.
   let arguments: [String]
+  let fields: RequestFields
   let body: ByteBuffer?
   let client: Client
   let format: Format
   let began = Instant.sinceBoot
 
   /// - Parameter argumentCount: how many segments of the path follow the route's own.
-  init(_ route: Route, _ head: RequestHead, argumentCount: Int, body: ByteBuffer?, client: Client) {
+  init(
+    _ route: Route, _ method: HTTPMethod, _ target: RequestTarget, argumentCount: Int, fields: RequestFields,
+    body: ByteBuffer?, client: Client
+  ) {
     self.route = route
-    self.head = head
+    self.method = method
+    self.target = target
+    self.fields = fields
     self.body = body
     self.client = client
-    arguments = argumentCount == 0 ? [] : head.target.segments.suffix(argumentCount).map(RequestTarget.decoded)
-    format = head.format
+    arguments = argumentCount == 0 ? [] : target.segments.suffix(argumentCount).map(RequestTarget.decoded)
+    format = Format(of: target, fields)
   }
 
-  var method: HTTPMethod { head.method }
-  private var parameters: [(name: String, value: String)] { head.target.parameters }
+  var isHead: Bool { method == .HEAD }
+  private var parameters: [(name: String, value: String)] { target.parameters }
 
   /// The parameter with this name.
   subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
   var wantsPage: Bool {
-    route == .summary && self["format"] == nil && Format.names(["text/html"], in: head.fields.accept)
+    route == .summary && self["format"] == nil && Format.names(["text/html"], in: fields["accept"])
   }
 
   /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
@@ -51,7 +58,7 @@ final class Call: Sendable {
   /// Refuses a token that others could read on its way, whether it is valid or not.
   func checkEncryption() throws(Refusal) {
     guard client.avoidsTLS else { return }
-    guard head.fields.authorization.allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
+    guard fields.values("authorization").allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
   }
 
   /// Refuses a method that the route does not take.
@@ -87,7 +94,7 @@ final class Call: Sendable {
         throw .badRequest("Nothing was done: \(name)= is given more than once.")
       }
     }
-    _ = try parameter("format", is: "json or text", Format.init(named:))
+    _ = try parameter("format", is: "json or text", Format.init(rawValue:))
   }
 
   /// A parameter as `read` understands it; nil if it is not there.

@@ -7,17 +7,14 @@ import Unum
 
 /// A request whose head has arrived, and as much of its body as has.
 struct Arrival {
-  /// What the answer must know about the connection.
-  struct Framing {
-    let isHTTP10: Bool
-    /// Whether the connection ends with the answer.
-    var isLast: Bool
-  }
-
-  let framing: Framing
-  private let head: RequestHead
+  let method: HTTPMethod
+  let target: RequestTarget
   /// Nil if the path leads nowhere.
-  private let route: Route?
+  let route: Route?
+  let fields: RequestFields
+  let isHTTP10: Bool
+  /// Whether the connection ends with the answer.
+  let isLast: Bool
   private(set) var body: ByteBuffer?
   /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue: Bool
@@ -27,25 +24,28 @@ struct Arrival {
   init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(Refusal) {
     guard head.version.major == 1 else { throw .otherProtocol }
     guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }
-    let isHTTP10 = head.version.minor == 0
+    method = head.method
+    isHTTP10 = head.version.minor == 0
     var fields = RequestFields(head.headers)
+    let hosts = fields.values("host")
     // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
-    guard fields.hostCount == 1 || fields.hostCount == 0 && isHTTP10 else {
-      throw .badRequest("A request has exactly one Host field, and this one has \(fields.hostCount).")
+    guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
+      throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
     }
     // Some probes send an empty one, which is a valid value (RFC 9110, section 7.2).
-    if let host = fields.host, host != knownHost, !host.isEmpty { knownHost = try Arrival.checked(host: host) }
-    guard fields.expect?.lowercased() ?? "100-continue" == "100-continue" else {
+    if let host = hosts.first, host != knownHost, !host.isEmpty { knownHost = try Arrival.checked(host: host) }
+    let expect = fields["expect"]
+    guard expect?.matches("100-continue") ?? true else {
       throw Refusal(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
     }
-    awaitsContinue = fields.expect != nil && !isHTTP10
+    awaitsContinue = expect != nil && !isHTTP10
     // The decoder reads no request after an offer of another protocol.
-    let isLast = fields.hasUpgrade || (isHTTP10 || fields.hasConnection) && !head.isKeepAlive
-    framing = Framing(isHTTP10: isHTTP10, isLast: isLast)
-    let target = RequestTarget(try Arrival.pathAndQuery(of: head, isSecure: isSecure, host: &fields.host))
+    isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
+    target = RequestTarget(try Arrival.pathAndQuery(of: head, isSecure: isSecure, &fields))
     route = Route(matching: target.segments)
-    guard fields.contentLength <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
-    self.head = RequestHead(head.method, target, fields)
+    self.fields = fields
+    let length = fields["content-length"].map { Int($0) ?? .max } ?? 0
+    guard length <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
   }
 
   /// The error does not repeat the host, because a token may precede it, as passwords do in a URL.
@@ -58,7 +58,8 @@ struct Arrival {
 
   /// Leaves only a path and a query, in ASCII. A server must take `http://host/get` too, whose host counts instead of
   /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
-  private static func pathAndQuery(of head: HTTPRequestHead, isSecure: Bool, host: inout String?) throws(Refusal)
+  private static func pathAndQuery(of head: HTTPRequestHead, isSecure: Bool, _ fields: inout RequestFields)
+    throws(Refusal)
     -> String
   {
     var target = head.uri
@@ -72,19 +73,14 @@ struct Arrival {
     guard target.lowercased().hasPrefix(scheme) else { throw .noSuchPath }
     let rest = target.dropFirst(scheme.count)
     let authority = rest.prefix { !"/?".contains($0) }
-    host = try checked(host: String(authority))
+    var headers = head.headers
+    headers.replaceOrAdd(name: "Host", value: try checked(host: String(authority)))
+    fields = RequestFields(headers)
     return "/" + rest[authority.endIndex...]
   }
 
   mutating func add(_ more: ByteBuffer) throws(Refusal) {
     guard (body?.readableBytes ?? 0) + more.readableBytes <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
     body.setOrWriteImmutableBuffer(more)
-  }
-
-  /// The complete request.
-  func entry(from client: Client) -> ConnectionGuard.Entry {
-    guard let route else { return .noSuchPath(head, framing) }
-    let count = head.target.segments.count - route.depth
-    return .request(Call(route, head, argumentCount: count, body: body, client: client), framing)
   }
 }

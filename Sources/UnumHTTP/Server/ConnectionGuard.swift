@@ -22,15 +22,14 @@ final class ConnectionGuard: ChannelDuplexHandler {
     /// Waits for a request, or the rest of one. Can move to: answering, closing.
     case reading
     /// Waits for the answer to a request. Can move to: reading, closing.
-    case answering(Arrival.Framing)
+    case answering
     /// The last answer is written, and we throw away input until the client closes. Can move to: nothing.
     case closing(isFlushed: Bool)
   }
 
   /// What the decoder has delivered, and we have not started yet.
-  enum Entry {
-    case request(Call, Arrival.Framing)
-    case noSuchPath(RequestHead, Arrival.Framing)
+  private enum Entry {
+    case request(Arrival)
     indirect case failure(Refusal)
   }
 
@@ -56,6 +55,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
   /// The place in the pipeline from which bytes go straight to the socket, or to its TLS.
   private var wire: ChannelHandlerContext?
   private var phase = Phase.reading
+  /// Whether the request that is being answered speaks HTTP/1.0, and whether the connection ends with its answer.
+  private var isHTTP10 = false
+  private var isLast = false
   private var arriving: Arrival?
   private var queue = CircularBuffer<Entry>(initialCapacity: 2)
   private var knownHost = ""
@@ -108,10 +110,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
       case .head where meter.isOtherProtocol: throw .otherProtocol
       case .head(let head): arriving = try Arrival(head, isSecure: client.isSecure, knownHost: &knownHost)
       case .body(let bytes): try add(bytes)
-      case .end:
-        guard let request = arriving.take() else { return }
-        hadBody = request.body != nil
-        enqueue(request.entry(from: client))
+      case .end: if let request = arriving.take() { enqueue(.request(request)) }
       }
     } catch {
       enqueue(.failure(error))
@@ -166,7 +165,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   private func enqueue(_ entry: Entry) {
     switch entry {
-    case .request(_, let framing), .noSuchPath(_, let framing): if framing.isLast { meter.takesMore = false }
+    case .request(let request):
+      meter.takesMore = !request.isLast
+      hadBody = request.body != nil
     // Nobody knows where the next request would begin.
     case .failure:
       meter.takesMore = false
@@ -186,7 +187,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
     defer { isAdvancing = false }
     repeat {
       while case .reading = phase, isWritable, let entry = queue.popFirst() {
-        start(entry, on: context.eventLoop)
+        switch entry {
+        case .request(let request): start(request, on: context.eventLoop)
+        case .failure(let refusal): refuse(refusal)
+        }
       }
       settle(context)
       wire?.flush()
@@ -209,19 +213,17 @@ final class ConnectionGuard: ChannelDuplexHandler {
     send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
   }
 
-  private func start(_ entry: Entry, on loop: any EventLoop) {
-    switch entry {
-    case .request(let call, let framing):
-      phase = .answering(framing)
-      start(call, on: loop)
-    case .noSuchPath(let head, let framing):
-      phase = .answering(framing)
-      answer(table.routes.finished(Reply(.noSuchPath, head.format), of: nil, after: .zero), isHead: head.isHead)
-    case .failure(let refusal): refuse(refusal)
+  private func start(_ request: Arrival, on loop: any EventLoop) {
+    phase = .answering
+    isHTTP10 = request.isHTTP10
+    isLast = request.isLast
+    guard let route = request.route else {
+      let reply = Reply(.noSuchPath, Format(of: request.target, request.fields))
+      return answer(table.routes.finished(reply, of: nil, after: .zero), isHead: request.method == .HEAD)
     }
-  }
-
-  private func start(_ call: Call, on loop: any EventLoop) {
+    let call = Call(
+      route, request.method, request.target, argumentCount: request.target.segments.count - route.depth,
+      fields: request.fields, body: request.body, client: client)
     guard call.route.isWrite, table.hasStalled else { return proceed(call, with: table.routes.handle(call), on: loop) }
     // The client of a write that we read late may have given up, and written something else on another node. Then the
     // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
@@ -235,7 +237,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private func proceed(_ call: Call, with result: RouteResult, on loop: any EventLoop) {
     switch result {
     case .ready(let reply) where reply.stream == nil:
-      answer(table.routes.finished(reply, to: call), isHead: call.head.isHead)
+      answer(table.routes.finished(reply, to: call), isHead: call.isHead)
     case .callback(let start):
       let connection = NIOLoopBound(self, eventLoop: loop)
       start { step in
@@ -268,13 +270,13 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   /// Takes Hummingbird's answers, which assume HTTP/1.1 and a connection that stays open.
   func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-    guard case .answering(let framing) = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
+    guard case .answering = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
     switch unwrapOutboundIn(data) {
     case .head(var head):
       let isStream = !head.headers.contains(name: "Content-Length")
       if isStream { prepareForStream(context) }
       // This keeps the encoder from making chunks.
-      if isStream, framing.isHTTP10 { head.version = .http1_0 }
+      if isStream, isHTTP10 { head.version = .http1_0 }
       if let connection = connectionField(isStream: isStream) {
         head.headers.add(name: "Connection", value: connection)
       }
@@ -289,13 +291,8 @@ final class ConnectionGuard: ChannelDuplexHandler {
   /// Decides whether the connection ends with the present answer.
   /// - Returns: the value of its Connection field; nil if it needs none.
   private func connectionField(isStream: Bool) -> String? {
-    guard case .answering(var framing) = phase else { return nil }
-    guard framing.isLast || isStream && framing.isHTTP10 || table.isDraining else {
-      return framing.isHTTP10 ? "keep-alive" : nil
-    }
-    framing.isLast = true
-    phase = .answering(framing)
-    return "close"
+    isLast = isLast || isStream && isHTTP10 || table.isDraining
+    return isLast ? "close" : isHTTP10 ? "keep-alive" : nil
   }
 
   func flush(context: ChannelHandlerContext) {
@@ -321,12 +318,12 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   private func finishAnswer() {
-    guard case .answering(let framing) = phase else { return }
+    guard case .answering = phase else { return }
     (phase, lastMoved) = (.reading, table.tick)
     table.releaseBody(of: self)
     // The client could not send the rest of its next request while we did not read.
     if requestBegan != nil { requestBegan = table.tick }
-    if framing.isLast { closeAfterWrites() }
+    if isLast { closeAfterWrites() }
   }
 
   private func refuse(_ refusal: Refusal) {

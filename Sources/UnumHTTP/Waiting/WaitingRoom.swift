@@ -43,7 +43,7 @@ final class WaitingRoom: Sendable {
     }
   }
 
-  /// One client's place, for as long as it exists.
+  /// One client's place, until its wait is over or the place is dropped.
   final class Seat: Sendable {
     /// Withdrawn when the client is to get its answer now.
     let dismissal: Withdrawal
@@ -59,7 +59,7 @@ final class WaitingRoom: Sendable {
 
     /// Waits here. If the server stops or the client leaves meanwhile, it is sent away.
     @concurrent func wait<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
-      defer { withExtendedLifetime(self) {} }
+      defer { leave() }
       return try await client.whileWatched {
         try await withGracefulShutdownHandler(operation: body) { [dismissal] in dismissal.withdraw() }
       }
