@@ -47,6 +47,7 @@ let package = Package(
   platforms: [.macOS("26.0")],
   products: [
     .executable(name: "unum", targets: ["UnumCLI"]),
+    .executable(name: "unum-sim", targets: ["UnumSimulationCLI"]),
     .library(name: "Unum", targets: ["Unum"]),
     .library(name: "UnumHTTP", targets: ["UnumHTTP"]),
     .library(name: "UnumClient", targets: ["UnumClient"]),
@@ -92,9 +93,12 @@ let package = Package(
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
-        "Unum", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", arguments, httpClient, lifecycle, locks,
+        "Unum", "UnumClient", "UnumCore", "UnumHTTP", arguments, httpClient, lifecycle, locks,
         logging, nio, nioPosix, signals, subprocess, system,
       ],
+      swiftSettings: strict),
+    .executableTarget(
+      name: "UnumSimulationCLI", dependencies: ["UnumCore", "UnumSimulation", arguments, system],
       swiftSettings: strict),
     // Frequent operations, whose instructions and allocations `Tests/Benchmarks/counters` counts.
     .executableTarget(
@@ -105,6 +109,10 @@ let package = Package(
     .testTarget(name: "UnumCoreTests", dependencies: ["UnumCore"], exclude: ["Scenarios"], swiftSettings: strict),
     .testTarget(
       name: "UnumSimulationTests", dependencies: ["TestHelpers", "Unum", "UnumCore", "UnumSimulation"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "UnumSimulationCLITests",
+      dependencies: ["TestHelpers", "UnumCore", "UnumSimulation", "UnumSimulationCLI", arguments],
       swiftSettings: strict),
     .testTarget(
       name: "UnumTests",

@@ -1,14 +1,15 @@
 # Stages that `.ci/run` appends to the Dockerfile, to take its programs out of the image's build. So the checks run the program
-# that we ship, and the libraries are optimised once for the image, the counters and the fuzzer.
+# that we ship, and the libraries are optimised once for the image, the trials, the counters and the fuzzer.
 
 FROM build AS counted
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-packages,target=/var/cache/swiftpm,sharing=locked \
     deploy/build --product operations --cache-path /var/cache/swiftpm && \
-    cp .build/release/operations /operations
+    deploy/build --product unum-sim --cache-path /var/cache/swiftpm && \
+    cp .build/release/operations .build/release/unum-sim /
 
 FROM scratch AS programs
-COPY --from=counted /unum /operations /
+COPY --from=counted /unum /unum-sim /operations /
 
 # The package manager replaces libFuzzer's `main` with an empty one, unless it instruments all libraries too. So we link again.
 FROM build AS instrumented

@@ -72,7 +72,7 @@ def by_trials(program, count, number):
     """Why the trials broke; or, if they held, the hashes of what happened in them."""
     hashes = []
     for first in range(0, count, PART):
-        command = [str(program), "simulate", "--trials", str(min(PART, count - first)), "--seed", str(100_001 + first)]
+        command = [str(program), "trials", "--count", str(min(PART, count - first)), "--seed", str(100_001 + first)]
         status, _, last = run("trials", [*command, "--seconds", str(SECONDS), "--json"], number, lambda line: False)
         if not last.startswith("{"):
             return f"ended with {signal_name(status)}", ""

@@ -110,7 +110,7 @@ def debug_build(*options):
 
 
 def build(say):
-    """Builds the tests and the program; returns the paths of both."""
+    """Builds the tests and the simulator; returns the paths of both."""
     products = debug_build("--build-tests")
     say("built without mutants")
     objects = BUILD / "objects"
@@ -119,7 +119,7 @@ def build(say):
         path.unlink()
     run(compiler(CORE, "-c", "-O", "-enable-testing", "-num-threads", "2"), objects)
     run(["clang", "-c", str(NUMBER / "number.c")], objects)
-    tests, program = BUILD / "unumPackageTests", BUILD / "unum"
+    tests, program = BUILD / "unumPackageTests", BUILD / "unum-sim"
     for output in tests, program:
         link(products, output.name, objects, output)
     say("built with mutants")
@@ -135,6 +135,7 @@ def link(products, name, objects, output):
     files = objects / f"{name}.objects"
     write(files, "\n".join([*others, *(str(path) for path in sorted(objects.glob("*.o")))]))
     # A program's main function has another name in a debug build, so that tests can be linked with it.
-    options = ["-Xlinker", "--defsym=main=UnumCLI_main"] if name == "unum" else []
+    module = {"unum": "UnumCLI", "unum-sim": "UnumSimulationCLI"}.get(name)
+    options = ["-Xlinker", f"--defsym=main={module}_main"] if module else []
     # The cryptography has files in C++.
     run(["swiftc", "-emit-executable", "-o", str(output), *options, f"@{files}", "-lstdc++"])

@@ -28,6 +28,7 @@ ROOT = pathlib.Path(__file__).parents[2]
 # Planted bugs, and the next version of the wire format.
 CHANGES = ROOT / "Tests/System/changes"
 PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or ROOT / ".build/debug/unum")
+SIMULATOR = os.path.join(os.path.dirname(PROGRAM), "unum-sim")
 # Nodes must not inherit settings such as CLUSTER_ADDR.
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 # Seconds to wait for what must come. It is generous, because it only costs time when a test fails.

@@ -19,7 +19,7 @@ import subprocess
 import pytest
 from markdown_it import MarkdownIt
 
-from loopback import ENVIRONMENT, PROGRAM, ROOT, until
+from loopback import ENVIRONMENT, PROGRAM, ROOT, SIMULATOR, until
 
 GUIDE = ROOT / "Sources/Unum/Unum.docc"
 DOCUMENTS = sorted(
@@ -131,6 +131,7 @@ class Reader:
         self.network, self.host, self.directory = network, network.host("10.0.0.1/24"), directory
         self.nodes = []
         (directory / "unum").symlink_to(PROGRAM)
+        (directory / "unum-sim").symlink_to(SIMULATOR)
 
     def shell(self, script):
         return [*self.host.enter, "sh", "-ec", f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD; {script}"]
@@ -212,7 +213,8 @@ def test_links_lead_somewhere(path):
 
 
 def test_the_guide_has_every_option_with_its_variable_and_default():
-    options = re.findall(r"^  (--[\w-]+) .*?([A-Z_]+) \((.*)\)$", unum("--help"), re.M)
+    entries = "\n".join(" ".join(entry.split()) for entry in re.split(r"\n(?=  -)", unum("serve", "--help"))[1:])
+    options = re.findall(r"^(--[\w-]+) .*\[([A-Z_]+); default: (.*?)\]", entries, re.M)
     assert {tuple(cell.strip("`") for cell in row[:3]) for row in rows("Options.md", "option")} == set(options)
 
 

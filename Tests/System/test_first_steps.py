@@ -30,7 +30,7 @@ def test_the_commands_in_the_greeting_of_a_local_cluster_find_it(network, option
     ("set 5 --wiat majority", "did you mean --wait? (see unum help set)"), ("add --timeuot=1s -5", "'--timeuot'; did you mean --timeout?"),
     ("get --linearisable", "did you mean --linearizable?"), ("watch -file x", "did you mean --file?"),
     ("get --jion a", "'--jion'; did you mean --json?"), ("get --seeds a", "'--seeds' (see"), ("get --port 1", "an argument such as"),
-    ("simulate --seeds 1", "did you mean --seed?"), ("--data-dir x", "use --data <dir>")])
+    ("--data-dir x", "use --data <dir>")])
 def test_a_mistyped_word_gets_one_of_that_commands_own(line, advice):
     done = unum(line)
     assert done.returncode == 64 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
@@ -66,14 +66,13 @@ def test_directories_are_made_as_needed(start, tmp_path):
     node = start("--data", tmp_path / "a/b/data").writable()
     assert (tmp_path / "a/b/data").stat().st_mode & 0o777 == 0o700
     assert unum(f"get {node.url} --session c/d/seen", tmp_path).returncode == 0 and (tmp_path / "c/d/seen").exists()
-    assert unum("simulate --nodes 2 --svg e/f/run.svg", tmp_path).returncode == 0 and (tmp_path / "e/f/run.svg").exists()
 
 
 @pytest.mark.parametrize("line, words", [
     ("--data file/a/b", "file is not a directory"), ("--data file", "file is not a directory"),
     ("--data shut/a/b", "may not enter shut"), ("--data fixed/a/b", "may not write in fixed"),
     ("--token-file fixed/a/b", "there is no directory fixed/a"), ("get --session fixed/seen", "may not write in fixed"),
-    ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory"), ("simulate --svg file/x", "file is not a directory")])
+    ("get https://127.0.0.1:1 --ca-file file/ca", "file is not a directory")])
 def test_an_error_names_the_part_of_the_path_that_is_wrong(tmp_path, line, words):
     (tmp_path / "file").touch()
     (tmp_path / "shut").mkdir(0o600)

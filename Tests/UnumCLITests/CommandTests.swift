@@ -36,11 +36,11 @@ import Unum
     for proposal in proposals { #expect(outcome.standardError.contains(proposal), "\(outcome.standardError)") }
   }
 
-  @Test(arguments: [["--fort", "1"], ["--x", "1"], ["simulate", "--port", "1"]])
+  @Test(arguments: [["--fort", "1"], ["--x", "1"], ["keygen", "--port", "1"]])
   func `an option that resembles none of ours gets no suggestion`(arguments: [String]) async throws {
     let outcome = try await Running.run(arguments)
     let option = arguments[arguments.count - 2]
-    let help = arguments[0] == "simulate" ? "unum help simulate" : "unum --help"
+    let help = arguments[0] == "keygen" ? "unum help keygen" : "unum help serve"
     #expect(outcome.standardError == "unum: Unknown option '\(option)' (see \(help))\n")
   }
 
@@ -67,15 +67,19 @@ import Unum
   }
 
   @Test(arguments: [["--help"], ["help"], ["-h"]])
-  func helpNamesEveryOptionAndVariable(arguments: [String]) async throws {
+  func `the help fits a screen and lists every command`(arguments: [String]) async throws {
     let outcome = try await Running.run(arguments, environment: ["COLUMNS": "80"])
     #expect(outcome.status == 0)
     #expect(outcome.standardError == "")
+    #expect(outcome.standardOutput.count { $0 == "\n" } <= 24, "\(outcome.standardOutput)")
+    for command in Subcommand.all { #expect(outcome.standardOutput.contains("\n  \(command.name) ")) }
+  }
+
+  @Test func `the help of serve has every option and variable in a titled group`() async throws {
+    let help = try await Running.run(["serve", "--help"]).standardOutput
+    let groups = help[..<(try #require(help.firstRange(of: "\nOPTIONS:\n")).lowerBound)]
     for setting in Setting.all {
-      #expect(outcome.standardOutput.contains("  \(setting.usage)  "))
-      #expect(outcome.standardOutput.contains(setting.variable))
-      // A narrow terminal must not break it into two lines.
-      #expect(outcome.standardOutput.contains("      \(setting.help)\n"))
+      #expect(groups.contains("\n  \(setting.usage)") && groups.contains("[\(setting.variable);"), "\(setting.flag)")
     }
   }
 
@@ -89,10 +93,9 @@ import Unum
   }
 
   @Test(
-    .enabled(if: TestMachine.isLinux, "needs /dev/full"),
-    arguments: ["--nodes 3 --seconds 1", "--trials 1 --seconds 1", "--trials 1 --seconds 1 --trace"])
-  func outputThatDoesNotFitOnTheDiskIsAFailure(options: String) async throws {
-    let script = "exec \"$0\" simulate \(options) > /dev/full"
+    .enabled(if: TestMachine.isLinux, "needs /dev/full"))
+  func outputThatDoesNotFitOnTheDiskIsAFailure() async throws {
+    let script = "exec \"$0\" keygen > /dev/full"
     let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 1)
     #expect(outcome.standardError == "unum: standard output: cannot be written: No space left on device\n")
@@ -100,7 +103,7 @@ import Unum
 
   /// Otherwise the first socket or timer gets its number, and the output goes into that.
   @Test func noOtherFileTakesThePlaceOfAClosedStandardOutput() async throws {
-    let script = "exec \"$0\" simulate --nodes 3 --seconds 1 <&- >&-"
+    let script = "exec \"$0\" keygen <&- >&-"
     let outcome = try await Running.run(["-c", script, Running.unum], program: "/bin/bash")
     #expect(outcome.status == 1)
     #expect(outcome.standardError == "unum: standard output: cannot be written: Bad file descriptor\n")

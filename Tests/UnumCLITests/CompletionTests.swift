@@ -55,13 +55,13 @@ struct CompletionTests {
 
   /// Lines, each with the only word that fits its end.
   private static let lines = [
-    ("unum si", "simulate"), ("unum members --wa", "--watch"), ("unum set 5 --wai", "--wait"),
+    ("unum hi", "history"), ("unum members --wa", "--watch"), ("unum set 5 --wai", "--wait"),
     ("unum get --lin", "--linearizable"), ("unum add 1 --i", "--if"), ("unum local --vo", "--voters"),
     // Without a command it is `serve`.
     ("unum --jo", "--join"), ("unum --name a --dr", "--drain"), ("unum serve --jo", "--join"),
     ("unum --log-level w", "warning"), ("unum local --log-format j", "json"), ("unum --trace-from a", "any"),
     ("unum set 5 --wait m", "majority"), ("unum --data /pro", "/proc"),
-    ("unum get --session /proc/upt", "/proc/uptime"), ("unum simulate --svg /proc/upt", "/proc/uptime"),
+    ("unum get --session /proc/upt", "/proc/uptime"),
   ]
 
   private func expectCompletions(in shell: Shell) async throws {

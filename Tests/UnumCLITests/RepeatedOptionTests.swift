@@ -8,7 +8,7 @@ import Testing
     ("--name a --name b", "--name"), ("serve --size=3 --size 3", "--size"), ("--alone --alone", "--alone"),
     ("--log-level info --name a --log-level=debug", "--log-level"), ("local --nodes 2 --nodes=3", "--nodes"),
     ("get --json --json", "--json"), ("set -5 --wait all --wait 1", "--wait"), ("watch --json --json", "--json"),
-    ("simulate --kill 1 --kill 2", "--kill"), ("health --http=:1 --http=:2", "--http"),
+    ("health --http=:1 --http=:2", "--http"),
   ])
   func `an option that is given twice is refused`(line: String, option: String) async throws {
     let outcome = try await Running.run(line.split(separator: " ").map(String.init))

@@ -16,7 +16,7 @@ import UnumHTTP
 struct Health: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "health",
-    abstract: "Ask the node on this machine whether it is ready, or a voter whether it holds its seat.",
+    abstract: "Ask whether the local node, or a voter, is ready.",
     discussion: """
       Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
 

@@ -9,7 +9,7 @@ import UnumClient
 /// Prints the members' histories as one list.
 struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "history", abstract: "Print who wrote which value, when, and what was overwritten.",
+    commandName: "history", abstract: "Print who wrote what, and what was overwritten.",
     discussion: """
       It asks all active members, and warns of those that do not answer. If the node that you name speaks TLS, it asks the \
       others over TLS, on the same port. Where there are tokens, it needs the scope admin.

@@ -8,7 +8,7 @@ import UnumHTTP
 struct TraceCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "trace",
-    abstract: "Print what a running node did lately: each datagram, each decision and its reason.",
+    abstract: "Print a node's recent datagrams and decisions.",
     discussion: """
       A node answers only its own machine, unless it runs with --trace-from any.
 

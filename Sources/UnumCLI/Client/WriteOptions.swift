@@ -31,7 +31,7 @@ struct SetCommand: AsyncParsableCommand {
 /// Adds to the value.
 struct AddCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "add", abstract: "Add to the value of a cluster with voters, and print the sum.",
+    commandName: "add", abstract: "Add to the value and print the sum; needs voters.",
     discussion: """
       \(ClientOptions.statuses)
 

@@ -9,9 +9,9 @@ import UnumCore
 import UnumHTTP
 
 extension Setting {
-  static let all = node + security + tls + server + [logLevel, logFormat]
+  static let all = network + cluster + security + tls + clients + diagnostics
 
-  private static let node: [Setting] = [
+  static let network: [Setting] = [
     Setting(
       "advertise", .text("where[:port]"), variable: "ADVERTISE_ADDR", default: "detected",
       help: "Where peers reach this node: an IP, interface, network or host name."
@@ -28,6 +28,9 @@ extension Setting {
       "http", .text("ip:port"), variable: "HTTP_ADDR", default: "0.0.0.0:\(DefaultPort.http)",
       help: "The HTTP address to listen on; peers learn the port by gossip."
     ) { $0.server.address = $1.text },
+  ]
+
+  static let cluster: [Setting] = [
     Setting(
       "name", .text("name"), variable: "NODE_NAME", default: "host name",
       help: "The member's name, a label of at most 64 bytes."
@@ -66,7 +69,7 @@ extension Setting {
     ) { $0.node.startsAlone = try $1.isYes() },
   ]
 
-  private static let security: [Setting] = [
+  static let security: [Setting] = [
     Setting(
       "allowed-host", .list("host,…"), variable: "ALLOWED_HOSTS", default: "none",
       help: "Host names that browsers may use for this node, besides its own."
@@ -114,7 +117,7 @@ extension Setting {
     ) { $0.certificate.key = try $1.file(of: .privateKeys) },
   ]
 
-  private static let server: [Setting] = [
+  static let clients: [Setting] = [
     Setting(
       "connections-per-client", .text("count"), variable: "CONNECTIONS_PER_CLIENT", default: "a sixteenth",
       help: "Connections that one machine may keep when the node is full."
@@ -124,13 +127,18 @@ extension Setting {
       help: "Clients that may wait for changes at once; each takes 35 KB."
     ) { $0.server.routes.watchers = try $1.count() },
     Setting(
-      "report-interval", .text("seconds"), variable: "REPORT_INTERVAL", default: "5",
-      help: "Seconds between log lines of members and state; 0 means never."
-    ) { $0.node.reportInterval = try $1.seconds() },
-    Setting(
       "drain", .text("seconds"), variable: "DRAIN_SECONDS", default: "0",
       help: "Seconds to keep serving after a signal, while /readyz already says 503."
     ) { $0.server.drainTime = try $1.seconds() },
+  ]
+
+  static let diagnostics: [Setting] = [
+    logLevel,
+    logFormat,
+    Setting(
+      "report-interval", .text("seconds"), variable: "REPORT_INTERVAL", default: "5",
+      help: "Seconds between log lines of members and state; 0 means never."
+    ) { $0.node.reportInterval = try $1.seconds() },
     Setting(
       "trace-from", .choice("clients", of: Clients.self), variable: "TRACE_FROM", default: "loopback",
       help: "Who may ask for /trace: loopback (this machine) or any."

@@ -4,6 +4,15 @@ import Logging
 import SystemPackage
 import Unum
 
+/// An output that cannot be written, and the reason.
+struct OutputFailure: Error, CustomStringConvertible {
+  /// The file with the option that named it, or "standard output".
+  var output: String
+  var reason: String
+
+  var description: String { "\(output): cannot be written: \(reason)" }
+}
+
 /// The two output streams that people read.
 enum Terminal {
   /// Writes to standard output. If the reader went away, there is nobody to complain to.
@@ -33,10 +42,6 @@ enum Terminal {
     log.write(log.mark(.error) + "unum: " + ForeignText.visible(text, limit: .max) + "\n")
     flushLog()
   }
-
-  /// Writes to standard error as it is and without a newline, for lines that are redrawn in place. If there is no room,
-  /// it does not wait.
-  static func show(_ text: String) { try? FileDescriptor.standardError.put(text, mayBlock: false) }
 }
 
 /// Waits until the last lines of the log are out, but not for a reader that is stuck. If there is no room, a fifth of a

@@ -37,9 +37,6 @@ enum CurrentProcess {
   /// Collects the exit status of a child that has ended, which removes the zombie.
   static func reap(_ child: Int32) { _ = waitpid(child, nil, WNOHANG) }
 
-  /// The number of processors that can be used; at least one.
-  static var cores: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
-
   /// Whether SIGHUP is ignored, as `nohup` and the like arrange before the program starts.
   static var ignoresHangUps: Bool {
     var action = sigaction()

@@ -32,25 +32,22 @@ extension FileDescriptor {
   }
 
   /// Writes all bytes; a pipe takes them in pieces.
-  /// - Parameter mayBlock: whether to wait for a reader, however long. If not, a descriptor without room is an error.
-  ///   But if others write to it at the same time, they may take the room, and then this waits all the same.
-  func put(_ text: String, mayBlock: Bool = true) throws(Errno) {
-    if let error = putAsMuchAsFits(text, mayBlock: mayBlock).error { throw error }
+  func put(_ text: String) throws(Errno) {
+    if let error = putAsMuchAsFits(text).error { throw error }
   }
 
   /// The same, for callers that must know how much was written: a disk may fill up in the middle of a text.
   /// - Returns: the bytes written, and the error that stopped the write, if any.
-  func putAsMuchAsFits(_ text: String, mayBlock: Bool = true) -> (written: Int, error: Errno?) {
+  func putAsMuchAsFits(_ text: String) -> (written: Int, error: Errno?) {
     let bytes = Array(text.utf8)
     var written = 0
     while written < bytes.count {
-      guard mayBlock || hasRoom else { return (written, .wouldBlock) }
       do {
         let taken = try unsafe bytes[written...].withUnsafeBytes { try unsafe write($0) }
         // If nothing was written, retrying would loop for ever.
         guard taken > 0 else { return (written, .wouldBlock) }
         written += taken
-      } catch Errno.wouldBlock where mayBlock {
+      } catch Errno.wouldBlock {
         _ = waitForRoom(milliseconds: -1)
       } catch {
         return (written, error as? Errno ?? .ioError)

@@ -80,7 +80,7 @@ enum Program {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
       let command = Subcommand.selected(by: CommandLine.arguments.dropFirst().first)
       let line = UnknownOption.explanation(for: first, command: command) ?? first
-      let help = command.type == Serve.self ? "unum --help" : "unum help \(command.name)"
+      let help = first.hasPrefix("Unknown command") ? "unum --help" : "unum help \(command.name)"
       Terminal.complain(code == .validationFailure ? "\(line) (see \(help))" : line)
     }
     return code.rawValue
@@ -91,20 +91,14 @@ enum Program {
 struct RootCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "unum",
-    abstract: "Many nodes, one value: a database that holds one integer and gossips it.",
-    discussion: """
-      `unum` alone means `unum serve`. These are its options, their environment
-      variables and their defaults. An option wins over its variable; an empty
-      variable counts as unset. Lists add up; other options may be given once.
-
-      \(Setting.table)
-
-      Try it: unum local --nodes 5
-      """,
+    // With a line for each command, the help is exactly a screen of 24 lines. A line of usage would not fit.
+    abstract: "Many nodes, one value: a database that gossips one integer.",
+    usage: "",
+    discussion: "Try `unum local --nodes 5`. Without a subcommand, `unum` means `unum serve`.",
     version: UnumNode.version,
     subcommands: [
       Serve.self, Local.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self, MembersCommand.self,
-      HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self, Simulate.self,
+      HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self,
       Health.self,
     ],
     defaultSubcommand: Serve.self)

@@ -16,7 +16,7 @@ import UnumHTTP
 struct Local: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "local",
-    abstract: "Run a cluster of several nodes in this process, on loopback.",
+    abstract: "Run a whole cluster in this process, on loopback.",
     discussion: "Ctrl-C ends it.")
 
   /// More than 100 nodes would still run well, but nobody could read the output.

@@ -1,23 +1,52 @@
 // The list of settings as ArgumentParser sees it: optional strings, and nothing more.
 //
 // ArgumentParser finds a type's options in its mirror, and hands over their values through `Decodable`. Both are usually
-// made by the compiler, from properties. Here they are made from `Setting.all`, so a new setting needs no line in this
+// made by the compiler, from properties. Here they are made from the lists of settings, so a new setting needs no line in this
 // file.
 
 import ArgumentParser
 
-/// The options of a node.
-struct ServeOptions: ParsableArguments, CustomReflectable {
+/// The options of a node, under the titles that they have in the help.
+struct ServeOptions: ParsableArguments {
+  @OptionGroup(title: "Network") private var network: GroupOptions<Network>
+  @OptionGroup(title: "Cluster") private var cluster: GroupOptions<Cluster>
+  @OptionGroup(title: "Security") private var security: GroupOptions<Security>
+  @OptionGroup(title: "TLS") private var tls: GroupOptions<TLS>
+  @OptionGroup(title: "Clients") private var clients: GroupOptions<Clients>
+  @OptionGroup(title: "Log and trace") private var diagnostics: GroupOptions<Diagnostics>
+
+  /// The flags that were given, by name.
+  var flags: [String: String] {
+    [network.flags, cluster.flags, security.flags, tls.flags, clients.flags, diagnostics.flags].reduce([:]) {
+      $0.merging($1) { first, _ in first }
+    }
+  }
+
+  private enum Network: SettingGroup { static let settings = Setting.network }
+  private enum Cluster: SettingGroup { static let settings = Setting.cluster }
+  private enum Security: SettingGroup { static let settings = Setting.security }
+  private enum TLS: SettingGroup { static let settings = Setting.tls }
+  private enum Clients: SettingGroup { static let settings = Setting.clients }
+  private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
+}
+
+/// Some settings as a type, because ArgumentParser tells groups apart by their types.
+private protocol SettingGroup: SendableMetatype {
+  static var settings: [Setting] { get }
+}
+
+/// The options of one group.
+private struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomReflectable {
   /// The flags that were given, by name.
   private(set) var flags: [String: String] = [:]
 
   init() {}
 
-  var customMirror: Mirror { Mirror(self, children: Setting.all.map { (label: $0.name, value: $0.declaration) }) }
+  var customMirror: Mirror { Mirror(self, children: Group.settings.map { (label: $0.name, value: $0.declaration) }) }
 
   init(from decoder: any Decoder) throws {
     let values = try decoder.container(keyedBy: Key.self)
-    for setting in Setting.all {
+    for setting in Group.settings {
       let key = Key(stringValue: setting.name)
       switch setting.value {
       case .flag: flags[setting.name] = try values.decode(Flag<Bool>.self, forKey: key).wrappedValue ? "yes" : nil
@@ -67,12 +96,6 @@ extension Setting {
     case .directory: .directory
     case .flag, .text, .integer, .list: nil
     }
-  }
-
-  /// All settings, two lines each: the usage with a remark from column 38 on, and then what it does.
-  static var table: String {
-    all.map { "  \($0.usage.padded(to: 35)) \($0.variable) (\($0.defaultText))\n      \($0.help)" }.joined(
-      separator: "\n")
   }
 }
 

@@ -8,7 +8,7 @@ import UnumCore
 /// Follows the value.
 struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "watch", abstract: "Print the value of a cluster and each new one, or act on them, until Ctrl-C.",
+    commandName: "watch", abstract: "Print the value and each new one, or act on them.",
     discussion: """
       It follows all addresses at once, and warns on standard error while the value may be stale.
 

@@ -1,4 +1,4 @@
-// What to expect from a cluster with given settings on a given network: the figures behind `unum simulate`.
+// What to expect from a cluster with given settings on a given network: the figures behind `unum-sim forecast`.
 
 internal import UnumCore
 

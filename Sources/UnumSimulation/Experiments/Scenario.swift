@@ -1,4 +1,4 @@
-// The question that `unum simulate` answers.
+// The question that `unum-sim forecast` answers.
 
 package import UnumCore
 

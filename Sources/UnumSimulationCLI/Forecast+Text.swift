@@ -1,8 +1,10 @@
 // A forecast as text for people, and as JSON for programs.
 
-import Unum
 import UnumCore
 import UnumSimulation
+
+/// A line of a report: a name in a column that fits the longest one, and then the text.
+func row(_ name: String, _ text: String) -> String { name + String(repeating: " ", count: 15 - name.count) + text }
 
 extension Forecast {
   /// For people, in eighty columns: first what was asked, then what to expect.
@@ -125,8 +127,6 @@ extension Forecast {
     "\(Quantity.short(traffic.packets)) packets, \(Quantity.short(traffic.bytes)) bytes"
   }
 
-  private func row(_ name: String, _ text: String) -> String { name.padded(to: 15) + text }
-
   private static func padLeft(_ text: String, _ width: Int) -> String {
     String(repeating: " ", count: max(0, width - text.count)) + text
   }
@@ -140,21 +140,21 @@ extension Forecast {
       "node_hours": (nodeTime.inSeconds / 3600).printable,
     ]
     let all: JSONObject = [
-      "scenario": scenarioJSON, "joining_ms": joining?.milliseconds, "write": writeJSON, "stream": streamJSON,
+      "scenario": scenarioJSON, "joining_ms": joining?.inMilliseconds, "write": writeJSON, "stream": streamJSON,
       "killed": object(of: losses.filter { !$0.isMachine }), "vanished": object(of: losses.filter(\.isMachine)),
       "false_alarms": alarms,
       "traffic_per_node_second": object(of: perSecond), "traffic_per_node_write": perWrite.map(object(of:)),
       // This is text, because a program that reads all numbers as doubles would round it.
       "hash": String(hash, radix: 16),
     ]
-    return JSON.text(all)
+    return all.text
   }
 
   private var scenarioJSON: JSONObject {
     let network = scenario.conditions
     return [
       "nodes": scenario.nodes, "loss": network.loss.printable,
-      "delay_ms": [network.delay, network.delay + network.jitter].map(\.milliseconds), "killed": scenario.kills,
+      "delay_ms": [network.delay, network.delay + network.jitter].map(\.inMilliseconds), "killed": scenario.kills,
       "vanished": scenario.vanishings, "seconds": scenario.duration.inSeconds, "writes": scenario.writes,
       "write_rate": scenario.writeRate, "seed": scenario.seed,
     ]
@@ -186,8 +186,8 @@ extension Forecast {
   private func object(of losses: [Loss]) -> [JSONObject] {
     losses.map { loss in
       [
-        "node": "n\(loss.node)", "at_ms": loss.time.milliseconds, "first_ms": loss.first?.milliseconds,
-        "all_ms": loss.all?.milliseconds,
+        "node": "n\(loss.node)", "at_ms": loss.time.inMilliseconds, "first_ms": loss.first?.inMilliseconds,
+        "all_ms": loss.all?.inMilliseconds,
       ]
     }
   }

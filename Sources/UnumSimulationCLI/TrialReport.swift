@@ -1,6 +1,5 @@
-// What `unum simulate --trials` prints: a summary, and for each broken trial the command that replays it.
+// What `unum-sim trials` prints: a summary, and for each broken trial the command that replays it.
 
-import Unum
 import UnumCore
 import UnumSimulation
 
@@ -93,8 +92,6 @@ struct TrialReport {
   /// The width of the text to the right of the names.
   private static let width = 63
 
-  private func row(_ name: String, _ text: String) -> String { name.padded(to: 15) + text }
-
   /// For programs: one object.
   var json: String {
     let broken = sweep.broken.map { broken -> JSONObject in
@@ -113,7 +110,7 @@ struct TrialReport {
       "too_slow": slowness, "simulated_seconds": sweep.time.inSeconds, "seconds": elapsed.inSeconds,
       "voters": plan.hasVoters ? votingObject : nil,
     ]
-    return JSON.text(object)
+    return object.text
   }
 
   private func settling(_ seconds: Double) -> Double? { sweep.settling.count > 0 ? (seconds * 1000).printable : nil }

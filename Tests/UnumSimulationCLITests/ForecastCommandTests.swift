@@ -1,28 +1,24 @@
-// What `unum simulate` prints and draws, and whether it is true.
+// What `unum-sim forecast` prints and draws, and whether it is true.
 
+import ArgumentParser
 import Foundation
 import TestHelpers
 import Testing
+import UnumSimulation
 
-@testable import UnumCLI
+@testable import UnumSimulationCLI
 
-@Suite(.ownThreads) struct SimulateTests {
+@Suite(.ownThreads) struct ForecastCommandTests {
   /// A small cluster: a second or two in a debug build.
-  private static let small = ["simulate", "--nodes", "8", "--seconds", "10", "--writes", "20"]
+  private static let small = ["--nodes", "8", "--seconds", "10", "--writes", "20"]
 
-  private func run(_ arguments: [String]) async throws -> Outcome {
-    // An option may be given only once, so these arguments take the place of those of the small cluster.
-    let small = SimulateTests.small
-    let rest = zip([""] + small, small).filter { ![$0, $1].contains { $0.hasPrefix("--") && arguments.contains($0) } }
-    let outcome = try await Running(rest.map(\.1) + arguments).outcome(within: .seconds(120))
-    #expect(outcome.status == 0, "\(outcome.standardError)")
-    // This is not a terminal, so there is no bar, however long it takes.
-    #expect(outcome.standardError == "")
-    return outcome
+  /// The last value of an option wins, because only the whole program refuses a repeated one.
+  private func run(_ arguments: [String]) throws -> Forecast {
+    try ForecastCommand.parse(Self.small + arguments).predict()
   }
 
-  private func json(_ arguments: [String]) async throws -> [String: Any] {
-    let text = try await run(arguments + ["--json"]).standardOutput
+  private func json(_ arguments: [String]) throws -> [String: Any] {
+    let text = try run(arguments).json
     return try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
   }
 
@@ -34,21 +30,14 @@ import Testing
     return value is NSNull ? nil : try #require(value as? Double, "\(path)")
   }
 
-  private func path(_ name: String) -> String {
-    FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)-\(name)").path
-  }
-
   // MARK: The same seed
 
-  @Test func `the same seed gives the same text, JSON and picture, and another seed others`() async throws {
+  @Test func `the same seed gives the same text, JSON and picture, and another seed others`() throws {
     let options = ["--loss", "10%", "--delay", "1ms..9ms", "--kill", "2"]
     var found: [[String]] = []
     for seed in ["7", "7", "8"] {
-      let file = path("same.svg")
-      defer { try? FileManager.default.removeItem(atPath: file) }
-      let text = try await run(options + ["--seed", seed, "--svg", file]).standardOutput
-      let json = try await run(options + ["--seed", seed, "--json"]).standardOutput
-      found.append([text, json, try String(contentsOfFile: file, encoding: .utf8)])
+      let forecast = try run(options + ["--seed", seed])
+      found.append([forecast.text, forecast.json, ForecastDrawing(forecast).svg])
     }
     #expect(found[0] == found[1])
     for (first, other) in zip(found[0], found[2]) {
@@ -61,8 +50,8 @@ import Testing
 
   // MARK: The figures
 
-  @Test func `a quiet local network gives the figures of the experiment`() async throws {
-    let found = try await json(["--kill", "2"])
+  @Test func `a quiet local network gives the figures of the experiment`() throws {
+    let found = try json(["--kill", "2"])
     // The experiment: median 2 ms at this size, all within 40; 536 bytes and 5 packets a second with nobody gone.
     let median = try #require(try number(found, "write.median_ms"))
     #expect((0.5...10).contains(median), "\(median)")
@@ -85,8 +74,8 @@ import Testing
   @Test(arguments: [("kill", "killed", 40.0, 500.0), ("vanish", "vanished", 600, 4000)])
   func `lost nodes are found dead, each once, by the first before the last`(
     option: String, name: String, least: Double, most: Double
-  ) async throws {
-    let found = try await json(["--\(option)", "3", "--loss", "5%", "--seconds", "15"])
+  ) throws {
+    let found = try json(["--\(option)", "3", "--loss", "5%", "--seconds", "15"])
     let killed = try #require(found[name] as? [[String: Any]])
     #expect(killed.count == 3)
     #expect(Set(killed.compactMap { $0["node"] as? String }).count == 3)
@@ -99,9 +88,9 @@ import Testing
     }
   }
 
-  @Test func `delay and loss show in the figures`() async throws {
-    let near = try await json(["--delay", "1ms"])
-    let far = try await json(["--delay", "40ms..60ms", "--loss", "20%"])
+  @Test func `delay and loss show in the figures`() throws {
+    let near = try json(["--delay", "1ms"])
+    let far = try json(["--delay", "40ms..60ms", "--loss", "20%"])
     // A write needs at least one trip.
     #expect(try #require(try number(far, "write.median_ms")) > 40)
     #expect(try #require(try number(near, "write.median_ms")) < 40)
@@ -109,24 +98,24 @@ import Testing
     #expect((far["scenario"] as? [String: Any])?["delay_ms"] as? [Double] == [40, 60])
   }
 
-  @Test func `an event that never happens is reported as such, and is null in JSON`() async throws {
+  @Test func `an event that never happens is reported as such, and is null in JSON`() throws {
     // Nine of ten datagrams are lost, and there are no helpers to ask.
     let options = ["--loss", "90%", "--nodes", "12", "--seconds", "1", "--writes", "0"]
-    let found = try await json(options)
+    let found = try json(options)
     #expect(try number(found, "joining_ms") == nil)
     #expect(try number(found, "write.median_ms") == nil)
     #expect(found["traffic_per_node_write"] is NSNull)
-    let text = try await run(options).standardOutput
+    let text = try run(options).text
     #expect(text.contains("not all nodes found each other"))
     #expect(!text.contains("A write"))
   }
 
   // MARK: Text
 
-  @Test func `the text fits eighty columns and has a bar for each row of the histogram`() async throws {
+  @Test func `the text fits eighty columns and has a bar for each row of the histogram`() throws {
     let options = ["--loss", "10%", "--delay", "1ms..9ms", "--kill", "3"]
-    let lines = try await run(options).standardOutput.split(separator: "\n")
-    let found = try await json(options)
+    let lines = try run(options).text.split(separator: "\n")
+    let found = try json(options)
     let histogram = try #require((found["write"] as? [String: Any])?["histogram"] as? [[String: Any]])
     #expect(lines.allSatisfy { $0.count <= 80 })
     let bars = lines.filter { $0.contains("│") }
@@ -143,13 +132,8 @@ import Testing
 
   // MARK: The picture
 
-  @Test func `the picture is well-formed, needs nothing else, and shows who was killed`() async throws {
-    let file = path("picture.svg")
-    defer { try? FileManager.default.removeItem(atPath: file) }
-    // Nothing remains of a longer file that was there before.
-    try String(repeating: "x", count: 1_000_000).write(toFile: file, atomically: false, encoding: .utf8)
-    _ = try await run(["--kill", "3", "--loss", "10%", "--svg", file])
-    let text = try String(contentsOfFile: file, encoding: .utf8)
+  @Test func `the picture is well-formed, needs nothing else, and shows who was killed`() throws {
+    let text = ForecastDrawing(try run(["--kill", "3", "--loss", "10%"])).svg
     let elements = try Markup(text).elements
     #expect(elements.first == "svg")
     #expect(text.hasSuffix("</svg>\n"))
@@ -162,27 +146,7 @@ import Testing
     #expect(text.matches(of: /<path class="(median|most|all)"/).count == 3)
   }
 
-  @Test func `a file that cannot be written is one line, before any work`() async throws {
-    // A thousand nodes take far longer than this.
-    let outcome = try await Running(["simulate", "--nodes", "1000", "--svg", "/dev/null/x.svg"])
-      .outcome(within: .seconds(60))
-    #expect(outcome.status == 1)
-    #expect(outcome.complaints.count == 1)
-    #expect(outcome.standardError.contains("--svg /dev/null/x.svg"))
-    #expect(outcome.standardOutput == "")
-  }
-
   // MARK: While it runs
-
-  @Test(arguments: [SIGINT, SIGTERM])
-  func `a signal ends it at once`(signal: Int32) async throws {
-    let file = path("interrupted.svg")
-    defer { try? FileManager.default.removeItem(atPath: file) }
-    let running = try Running(["simulate", "--nodes", "500", "--svg", file])
-    try await eventually("the work begins") { FileManager.default.fileExists(atPath: file) }
-    running.send(signal)
-    #expect(try await running.outcome(within: .seconds(5)).status == 128 + signal)
-  }
 
   @Test func `a bar appears after a second, on a terminal only, and leaves nothing behind`() {
     let start = ContinuousClock.now

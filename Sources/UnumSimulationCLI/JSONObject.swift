@@ -1,5 +1,13 @@
 // An object of figures that the program prints and never reads, and so needs no type of its own.
 
+import UnumCore
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
 /// Names and values. An unknown value is `null`.
 struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
   private struct Field: Encodable {
@@ -20,6 +28,18 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
     var container = encoder.singleValueContainer()
     try container.encode(fields)
   }
+
+  /// One line with sorted keys, so that the same figures are always the same bytes.
+  var text: String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    // Only a number that is not finite cannot be encoded, and we have none.
+    return String(decoding: (try? encoder.encode(self)) ?? Data("null".utf8), as: UTF8.self)
+  }
+}
+
+extension Duration {
+  var inMilliseconds: Double { Double(microseconds) / 1000 }
 }
 
 extension Double {

@@ -42,7 +42,7 @@ struct ForecastDrawing {
     """
     <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 \(number(ForecastDrawing.width)) \(number(bottom))" \
     width="\(number(ForecastDrawing.width))" height="\(number(bottom))" role="img">
-    <title>unum simulate: \(forecast.heading)</title>
+    <title>unum-sim forecast: \(forecast.heading)</title>
     <style>
     text { font: 12px sans-serif; fill: #444 } .title { font-size: 15px; font-weight: bold; fill: #111 }
     .head { font-size: 13px; font-weight: bold; fill: #111 } .end { text-anchor: end } .middle { text-anchor: middle }

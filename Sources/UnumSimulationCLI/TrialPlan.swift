@@ -1,12 +1,13 @@
-// `unum simulate --trials N`: does it hold? It runs seeded trials with every kind of fault, checks each cluster after
-// every step, and adds up the results. It can also show one trial event by event.
-//
-// The other half of `unum simulate` says how fast a cluster is on a network that somebody chose. This half chooses the
-// worst network that it can, and says whether the rules hold. It has few options on purpose: what a seed means must not
-// depend on how it was asked for, or nobody could replay it.
+// Which trials to run, and running them on all cores.
 
 import UnumCore
 import UnumSimulation
+
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
 
 /// The trials to run. Their seeds count up from the first.
 struct TrialPlan: Equatable, Sendable {
@@ -26,9 +27,16 @@ struct TrialPlan: Equatable, Sendable {
       ? Sweep.trialWithVoters(seed, hosts: nodes, faults: faults) : Sweep.trial(seed, hosts: nodes, faults: faults)
   }
 
+  /// A line for each fault, each report of a node and each answer to a client in this trial.
+  func trace(of number: Int) -> [String] {
+    // Swift describes each value of a report with its module and type, which only make the line long.
+    let telling = Trace.Telling { report, _ in ["\(report)".replacing(/UnumCore\.(?:[A-Z]\w*\.)*/, with: "")] }
+    return trial(number).run(telling: telling).trace.lines
+  }
+
   /// The command that runs one of them again, with everything that its outcome depends on.
   func replay(of seed: UInt64) -> String {
-    var line = "unum simulate --trials 1 --seed \(seed)"
+    var line = "unum-sim trials --count 1 --seed \(seed)"
     if hasVoters { line += " --voters" }
     if let nodes { line += " --nodes \(nodes)" }
     if faults != TrialPlan.usualFaults { line += " --seconds \(Int(faults.inSeconds))" }
@@ -39,8 +47,9 @@ struct TrialPlan: Equatable, Sendable {
   ///
   /// - Parameter progress: called after every few trials with the share that is done.
   func run(progress: (Double) -> Void) async -> Sweep {
+    let cores = ProcessInfo.processInfo.activeProcessorCount
     var sweep = Sweep()
-    let size = max(1, min(TrialPlan.batch, count / (4 * CurrentProcess.cores)))
+    let size = max(1, min(TrialPlan.batch, count / (4 * cores)))
     await withTaskGroup(of: Sweep.self) { group in
       var next = 0
       func addBatch() {
@@ -53,7 +62,7 @@ struct TrialPlan: Equatable, Sendable {
           return part
         }
       }
-      for _ in 0..<CurrentProcess.cores { addBatch() }
+      for _ in 0..<cores { addBatch() }
       for await part in group {
         sweep.add(part)
         progress(Double(sweep.trials) / Double(count))

@@ -1,0 +1,30 @@
+// `unum-sim`: runs the nodes' own code in virtual time, over a simulated network whose randomness comes from a seed.
+//
+// It is a program of its own, so that nobody has to compile or ship the simulator to run a node.
+
+import ArgumentParser
+
+@main
+struct Program: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "unum-sim",
+    abstract: "Simulate clusters of Unum in virtual time.",
+    discussion: "Try it: unum-sim forecast --nodes 50 --loss 5% --delay 1ms..20ms --kill 3",
+    subcommands: [ForecastCommand.self, TrialsCommand.self])
+
+  /// Refuses a repeated option. ArgumentParser would keep the last value and drop the others in silence.
+  func validate() throws {
+    var seen: Set<Substring> = []
+    for option in CommandLine.arguments.map({ $0.prefix { $0 != "=" } }) where option.hasPrefix("--") {
+      guard seen.insert(option).inserted else {
+        throw ValidationError("\(option): given more than once; give it only once")
+      }
+    }
+  }
+}
+
+/// Refuses a number outside the range. An option that was not given is nil.
+func check<Number: BinaryInteger>(_ option: String, _ number: Number?, in range: ClosedRange<Number>) throws {
+  guard let number, !range.contains(number) else { return }
+  throw ValidationError("\(option) \(number): out of range; give \(range.lowerBound) to \(range.upperBound)")
+}

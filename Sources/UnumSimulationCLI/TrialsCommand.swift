@@ -1,0 +1,68 @@
+// `unum-sim trials`: checks that clusters keep their invariants under every kind of fault, and recover.
+//
+// It has few options on purpose: what a seed means must not depend on how it was asked for, or nobody could replay it.
+
+import ArgumentParser
+import UnumCore
+import UnumSimulation
+
+/// Runs trials and prints the result.
+struct TrialsCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "trials",
+    abstract: "Check that clusters recover from every kind of fault.",
+    discussion: """
+      Each trial is a cluster that meets every kind of fault for --seconds. Trial 1 uses --seed, trial 2 the next seed, \
+      and so on. Invariants are checked after every step, and in the end the cluster must agree again. The exit status \
+      is 1 when a trial broke a rule.
+      """)
+
+  /// What to print instead of the plain summary.
+  enum Format: EnumerableFlag {
+    case json, trace
+
+    static func help(for value: Format) -> ArgumentHelp? {
+      value == .json ? "Print JSON instead of text." : "First print what happens in each trial."
+    }
+  }
+
+  @Option(help: "Number of trials.") var count = 100
+  @Option(help: "Number of nodes, 2 to \(Self.mostNodes); otherwise the seed decides.") var nodes: Int?
+  @Option(help: "Seconds of faults.") var seconds = Int(TrialPlan.usualFaults.inSeconds)
+  @Option(help: "The first trial's seed.") var seed: UInt64 = 1
+  @Flag(help: "Give each cluster 1, 3 or 5 voters, and check that it is linearizable.") var voters = false
+  @Flag var format: Format?
+
+  /// Two cores run a few million trials in a day.
+  private static let mostTrials = 10_000_000
+  /// The time of a trial grows with the square of its nodes.
+  private static let mostNodes = 50
+
+  var plan: TrialPlan {
+    TrialPlan(count: count, first: seed, nodes: nodes, faults: .seconds(seconds), hasVoters: voters)
+  }
+
+  func validate() throws {
+    try check("--count", count, in: 1...Self.mostTrials)
+    try check("--nodes", nodes, in: 2...Self.mostNodes)
+    try check("--seconds", seconds, in: 1...ForecastCommand.mostSeconds)
+    try check("--seed", seed, in: 0...UInt64.max - UInt64(Self.mostTrials))
+  }
+
+  func run() async throws {
+    if format == .trace {
+      for number in 0..<count { try Output.standard.write(plan.trace(of: number).joined(separator: "\n") + "\n") }
+    }
+    let report = await report()
+    try Output.standard.write((format == .json ? report.json : report.text) + "\n")
+    if !report.sweep.broken.isEmpty || report.slowness != nil { throw ExitCode.failure }
+  }
+
+  func report() async -> TrialReport {
+    let start = ContinuousClock.now
+    var bar = ProgressBar(isShown: Output.showsProgress, startedAt: start)
+    let sweep = await plan.run { done in Output.show(bar.update(to: done, at: .now)) }
+    Output.show(bar.end())
+    return TrialReport(plan: plan, sweep: sweep, elapsed: ContinuousClock.now - start)
+  }
+}
