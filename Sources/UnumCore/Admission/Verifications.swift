@@ -130,7 +130,7 @@ struct Verifications: Equatable, Sendable {
       $0.state == .alive && $0.incarnation <= context.ceiling.forHearsay && context.members.index(of: $0.address) == nil
     }
     guard hints.count > 1, listed > small / 2, listed + hints.count > small else { return }
-    let sample = hints[generator.below(hints.count)].address
+    let sample = generator.pick(hints).address
     guard let asked = list.last(where: { $0.address == sample })?.next else { return }
     for hint in hints where hint.address != sample {
       guard let index = list.lastIndex(where: { $0.address == hint.address }) else { continue }

@@ -90,7 +90,7 @@ struct Consensus: Equatable, Sendable {
 
   /// Takes a message from a listed member. Only a voter's name counts for more than forwarding.
   mutating func receive(
-    _ message: AgreementMessage, _ incoming: Incoming, shown: Stamp, _ context: Context,
+    _ message: AgreementMessage, _ incoming: Incoming, shown: Stamp, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     // Another incarnation may have another name. We are asking it, and it will say this again.
@@ -111,7 +111,7 @@ struct Consensus: Equatable, Sendable {
       voter?.receive(message, from: seat, roster, at: context.time, using: &generator, into: &mail, &outbox)
       forwarder?.receive(message, from: incoming.sender, context, into: &mail)
     }
-    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
@@ -152,11 +152,13 @@ struct Consensus: Equatable, Sendable {
     }
   }
 
-  mutating func stored(shown: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+  mutating func stored(
+    shown: Stamp, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+  ) {
     var mail = Mail()
     updateRoster(context)
     voter?.acceptor.stored(into: &mail)
-    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
@@ -185,15 +187,15 @@ struct Consensus: Equatable, Sendable {
 
   /// - Parameter vouches: whether the node has heard what the cluster holds, or has waited long enough for that.
   mutating func advance(
-    shown: Stamp, vouches: Bool, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    shown: Stamp, vouches: Bool, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let now = context.time
     self.vouches = vouches
     updateRoster(context)
     var mail = Mail()
     forwarder?.advance(roster, mayRefuse: settledAt <= now, context, into: &mail)
-    if voter != nil { advanceVoter(shown: shown, context, using: &generator, &mail, &outbox) }
-    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    if voter != nil { advanceVoter(shown: shown, &context, using: &generator, &mail, &outbox) }
+    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
     let problem = problem(shown: shown)
     if problem == nil { settledAt = min(settledAt, now) }
     reports.advance(problem.map { .failing($0, voters: voters) }, roster, at: now, into: &outbox)
@@ -204,7 +206,7 @@ struct Consensus: Equatable, Sendable {
 
   /// Our own batch reaches our own proposer before that begins a round, and its accept the disk in the same event.
   private mutating func advanceVoter(
-    shown: Stamp, _ context: Context, using generator: inout Generator, _ mail: inout Mail, _ outbox: inout Outbox
+    shown: Stamp, _ context: inout Context, using generator: inout Generator, _ mail: inout Mail, _ outbox: inout Outbox
   ) {
     let now = context.time
     voter?.measure(roster, at: now)
@@ -212,11 +214,11 @@ struct Consensus: Equatable, Sendable {
       voter?.refuseWaiting(because: problem, into: &mail)
     }
     voter?.poll(roster, shown: shown, vouches: vouches, at: now, into: &mail)
-    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
     voter?.submit(roster, shown: shown, vouches: vouches, at: now, using: &generator, into: &mail)
-    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
     voter?.propose(roster, shown: shown, at: now, using: &generator, into: &mail)
-    deliver(&mail, shown: shown, context, using: &generator, into: &outbox)
+    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
   }
 
@@ -224,7 +226,8 @@ struct Consensus: Equatable, Sendable {
 
   /// Sends the letters and gives the verdicts. A letter to ourselves needs no datagram, and may cause more mail.
   private mutating func deliver(
-    _ mail: inout Mail, shown: Stamp, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    _ mail: inout Mail, shown: Stamp, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
   ) {
     while !mail.isEmpty {
       let due = mail
@@ -233,7 +236,7 @@ struct Consensus: Equatable, Sendable {
       for (message, recipient) in due.letters {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
-            roster.send(message, to: address, context, into: &outbox)
+            roster.send(message, to: address, &context, into: &outbox)
             continue
           }
           voter?.receive(message, from: seat, roster, at: context.time, using: &generator, into: &mail, &outbox)

@@ -54,14 +54,14 @@ struct Roster: Equatable, Sendable {
 
   /// An address that has never answered gets a ping in place of the message, which will be sent again. Otherwise a liar
   /// could give a third party a voter's name, and have every round sent there.
-  func send(_ message: AgreementMessage, to address: Address, _ context: Context, into outbox: inout Outbox) {
+  func send(_ message: AgreementMessage, to address: Address, _ context: inout Context, into outbox: inout Outbox) {
     guard let index = context.members.index(of: address) else { return }
     if context.members[index].isReached {
       return outbox.send(Outgoing(body: .agreement(message), destination: address))
     }
     // Suspects are pinged anyway.
     let member = context.members[index]
-    guard member.isPresumed, member.state == .alive, outbox.greetings.allow(address, context) else { return }
+    guard member.isPresumed, member.state == .alive, context.allowPing(to: address) else { return }
     outbox.ask(.ping(target: address), address, for: .suspicion)
   }
 

@@ -2,22 +2,27 @@
 
 extension FailureDetector {
   /// Merges the records in a member's datagram.
-  /// - Returns: the records that its sender lacks: ours, if it accused us, and those for which its claims are older.
+  /// - Returns: the records that its sender lacks: ours, if it accused us, and those for which its claims are older;
+  ///   and whether the list has changed, other than by our refutation, which teaches us nothing.
   mutating func merge(
     _ incoming: inout Incoming, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
-  ) -> [Record] {
+  ) -> (owed: [Record], learnt: Bool) {
     incoming.locate(in: context)
     noteArrival(of: incoming, &context, into: &outbox)
     let (sender, records) = (incoming.message.sender, incoming.message.rumours)
     let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
-    var (owed, hints): ([Record], [Record]) = ([], [])
+    var owed: [Record] = []
+    var hints: [Record] = []
+    var learnt = false
     // The sender's own record comes first, because the others may name it as their accuser.
     for record in records where record.address == sender.address {
       guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
-      _ = merge(record, from: sender.address, hints: &hints, &context, using: &generator, into: &outbox)
+      _ = merge(
+        record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
     }
     for record in records where record.address != sender.address {
-      let held = merge(record, from: sender.address, hints: &hints, &context, using: &generator, into: &outbox)
+      let held = merge(
+        record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
       if let held { owed.append(held) }
     }
     if !hints.isEmpty { outbox.tell(.hints(hints, by: sender.address, isPulled: isPulled)) }
@@ -29,7 +34,7 @@ extension FailureDetector {
         owed.append(suspicions.withAccuser(context.members[index].record))
       }
     }
-    return owed
+    return (owed, learnt)
   }
 
   private mutating func noteArrival(of incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
@@ -47,13 +52,17 @@ extension FailureDetector {
   }
 
   /// Merges a record. One about its own sender must be that member's own word.
-  /// - Parameter hints: gets the record, if its address has to be verified.
+  /// - Parameters:
+  ///   - hints: gets the record, if its address has to be verified.
+  ///   - learnt: is set if a record of another member changes the list.
   /// - Returns: the record to send back: ours, if the sender's claim is older.
   private mutating func merge(
-    _ claim: Record, from sender: Address, hints: inout [Record], _ context: inout Context,
+    _ claim: Record, from sender: Address, hints: inout [Record], learnt: inout Bool, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) -> Record? {
     if claim.address == context.ourselves { return mergeOfOurselves(claim, &context, into: &outbox) }
+    let changes = context.members.changes
+    defer { if context.members.changes != changes { learnt = true } }
     let (held, isOwnWord) = (context.record(of: claim.address), claim.address == sender)
     let isReachable = context.canReach(claim.address)
     let merge = Merge(

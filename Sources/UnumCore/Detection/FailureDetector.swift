@@ -107,7 +107,7 @@ struct FailureDetector: Equatable, Sendable {
       outbox.send(answer)
     } else if case .pingRequest(let target, let deadline) = message.body {
       let refusal = relays.accept(
-        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, context, into: &outbox)
+        target, for: incoming.sender, deadline: deadline, nonce: message.nonce, &context, into: &outbox)
       if let refusal { outbox.counters.drop(refusal) }
     }
   }

@@ -25,13 +25,13 @@ struct Relays: Equatable, Sendable {
   /// Pings a member on behalf of the asker, which waits for `deadline` milliseconds.
   /// - Returns: why we refuse, if we do.
   mutating func accept(
-    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: Context,
+    _ target: Address, for asker: Address, deadline: UInt16, nonce: UInt64, _ context: inout Context,
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
     // Pings are not relayed to members that we consider dead, nor to those that we have tried in vain: the address may be
     // that of an uninvolved third party. One that we only presume gets few. Staying silent would look like our own failure.
-    guard context.isActive(target), !context.isUnreached(target), outbox.greetings.allow(target, context) else {
+    guard context.isActive(target), !context.isUnreached(target), context.allowPing(to: target) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
     }

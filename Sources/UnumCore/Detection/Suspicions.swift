@@ -49,6 +49,8 @@ struct Suspicions: Equatable, Sendable {
 
   subscript(address: Address) -> Suspicion? { list.first { $0.address == address } }
 
+  private func index(of address: Address) -> Int? { list.firstIndex { $0.address == address } }
+
   /// A record as we send it: with its first accuser, if the member is suspect.
   func withAccuser(_ record: Record) -> Record {
     guard record.state == .suspect else { return record }
@@ -61,10 +63,7 @@ struct Suspicions: Equatable, Sendable {
 
   /// The record that we hold against this member, if it is not listed as alive.
   func accusation(of address: Address, _ context: Context) -> Record? {
-    guard address != context.ourselves, let index = context.members.index(of: address),
-      context.members[index].state != .alive
-    else { return nil }
-    return withAccuser(context.members[index].record)
+    context.accusation(of: address).map(withAccuser)
   }
 
   /// Marks a member as suspect, or as suspect at a higher incarnation.
@@ -106,7 +105,7 @@ struct Suspicions: Equatable, Sendable {
   /// - Returns: the claim to pass on, for the first few accusers. It is explicit, because the order of claims would
   ///   drop it as known.
   mutating func confirm(_ address: Address, by accuser: Address, _ context: Context) -> Rumour? {
-    guard let index = list.firstIndex(where: { $0.address == address }),
+    guard let index = index(of: address),
       list[index].confirm(by: accuser, wanted: Suspicions.wanted(context), at: context.time)
     else { return nil }
     return Rumour(
@@ -115,7 +114,7 @@ struct Suspicions: Equatable, Sendable {
 
   /// Another member declared a suspect dead.
   mutating func confirmFully(_ address: Address, at now: Instant) {
-    if let index = list.firstIndex(where: { $0.address == address }) { list[index].confirmFully(at: now) }
+    if let index = index(of: address) { list[index].confirmFully(at: now) }
   }
 
   /// Notes the evidence against a suspect, if the accuser in this record has any.
@@ -126,7 +125,7 @@ struct Suspicions: Equatable, Sendable {
 
   /// There is evidence against a suspect.
   mutating func heardOfEvidence(against address: Address, _ context: Context) {
-    guard let index = list.firstIndex(where: { $0.address == address }),
+    guard let index = index(of: address),
       let member = context.members.index(of: address), context.members[member].maySoonBeDialled
     else { return }
     list[index].heardOfEvidence(at: context.time)
@@ -134,9 +133,7 @@ struct Suspicions: Equatable, Sendable {
 
   /// A suspect's port accepted our connection, or refused it.
   mutating func portAnswered(_ address: Address, isOpen: Bool, at now: Instant) {
-    if let index = list.firstIndex(where: { $0.address == address }) {
-      list[index].portAnswered(isOpen: isOpen, at: now)
-    }
+    if let index = index(of: address) { list[index].portAnswered(isOpen: isOpen, at: now) }
   }
 
   /// Pings the suspects whose next ping is due.
@@ -181,12 +178,12 @@ struct Suspicions: Equatable, Sendable {
 
   /// A suspect answered a request of ours.
   mutating func answered(_ address: Address) {
-    if let index = list.firstIndex(where: { $0.address == address }) { list[index].answered() }
+    if let index = index(of: address) { list[index].answered() }
   }
 
   /// A member answered our notify.
   mutating func answeredNotify(_ address: Address) {
-    if let index = list.firstIndex(where: { $0.address == address }) { list[index].answeredNotify() }
+    if let index = index(of: address) { list[index].answeredNotify() }
   }
 
   /// The time between two pings to a member that only others reach. A liar may have said that it reaches this

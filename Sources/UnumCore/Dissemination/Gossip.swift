@@ -60,8 +60,10 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// Takes the rumours for one datagram.
-  /// - Parameter address: the receiver, if it is accused: the datagram carries that accusation already.
-  mutating func takeRumours(room: Int, except address: Address?, _ suspicions: Suspicions, _ context: Context)
+  /// - Parameters:
+  ///   - address: the receiver, if it is accused: the datagram carries that accusation already.
+  ///   - hasEvidence: whether there is evidence against this suspect now.
+  mutating func takeRumours(room: Int, except address: Address?, hasEvidence: (Address) -> Bool, _ context: Context)
     -> [Record]
   {
     var room = room
@@ -72,8 +74,7 @@ struct Gossip: Equatable, Sendable {
         record.state == rumour.state
       else { return nil }
       record.accuser = rumour.accuser
-      record.hasEvidence =
-        rumour.state == .suspect ? suspicions[rumour.address]?.hasEvidence ?? false : rumour.hasEvidence
+      record.hasEvidence = rumour.state == .suspect ? hasEvidence(rumour.address) : rumour.hasEvidence
       return record
     } fits: { record in
       room -= Wire.size(of: record)
@@ -110,15 +111,11 @@ struct Gossip: Equatable, Sendable {
     }
   }
 
-  /// Answers a member's pull. If the member gets no other answer now, sends it what it lacks: our stamp, or these records.
+  /// If a member gets no other answer now, sends it what it lacks: our stamp, or these records.
   mutating func reply(
-    to incoming: Incoming, owing owed: [Record], stamp: Stamp, _ suspicions: Suspicions, _ context: Context,
-    into outbox: inout Outbox
+    to incoming: Incoming, owing owed: [Record], stamp: Stamp, _ context: Context, into outbox: inout Outbox
   ) {
     let message = incoming.message
-    if let page = page(answering: message, at: incoming.replyAddress, limit: incoming.size, suspicions, context) {
-      return outbox.send(page)
-    }
     let kind = message.body.kind
     guard kind != .ping, kind != .join, kind != .pull else { return }
     let records = message.sender.wantsIntroduction ? owed + [context.ownRecord] : owed
@@ -135,16 +132,17 @@ struct Gossip: Equatable, Sendable {
   }
 
   /// The records of the buckets that differ, in address order; nil unless the message is a pull and our list is reliable.
+  /// - Parameter prepare: gives a record the form in which it is sent.
   func page(
-    answering message: Message, at destination: Address, limit: Int, _ suspicions: Suspicions, _ context: Context
+    answering message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
   ) -> Outgoing? {
     guard case .pull(let after, let buckets) = message.body, !antiEntropy.isRestarting else { return nil }
     let (recipient, limit) = (message.sender.address, min(limit, Wire.maximumPlainSize))
     // Leave room for the longest header, and for an accusation of the requester, which goes first.
-    let accusation = suspicions.accusation(of: recipient, context).map { Wire.size(of: $0) } ?? 0
+    let accusation = context.accusation(of: recipient).map { Wire.size(of: prepare($0)) } ?? 0
     let page = AntiEntropy.makePage(
       for: recipient, after: after, buckets, room: limit - AntiEntropy.pageOverhead - accusation, of: context.members,
-      sampledAbove: context.settings.smallCluster, prepare: suspicions.withAccuser)
+      sampledAbove: context.settings.smallCluster, prepare: prepare)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
       first: page.records, limit: limit, isStranger: true)

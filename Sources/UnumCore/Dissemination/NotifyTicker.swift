@@ -59,7 +59,7 @@ struct NotifyTicker: Equatable, Sendable {
     let all = 0..<members.count
     let dead = all.filter { members[$0].state == .dead && qualifies(members[$0]) }
     guard !dead.isEmpty else { return [] }
-    let member = members[dead[generator.below(dead.count)]]
+    let member = members[generator.pick(dead)]
     return all.contains { members[$0].isActive && members[$0].http == member.http } ? [] : [member.address]
   }
 

@@ -115,7 +115,7 @@ package struct Node: Equatable, Sendable {
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
     case .stored:
       replica.stored(at: context.time, into: &outbox)
-      consensus?.stored(shown: replica.register.stamp, context, using: &generator, into: &outbox)
+      consensus?.stored(shown: replica.register.stamp, &context, using: &generator, into: &outbox)
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
       presence.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
@@ -148,8 +148,8 @@ package struct Node: Equatable, Sendable {
     case .member(var incoming): receive(&incoming)
     case .stranger(let stranger):
       let page = gossip.page(
-        answering: stranger.message, at: stranger.replyAddress, limit: stranger.budget.answer, detector.suspicions,
-        context)
+        answering: stranger.message, at: stranger.replyAddress, limit: stranger.budget.answer,
+        prepare: detector.suspicions.withAccuser, context)
       let accusation = detector.suspicions.accusation(of: stranger.message.sender.address, context)
       admission.serve(stranger, page: page, accusation: accusation, context, into: &outbox)
     case .ownJoin(let address): presence.metOurselves(at: address, context)
@@ -162,21 +162,22 @@ package struct Node: Equatable, Sendable {
 
   /// The way of a member's datagram. Its claims come first, because they may make its sender a member, and answers last.
   private mutating func receive(_ incoming: inout Incoming) {
-    let (changes, refutations) = (context.members.changes, outbox.counters.refutations)
-    let owed = detector.merge(&incoming, &context, using: &generator, into: &outbox)
-    // A refutation changes the list, too, but teaches us nothing.
-    let learnt = context.members.changes != changes &+ Int(outbox.counters.refutations - refutations)
+    let (owed, learnt) = detector.merge(&incoming, &context, using: &generator, into: &outbox)
     passOnNews()
     admission.receive(incoming, &context, into: &outbox)
     let isStampTaken = replica.receive(incoming, &context, into: &outbox)
     presence.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
     if case .agreement(let message) = incoming.message.body {
-      consensus?.receive(message, incoming, shown: replica.register.stamp, context, using: &generator, into: &outbox)
+      consensus?.receive(message, incoming, shown: replica.register.stamp, &context, using: &generator, into: &outbox)
     }
     gossip.compareLists(with: incoming, context, into: &outbox)
     detector.receive(incoming, owing: owed, &context, using: &generator, into: &outbox)
     gossip.receive(incoming, learnt: learnt, context, into: &outbox)
-    gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, detector.suspicions, context, into: &outbox)
+    let page = gossip.page(
+      answering: incoming.message, at: incoming.replyAddress, limit: incoming.size,
+      prepare: { detector.suspicions.withAccuser($0) }, context)
+    if let page { outbox.send(page) }
+    gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, context, into: &outbox)
   }
 
   /// Forgets the members, and joins again as at the start.
@@ -283,7 +284,7 @@ package struct Node: Equatable, Sendable {
     }
     if consensus?.deadline(vouches: presence.gate.vouches, context) ?? .distantFuture <= now {
       consensus?.advance(
-        shown: replica.register.stamp, vouches: presence.gate.vouches, context, using: &generator, into: &outbox)
+        shown: replica.register.stamp, vouches: presence.gate.vouches, &context, using: &generator, into: &outbox)
       catchUp()
     }
     if gossip.deadline(context.settings) <= now {
@@ -292,7 +293,7 @@ package struct Node: Equatable, Sendable {
         using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
-      replica.advance(readiness: presence.readiness, context, using: &generator, into: &outbox)
+      replica.advance(readiness: presence.readiness, &context, using: &generator, into: &outbox)
       catchUp()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)
@@ -331,7 +332,10 @@ package struct Node: Equatable, Sendable {
       isDeaf ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
     draft.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
     if !datagram.isStranger, !isDeaf, gossip.rumours.count > 0 {
-      draft.addNews(gossip.takeRumours(room: draft.room, except: accusation?.address, detector.suspicions, context))
+      let rumours = gossip.takeRumours(
+        room: draft.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
+        context)
+      draft.addNews(rumours)
     }
     let bytes = Wire.encode(draft.message, cluster: admission.cluster)
     if datagram.purpose == .join { admission.sentJoin(bytes, nonce: nonce) }

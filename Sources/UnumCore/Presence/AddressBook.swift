@@ -227,7 +227,7 @@ struct AddressBook: Equatable, Sendable {
     attempts += 1
     for seed in seeds.indices { lookUp(seed, context, using: &generator, into: &outbox) }
     let gone = self.gone
-    if !gone.isEmpty { outbox.join(gone[generator.below(gone.count)].address) }
+    if !gone.isEmpty { outbox.join(generator.pick(gone).address) }
     let backoff = min(attempts, AddressBook.joinBackoff.count) - 1
     entryAt = context.time + AddressBook.joinBackoff[backoff]
     guard isJoining, reportAt <= context.time else { return }

@@ -78,7 +78,7 @@ struct LostMembers: Equatable, Sendable {
     guard let loss = losses.filter({ $0.held > 0 }).min(by: { $0.yields(to: $1) }) else { return }
     // Pick any of its entries: if two partitions became one loss, both stay represented.
     let candidates = entries.indices.filter { entries[$0].loss == loss.number }
-    drop(candidates[generator.below(candidates.count)], isBack: false)
+    drop(generator.pick(candidates), isBack: false)
   }
 
   private mutating func drop(_ index: Int, isBack: Bool) {

@@ -28,6 +28,9 @@ package struct Generator: RandomNumberGenerator, Equatable, Sendable {
     Double(next() >> 11) * 0x1p-53 < probability
   }
 
+  /// One of the choices, of which there must be at least one.
+  package mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[below(choices.count)] }
+
   /// Puts the elements into a random order (Fisher and Yates).
   package mutating func shuffle<Element>(_ elements: inout [Element]) {
     for last in stride(from: elements.count - 1, to: 0, by: -1) {

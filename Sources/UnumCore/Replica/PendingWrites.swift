@@ -143,7 +143,7 @@ struct PendingWrites: Equatable, Sendable {
 
   /// How long a write waits for the cluster's stamp: longer than a start takes, unless look-ups hang. With more, writes
   /// would take effect after their clients have given up.
-  static let earlyTimeout: Duration = .seconds(4)
+  private static let earlyTimeout: Duration = .seconds(4)
   /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With less,
   /// a hiccup of shared storage would make all nodes unready at once.
   static let diskTimeout: Duration = .seconds(30)

@@ -229,13 +229,13 @@ package struct Replica: Equatable, Sendable {
 
   /// Gives up on writes that came too early and on a disk that hangs, and looks after the clients that wait for copies.
   mutating func advance(
-    readiness: ReadinessState, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
+    readiness: ReadinessState, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }
     guard copies.deadline <= context.time else { return }
     copies.advance(
-      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, context,
+      register.ancestry, of: register.latest.stamp, onOwnDisk: writes.hasDisk ? writes.stored : nil, &context,
       using: &generator, into: &outbox)
   }
 

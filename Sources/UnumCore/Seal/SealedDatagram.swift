@@ -20,9 +20,9 @@
 
 /// The layout of a sealed datagram, and the functions that read and write it.
 package enum SealedDatagram {
-  static let idOffset = Wire.headerSize
-  static let bootOffset = idOffset + 8
-  static let counterOffset = bootOffset + 16
+  private static let idOffset = Wire.headerSize
+  private static let bootOffset = idOffset + 8
+  private static let counterOffset = bootOffset + 16
   static let saltOffset = counterOffset + 8
   package static let bodyOffset = saltOffset + 4
   /// The nonce is the counter and the salt, right in front of the body.
@@ -64,21 +64,17 @@ package enum SealedDatagram {
     return plain
   }
 
-  static func id(in sealed: [UInt8]) -> KeyID { KeyID(integer(sealed, at: idOffset)) }
+  static func id(in sealed: [UInt8]) -> KeyID { KeyID(sealed.integer(at: idOffset)) }
 
   static func boot(in sealed: [UInt8]) -> BootID {
-    BootID(high: integer(sealed, at: bootOffset), low: integer(sealed, at: bootOffset + 8))
+    BootID(high: sealed.integer(at: bootOffset), low: sealed.integer(at: bootOffset + 8))
   }
 
-  static func counter(in sealed: [UInt8]) -> UInt64 { integer(sealed, at: counterOffset) }
+  static func counter(in sealed: [UInt8]) -> UInt64 { sealed.integer(at: counterOffset) }
 
   private static func put(_ number: some FixedWidthInteger, into bytes: inout [UInt8]) {
     for shift in stride(from: number.bitWidth - 8, through: 0, by: -8) {
       bytes.append(UInt8(truncatingIfNeeded: number >> shift))
     }
-  }
-
-  private static func integer(_ bytes: [UInt8], at offset: Int) -> UInt64 {
-    bytes[offset..<offset + 8].reduce(0) { $0 << 8 | UInt64($1) }
   }
 }

@@ -22,12 +22,12 @@ package struct Header: Equatable, Sendable {
     guard bytes.count >= Wire.headerSize else { return nil }
     version = bytes[0]
     flags = bytes[1]
-    cluster = bytes[2..<Wire.headerSize].reduce(0) { $0 << 8 | UInt64($1) }
+    cluster = bytes.integer(at: 2)
   }
 
   /// The hash of the datagram that this answers; nil if these bytes are not such an answer.
   static func requestHash(answeredBy bytes: [UInt8]) -> UInt64? {
     guard bytes.count == Wire.foreignAnswerSize else { return nil }
-    return bytes[Wire.headerSize...].reduce(0) { $0 << 8 | UInt64($1) }
+    return bytes.integer(at: Wire.headerSize)
   }
 }

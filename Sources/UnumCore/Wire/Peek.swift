@@ -21,29 +21,25 @@ package struct Peek: Sendable {
     guard bytes.count >= Wire.addressOffset + 7 else { return nil }
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     vouches = bytes[Wire.flagsOffset] & Wire.vouchesFlag != 0
-    incarnation = Peek.integer(bytes, at: Wire.incarnationOffset, size: 8)
+    incarnation = bytes.integer(at: Wire.incarnationOffset)
     stamp = Stamp(
-      generation: Peek.integer(bytes, at: Wire.stampOffset, size: 8),
-      value: Int64(bitPattern: Peek.integer(bytes, at: Wire.stampOffset + 8, size: 8)))
-    cookie = Peek.integer(bytes, at: Wire.cookieOffset, size: 8)
+      generation: bytes.integer(at: Wire.stampOffset),
+      value: Int64(bitPattern: bytes.integer(at: Wire.stampOffset + 8)))
+    cookie = bytes.integer(at: Wire.cookieOffset)
     sender = Peek.address(bytes, at: Wire.addressOffset)
   }
 
   private static func address(_ bytes: [UInt8], at offset: Int) -> Address? {
-    func port(at offset: Int) -> UInt16 { UInt16(truncatingIfNeeded: integer(bytes, at: offset, size: 2)) }
+    func port(at offset: Int) -> UInt16 { UInt16(truncatingIfNeeded: bytes.integer(at: offset, size: 2)) }
     switch bytes[offset] {
     case 4:
-      let ipv4 = UInt32(truncatingIfNeeded: integer(bytes, at: offset + 1, size: 4))
+      let ipv4 = UInt32(truncatingIfNeeded: bytes.integer(at: offset + 1, size: 4))
       return Address(ipv4: ipv4, port: port(at: offset + 5))
     case 6 where bytes.count >= offset + 19:
       return Address(
-        high: integer(bytes, at: offset + 1, size: 8), low: integer(bytes, at: offset + 9, size: 8),
+        high: bytes.integer(at: offset + 1), low: bytes.integer(at: offset + 9),
         port: port(at: offset + 17))
     default: return nil
     }
-  }
-
-  private static func integer(_ bytes: [UInt8], at offset: Int, size: Int) -> UInt64 {
-    bytes[offset..<offset + size].reduce(0) { $0 << 8 | UInt64($1) }
   }
 }

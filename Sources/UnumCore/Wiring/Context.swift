@@ -2,6 +2,7 @@
 //
 // A part gets this for one call, along with the generator and the outbox, and keeps none of it. Only the failure
 // detector adds, changes and removes records; `Admission` notes the members' cookies, and `Replica` their stamps.
+// Parts that ping presumed members note that here too (`allowPing`).
 // Rejected: passing each part just what it reads (a dozen arguments, most of them the same), and letting parts hold
 // references (then nobody can say which part changed the list).
 
@@ -12,6 +13,9 @@ struct Context: Equatable, Sendable {
   /// The time of the current event. Its monotonic part leaves out the stalls of this process.
   var now: Now
   var members: Membership
+  /// The presumed members that `allowPing` has allowed a ping to in this interval, and when the interval ends.
+  private(set) var pinged: [Address] = []
+  private(set) var pingedUntil = Instant(microseconds: 0)
 
   /// The monotonic time of the current event.
   var time: Instant { now.monotonic }
@@ -60,6 +64,14 @@ struct Context: Equatable, Sendable {
   /// Our record of the member at this address; nil if it is not listed.
   func record(of address: Address) -> Record? { members.index(of: address).map { members[$0].record } }
 
+  /// Our record of another member, if it is not listed as alive.
+  func accusation(of address: Address) -> Record? {
+    guard address != ourselves, let index = members.index(of: address), members[index].state != .alive else {
+      return nil
+    }
+    return members[index].record
+  }
+
   /// Whether an active member has this address.
   func isActive(_ address: Address) -> Bool { members.index(of: address).map { members[$0].isActive } ?? false }
 
@@ -104,6 +116,19 @@ struct Context: Equatable, Sendable {
   /// Whether this is the address of an active member that we presume.
   func isPresumed(_ address: Address) -> Bool {
     members.index(of: address).map { members[$0].isActive && members[$0].isPresumed } ?? false
+  }
+
+  /// Whether this member may get a ping now, from a part that would otherwise ask many times a second. One that we only
+  /// presume may be a third party that a liar has named, so all parts together get one ping to it in each interval.
+  mutating func allowPing(to address: Address) -> Bool {
+    guard isPresumed(address) else { return true }
+    if pingedUntil <= time {
+      pinged = []
+      pingedUntil = time + Context.presumedPingInterval
+    }
+    guard !pinged.contains(address) else { return false }
+    pinged.append(address)
+    return true
   }
 
   /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
@@ -155,6 +180,8 @@ struct Context: Equatable, Sendable {
     return max(settings.evidenceInterval, (member.answers >= Context.answersNeeded ? own : min(own, all)) * 5 / 4)
   }
 
+  /// Eight tries within a client's deadline, and 500 bytes a second at most.
+  private static let presumedPingInterval: Duration = .milliseconds(250)
   /// After this many answers, a member's own measurements count. Each answer halves the effect of a slow first one.
   /// Until then, a member that is the only one more than 0.35 s away is suspected now and then.
   private static let answersNeeded = 4

@@ -67,8 +67,6 @@ struct Outbox: Equatable, Sendable {
   var news: [News] = []
   /// They are never emptied.
   var counters = Counters()
-  /// They outlast an event too.
-  var greetings = Greetings()
 
   mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
 

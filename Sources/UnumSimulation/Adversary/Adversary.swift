@@ -158,7 +158,7 @@ struct Adversary {
       .forward(Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)),
       .verdict(id, .applied(before: next.state.stamp), ticket),
     ]
-    return messages[generator.below(messages.count)]
+    return generator.pick(messages)
   }
 
   // MARK: Floods
@@ -198,7 +198,7 @@ struct Adversary {
     case .impostor(let host): return targets.address(of: host)
     case .anyHost:
       let others = targets.hosts.indices.filter { $0 != target }
-      return targets.address(of: others[generator.below(others.count)])
+      return targets.address(of: generator.pick(others))
     }
   }
 

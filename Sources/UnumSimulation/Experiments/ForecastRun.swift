@@ -97,7 +97,7 @@ struct ForecastRun: ~Copyable {
       try pass(.microseconds(wait / 2 + Int64(generator.below(Int(wait)))))
       // No two values are the same, and none is the initial value.
       forecast.spreads.append(
-        try spread(of: Int64(1000 + number), from: running[generator.below(running.count)], running))
+        try spread(of: Int64(1000 + number), from: generator.pick(running), running))
       progress(first + (1 - first) * Double(number + 1) / Double(scenario.writes))
     }
     let seconds = (cluster.time - start).inSeconds

@@ -28,14 +28,14 @@ enum TombstoneCheck {
     for host in returning { cluster.perform(.start(host)) }
     cluster.settle(within: bound)
     guard cluster.violation == nil else { return }
-    checkSleep(of: enough, within: bound, Generator(seed: seed, for: "sleep"), &cluster)
+    checkSleep(of: enough, within: bound, seed: seed, &cluster)
   }
 
   /// Some or all nodes sleep for this long, and one of the others dies meanwhile.
   private static func checkSleep(
-    of enough: Duration, within bound: Duration, _ generator: Generator, _ cluster: inout Cluster
+    of enough: Duration, within bound: Duration, seed: UInt64, _ cluster: inout Cluster
   ) {
-    var generator = generator
+    var generator = Generator(seed: seed, for: "sleep")
     let isNight = generator.chance(0.25)
     let asleep = cluster.running.filter { _ in isNight || generator.chance(0.5) }
     for host in asleep { cluster.perform(.pause(host)) }

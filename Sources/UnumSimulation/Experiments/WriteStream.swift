@@ -47,7 +47,7 @@ package struct WriteStream: Sendable {
     var made: [(stamp: Stamp, time: Instant)] = []
     for number in 0..<writes {
       cluster.run(until: start + .microseconds(Int64(Double(number) * 1_000_000 / rate)))
-      let host = running[generator.below(running.count)]
+      let host = generator.pick(running)
       // No two values are the same, or two writes of one generation would be one.
       cluster.perform(.set(host, Int64(1_000_000 + number)))
       made.append((cluster.stamp(of: host), cluster.time))

@@ -41,6 +41,17 @@ struct Episodes {
     }
   }
 
+  /// Draws episodes that each switch something on at their beginning, and off at their end.
+  mutating func planSwitch(every gap: Int64, lasting length: Int64, _ action: (inout Episodes, FaultID) -> Action) {
+    plan(every: gap, lasting: length) { episodes, begin, end in
+      let id = episodes.nextID()
+      episodes.add(action(&episodes, id), at: begin)
+      episodes.add(.end(id), at: end)
+    }
+  }
+
+  mutating func randomHost() -> Int { generator.below(hosts) }
+
   /// A name for what an episode switches on.
   mutating func nextID() -> FaultID {
     named += 1

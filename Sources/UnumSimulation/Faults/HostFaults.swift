@@ -8,30 +8,27 @@ enum HostFaults {
     switch kind {
     case .pause, .longPause, .busyHost, .clockJump: planStops(kind, &episodes)
     case .refusedHTTP: planRefusals(&episodes)
-    case .resets:
+    case .resets, .halfOpen:
       episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
-        episodes.add(.reset(episodes.generator.below(episodes.hosts)), at: begin)
-      }
-    case .halfOpen:
-      episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
-        episodes.add(.forget(episodes.generator.below(episodes.hosts)), at: begin)
+        let host = episodes.randomHost()
+        episodes.add(kind == .resets ? .reset(host) : .forget(host), at: begin)
       }
     case .idleTimeout:
       // A node uses each of its connections every six seconds.
       episodes.plan(every: 20, lasting: 30) { episodes, begin, end in
-        let host = episodes.generator.below(episodes.hosts)
+        let host = episodes.randomHost()
         episodes.add(.setIdleTimeout(host, .seconds(1 + episodes.generator.below(10))), at: begin)
         episodes.add(.setIdleTimeout(host, nil), at: end)
       }
     case .proxy:
       episodes.plan(every: 20, lasting: 20) { episodes, begin, end in
-        let host = episodes.generator.below(episodes.hosts)
+        let host = episodes.randomHost()
         episodes.add(.proxy(host, true), at: begin)
         episodes.add(.proxy(host, false), at: end)
       }
     case .renumbering:
       episodes.plan(every: 30, lasting: 4) { episodes, begin, end in
-        let host = episodes.generator.below(episodes.hosts)
+        let host = episodes.randomHost()
         episodes.add(.renumber(host), at: begin)
         episodes.add(.detect(host), at: end)
       }
@@ -46,7 +43,7 @@ enum HostFaults {
 
   private static func planRestarts(_ kind: FaultKind, _ episodes: inout Episodes) {
     episodes.plan(every: 20, lasting: 10) { episodes, begin, end in
-      var targets = [episodes.generator.below(episodes.hosts)]
+      var targets = [episodes.randomHost()]
       // All end at once, and then all join at once.
       if kind == .restartOfAll { targets = Array(0..<episodes.hosts) }
       if kind == .crashOfMany { targets = (0..<episodes.hosts).filter { _ in episodes.generator.chance(0.7) } }
@@ -68,7 +65,7 @@ enum HostFaults {
 
   private static func planStops(_ kind: FaultKind, _ episodes: inout Episodes) {
     episodes.plan(every: 15, lasting: kind == .longPause ? 30 : 3) { episodes, begin, end in
-      let host = episodes.generator.below(episodes.hosts)
+      let host = episodes.randomHost()
       switch kind {
       case .busyHost:
         episodes.add(.slow(host, .milliseconds(1 + episodes.generator.below(400))), at: begin)
@@ -84,12 +81,11 @@ enum HostFaults {
 
   /// Some hosts share one core, which handles from 50 to 2,000 datagrams a second.
   private static func planOverload(_ episodes: inout Episodes) {
-    episodes.plan(every: 20, lasting: 5) { episodes, begin, end in
-      let (id, first) = (episodes.nextID(), episodes.generator.below(episodes.hosts))
+    episodes.planSwitch(every: 20, lasting: 5) { episodes, id in
+      let first = episodes.randomHost()
       let sharers = (0..<episodes.hosts).filter { $0 == first || episodes.generator.chance(0.3) }
       let processor = Processor(cores: 1, perDatagram: .microseconds(500 + episodes.generator.below(19_500)))
-      episodes.add(.share(id, processor, among: sharers), at: begin)
-      episodes.add(.end(id), at: end)
+      return .share(id, processor, among: sharers)
     }
   }
 
@@ -97,7 +93,7 @@ enum HostFaults {
   /// faults.
   private static func planRefusals(_ episodes: inout Episodes) {
     episodes.plan(every: 30, lasting: 20) { episodes, begin, end in
-      let host = episodes.generator.below(episodes.hosts)
+      let host = episodes.randomHost()
       episodes.add(.refuseHTTP(host, true), at: begin)
       if episodes.generator.chance(0.5) { episodes.add(.refuseHTTP(host, false), at: end) }
     }
@@ -106,7 +102,7 @@ enum HostFaults {
   /// Disks that fail or are full. Somebody starts the process again, or the node would take no writes after the faults.
   private static func planDisks(_ kind: FaultKind, _ episodes: inout Episodes) {
     episodes.plan(every: 40, lasting: 10) { episodes, begin, end in
-      let host = episodes.generator.below(episodes.hosts)
+      let host = episodes.randomHost()
       if kind == .fullDisk {
         episodes.add(.fillDisk(host, true), at: begin)
         // In half of the cases somebody restarts it too early.
@@ -128,7 +124,7 @@ enum HostFaults {
     episodes.plan(every: kind == .slowDisk ? 20 : 60, lasting: 5) { episodes, begin, end in
       let milliseconds = kind == .slowDisk ? 100 + episodes.generator.below(2900) : 31_000
       let isShared = kind == .slowDisk && episodes.generator.chance(0.5)
-      for host in isShared ? Array(0..<episodes.hosts) : [episodes.generator.below(episodes.hosts)] {
+      for host in isShared ? Array(0..<episodes.hosts) : [episodes.randomHost()] {
         episodes.add(.slowDisk(host, .milliseconds(milliseconds)), at: begin)
         episodes.add(.slowDisk(host, .zero), at: end)
       }
@@ -159,8 +155,8 @@ enum HostFaults {
   /// Processes that advertise another's address. They never become members, so each ends with its episode.
   private static func planDuplicates(_ episodes: inout Episodes) {
     episodes.plan(every: 40, lasting: 15) { episodes, begin, end in
-      let host = episodes.generator.below(episodes.hosts)
-      let other = episodes.generator.below(episodes.hosts)
+      let host = episodes.randomHost()
+      let other = episodes.randomHost()
       guard other != host else { return }
       for (advertised, time) in [(other, begin), (nil, end)] as [(Int?, Instant)] {
         episodes.add(.crash(host), at: time)

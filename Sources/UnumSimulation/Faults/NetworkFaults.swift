@@ -5,11 +5,7 @@ internal import UnumCore
 /// Plans conditions: loss, delay, damage.
 enum NetworkFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout Episodes) {
-    episodes.plan(every: 20, lasting: 10) { episodes, begin, end in
-      let id = episodes.nextID()
-      episodes.add(.worsen(id, conditions(of: kind, &episodes)), at: begin)
-      episodes.add(.end(id), at: end)
-    }
+    episodes.planSwitch(every: 20, lasting: 10) { episodes, id in .worsen(id, conditions(of: kind, &episodes)) }
   }
 
   private static func conditions(of kind: FaultKind, _ episodes: inout Episodes) -> Conditions {

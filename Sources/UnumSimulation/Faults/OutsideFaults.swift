@@ -16,8 +16,8 @@ enum OutsideFaults {
   private static func planFloods(_ episodes: inout Episodes) {
     episodes.plan(every: 20, lasting: 1) { episodes, begin, end in
       let id = episodes.nextID()
-      let host = episodes.generator.below(episodes.hosts)
-      let other = episodes.generator.below(episodes.hosts)
+      let host = episodes.randomHost()
+      let other = episodes.randomHost()
       let sources: [Flood.Source] = [
         .one, .some(100), .many, .neighbour(of: other),
         .impostor(of: other == host ? (host + 1) % episodes.hosts : other),
@@ -25,7 +25,7 @@ enum OutsideFaults {
       ]
       let contents: [Flood.Content] = [.short, .introductions, .anything]
       let flood = Flood(
-        sources[episodes.generator.below(sources.count)], contents[episodes.generator.below(contents.count)])
+        episodes.generator.pick(sources), episodes.generator.pick(contents))
       episodes.add(.flood(id, host, flood), at: begin)
       episodes.add(.end(id), at: min(end, begin + .milliseconds(500)))
     }
@@ -61,12 +61,12 @@ enum OutsideFaults {
       default: 3
       }
     episodes.plan(every: gap, lasting: 1) { episodes, begin, _ in
-      let host = episodes.generator.below(episodes.hosts)
+      let host = episodes.randomHost()
       let value = Int64(episodes.generator.below(1000))
       switch kind {
       case .noise: episodes.add(.noise(host), at: begin)
       case .lies: episodes.add(.lie(host), at: begin)
-      case .forgeries: episodes.add(.forge(host, as: episodes.generator.below(episodes.hosts)), at: begin)
+      case .forgeries: episodes.add(.forge(host, as: episodes.randomHost()), at: begin)
       case .highNotifies:
         let below = Int64(episodes.generator.below(2_000_000)) - 1_000_000
         episodes.add(.notifyNearCeiling(host, below: below, value), at: begin)
@@ -79,7 +79,7 @@ enum OutsideFaults {
       default:
         episodes.add(.set(host, value), at: begin)
         // Sometimes another node gets a write at the same moment.
-        let other = episodes.generator.below(episodes.hosts)
+        let other = episodes.randomHost()
         if episodes.generator.chance(0.3) { episodes.add(.set(other, value + 1), at: begin) }
       }
     }

@@ -13,15 +13,8 @@ enum PathFaults {
     case .flappingLink: planFlapping(&episodes)
     case .smallPaths: planSmallPaths(&episodes)
     case .portMapping: planMappings(&episodes)
-    default: planImpairments(kind, &episodes)
-    }
-  }
-
-  private static func planImpairments(_ kind: FaultKind, _ episodes: inout Episodes) {
-    episodes.plan(every: 30, lasting: 15) { episodes, begin, end in
-      let id = episodes.nextID()
-      episodes.add(.impair(id, impairments(of: kind, &episodes)), at: begin)
-      episodes.add(.end(id), at: end)
+    default:
+      episodes.planSwitch(every: 30, lasting: 15) { episodes, id in .impair(id, impairments(of: kind, &episodes)) }
     }
   }
 
@@ -55,21 +48,23 @@ enum PathFaults {
     // Every path lets through the size that a node falls back to, plus its seal.
     let least = Wire.safePlainSize + Wire.sealSize
     let size = least + episodes.generator.below(1201 - least)
+    let (some, others) = split(&episodes)
+    let all = some + others
+    if episodes.generator.chance(0.5) { return [Impairment(from: all, to: all, above: size)] }
+    return [Impairment(from: some, to: others, above: size), Impairment(from: others, to: some, above: size)]
+  }
+
+  /// All hosts in random order, cut in two at a random place.
+  private static func split(_ episodes: inout Episodes) -> ([Int], [Int]) {
     var all = Array(0..<episodes.hosts)
     episodes.generator.shuffle(&all)
-    let split = 1 + episodes.generator.below(max(episodes.hosts - 1, 1))
-    if episodes.generator.chance(0.5) { return [Impairment(from: all, to: all, above: size)] }
-    return [
-      Impairment(from: Array(all[..<split]), to: Array(all[split...]), above: size),
-      Impairment(from: Array(all[split...]), to: Array(all[..<split]), above: size),
-    ]
+    let count = 1 + episodes.generator.below(max(episodes.hosts - 1, 1))
+    return (Array(all[..<count]), Array(all[count...]))
   }
 
   private static func impairments(of kind: FaultKind, _ episodes: inout Episodes) -> [Impairment] {
-    var all = Array(0..<episodes.hosts)
-    episodes.generator.shuffle(&all)
-    let split = 1 + episodes.generator.below(max(episodes.hosts - 1, 1))
-    let (some, others) = (Array(all[..<split]), Array(all[split...]))
+    let (some, others) = split(&episodes)
+    let all = some + others
     switch kind {
     case .oneWayCut: return [Impairment(from: some, to: others)]
     case .partition: return Impairment.partition([some, others])
@@ -89,8 +84,8 @@ enum PathFaults {
   private static func planMappings(_ episodes: inout Episodes) {
     episodes.plan(every: 40, lasting: 20) { episodes, begin, end in
       let id = episodes.nextID()
-      let host = episodes.generator.below(episodes.hosts)
-      let mapping = Mapping.allCases[episodes.generator.below(Mapping.allCases.count)]
+      let host = episodes.randomHost()
+      let mapping = episodes.generator.pick(Mapping.allCases)
       let stays = episodes.generator.chance(0.5)
       episodes.add(.map(id, host, mapping), at: begin)
       if !stays { episodes.add(.end(id), at: end) }

@@ -24,14 +24,15 @@ enum VoterFaults {
         episodes.addAmbush(roles, from: begin, to: end)
         episodes.addBurst(around: begin)
       }
-    case .wipedDisk: episodes.plan(every: 6, lasting: 1) { $0.addWipe(of: $0.pick(roles.voters), from: $1, to: $2) }
+    case .wipedDisk:
+      episodes.plan(every: 6, lasting: 1) { $0.addWipe(of: $0.generator.pick(roles.voters), from: $1, to: $2) }
     case .duplicateName: episodes.plan(every: 5, lasting: 4) { $0.addTwin(roles, from: $1, to: $2) }
     case .forgedVotes:
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
         episodes.addBurst(around: begin)
         for _ in 0..<4 {
-          let host = episodes.generator.below(episodes.hosts)
-          episodes.add(.forgeVote(host, as: episodes.pick(roles.voters)), at: begin)
+          let host = episodes.randomHost()
+          episodes.add(.forgeVote(host, as: episodes.generator.pick(roles.voters)), at: begin)
         }
       }
     case .voterPartition: episodes.plan(every: 8, lasting: 3) { $0.addVoterPartition(roles, from: $1, to: $2) }
@@ -43,8 +44,6 @@ enum VoterFaults {
 }
 
 extension Episodes {
-  fileprivate mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[generator.below(choices.count)] }
-
   /// A time up to this long after another.
   private mutating func time(within span: Duration, of time: Instant) -> Instant {
     time + .microseconds(generator.below(Int(span.microseconds)))
@@ -57,10 +56,11 @@ extension Episodes {
     let host = host ?? generator.below(hosts)
     for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
       let change: AgreedOperation.Change =
-        generator.chance(0.02) ? .add(.max) : pick([.read, .set(0), .add(1), .add(1)])
-      let condition: Expectation? = generator.chance(0.25) ? pick([.shown, .shown, .committed, .wrongValue]) : nil
+        generator.chance(0.02) ? .add(.max) : generator.pick([.read, .set(0), .add(1), .add(1)])
+      let condition: Expectation? =
+        generator.chance(0.25) ? generator.pick([.shown, .shown, .committed, .wrongValue]) : nil
       let start = self.time(within: .milliseconds(4), of: time - .milliseconds(3))
-      let timeout: Duration? = generator.chance(0.2) ? .milliseconds(pick([1, 30, 500, 15_000])) : nil
+      let timeout: Duration? = generator.chance(0.2) ? .milliseconds(generator.pick([1, 30, 500, 15_000])) : nil
       add(.operate(host, change, if: condition, within: timeout), at: min(start, end))
     }
   }
@@ -70,7 +70,7 @@ extension Episodes {
   fileprivate mutating func addAmbush(_ roles: Roles, wiping: Double = 0.1, from begin: Instant, to end: Instant) {
     let ambush = Ambush(
       votes: generator.below(3 * roles.voters.count), delay: .microseconds(generator.below(1500)),
-      outage: .microseconds(generator.below(pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
+      outage: .microseconds(generator.below(generator.pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
       wipes: generator.chance(wiping))
     add(.ambush(ambush), at: begin)
     add(.ambush(nil), at: end)
@@ -84,7 +84,7 @@ extension Episodes {
 
   /// A voter starts once without its disk, and then with it again.
   fileprivate mutating func addEmptyStart(_ roles: Roles, from begin: Instant, to end: Instant) {
-    let voter = pick(roles.voters)
+    let voter = generator.pick(roles.voters)
     addRestart(of: voter, after: .mount(voter, false), at: begin)
     addRestart(of: voter, after: .mount(voter, true), at: end)
   }
@@ -121,7 +121,7 @@ extension Episodes {
   /// operations on their way, so that it loses its seat without hearing of it.
   fileprivate mutating func addTwin(_ roles: Roles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
-    let (host, voter) = (pick(roles.followers), pick(Array(roles.voters.dropFirst())))
+    let (host, voter) = (generator.pick(roles.followers), generator.pick(Array(roles.voters.dropFirst())))
     addRestart(of: host, after: .rename(host, as: voter), at: begin)
     addRestart(of: host, after: .rename(host, as: host), at: end)
     guard generator.chance(0.6) else { return }
@@ -140,9 +140,11 @@ extension Episodes {
   /// Clients that never rest, a network that repeats and overtakes, and one short fault after another.
   fileprivate mutating func addTurmoil(_ roles: Roles, from begin: Instant, to end: Instant) {
     var conditions = Conditions.none
-    (conditions.loss, conditions.duplication) = (pick([0, 0.05, 0.3]), pick([0, 0.1, 0.3]))
-    (conditions.reordering, conditions.reorderDelay) = (pick([0, 0.05, 0.3]), .milliseconds(pick([5, 50, 500])))
-    let (id, pace) = (nextID(), Duration.milliseconds(pick([60, 200, 600])))
+    conditions.loss = generator.pick([0, 0.05, 0.3])
+    conditions.duplication = generator.pick([0, 0.1, 0.3])
+    conditions.reordering = generator.pick([0, 0.05, 0.3])
+    conditions.reorderDelay = .milliseconds(generator.pick([5, 50, 500]))
+    let (id, pace) = (nextID(), Duration.milliseconds(generator.pick([60, 200, 600])))
     add(.worsen(id, conditions), at: begin)
     add(.end(id), at: end)
     var next = begin
@@ -158,7 +160,7 @@ extension Episodes {
   }
 
   private mutating func addBlow(_ roles: Roles, from begin: Instant, to end: Instant) {
-    let voter = pick(roles.voters)
+    let voter = generator.pick(roles.voters)
     let others = (0..<hosts).filter { $0 != voter }
     switch generator.below(10) {
     case 0, 1: addCut(Impairment.partition([[voter], others]), from: begin, to: end)

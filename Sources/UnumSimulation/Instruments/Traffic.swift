@@ -3,11 +3,14 @@
 
 /// Datagrams that were sent, and the bytes in them.
 package struct Traffic: Equatable, Sendable {
-  package var datagrams = 0
+  package var datagrams: Int
   /// Without headers.
-  package var bytes = 0
+  package var bytes: Int
 
-  package init() {}
+  package init(datagrams: Int = 0, bytes: Int = 0) {
+    self.datagrams = datagrams
+    self.bytes = bytes
+  }
 
   /// What one sender, or all of them, sends in a second or for a write.
   package struct Rate: Equatable, Sendable {
@@ -30,16 +33,10 @@ package struct Traffic: Equatable, Sendable {
   }
 
   static func + (one: Traffic, other: Traffic) -> Traffic {
-    var sum = one
-    sum.datagrams += other.datagrams
-    sum.bytes += other.bytes
-    return sum
+    Traffic(datagrams: one.datagrams + other.datagrams, bytes: one.bytes + other.bytes)
   }
 
   package static func - (later: Traffic, earlier: Traffic) -> Traffic {
-    var difference = later
-    difference.datagrams -= earlier.datagrams
-    difference.bytes -= earlier.bytes
-    return difference
+    Traffic(datagrams: later.datagrams - earlier.datagrams, bytes: later.bytes - earlier.bytes)
   }
 }

@@ -8,6 +8,13 @@
 
 internal import UnumCore
 
+/// An accusation that was really made, by its accuser or by a liar in its name that nodes could believe.
+struct Accusation: Hashable {
+  var accuser: Address
+  var accused: Address
+  var incarnation: UInt64
+}
+
 /// The rules about the accusations that one process sends.
 struct AuthorshipRule {
   private let cluster: UInt64
@@ -17,7 +24,7 @@ struct AuthorshipRule {
 
   init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.clusterIdentity) }
 
-  mutating func check(_ step: Step, _ node: Node, _ accusations: inout Accusations, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ node: Node, _ accusations: inout Set<Accusation>, _ findings: inout Findings) {
     if case .received = step.event { failuresInSilence = 0 }
     // Datagrams of this step may have left before its probe failed.
     let isDeaf = failuresInSilence > 1
@@ -29,7 +36,9 @@ struct AuthorshipRule {
       if reason == .probeFailed { failuresInSilence += 1 }
       switch reason {
       case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:
-        if let held = node.claim(about: address) { accusations.note(ourselves, of: address, at: held.incarnation) }
+        if let held = node.claim(about: address) {
+          accusations.insert(Accusation(accuser: ourselves, accused: address, incarnation: held.incarnation))
+        }
       case .ourselves, .joined, .told, .presumed, .refuted, .announced: break
       }
     }
@@ -45,12 +54,13 @@ struct AuthorshipRule {
   }
 
   private func checkAccusation(
-    _ record: Record, by accuser: Address, _ ourselves: Address, _ accusations: inout Accusations,
+    _ record: Record, by accuser: Address, _ ourselves: Address, _ accusations: inout Set<Accusation>,
     _ findings: inout Findings
   ) {
     // A process that names itself is an accuser: its own probe of an already suspect member has failed too.
-    if accuser == ourselves { return accusations.note(ourselves, of: record.address, at: record.incarnation) }
-    guard !accusations.wereMade(by: accuser, of: record.address, at: record.incarnation) else { return }
+    let accusation = Accusation(accuser: accuser, accused: record.address, incarnation: record.incarnation)
+    if accuser == ourselves { accusations.insert(accusation) }
+    guard !accusations.contains(accusation) else { return }
     findings.broken(
       .accusationsAreOwn, "says that \(accuser) accuses \(record.address) at \(record.incarnation), which it never did")
   }

@@ -3,7 +3,7 @@
 //
 // Each rule, or group of rules about one thing, is a type with its own state. It knows no other rule. Here they get
 // what they need: the step, the node, and the truths that several of them share (`WriteHistory`, `Incarnations`,
-// `Accusations`, `Lives`).
+// `Accusation`, `Lives`).
 //
 // Whether a cluster comes together after the faults is another question: see `Agreement`.
 
@@ -41,7 +41,7 @@ struct Invariants {
   var voting: VotingRules?
   private(set) var history = WriteHistory()
   private(set) var incarnations = Incarnations()
-  private var accusations = Accusations()
+  private var accusations: Set<Accusation> = []
   private var lives = Lives()
   private var reach = ReachRule()
   private var load = LoadRule()
@@ -112,7 +112,7 @@ struct Invariants {
   mutating func note(_ claim: Adversary.Claim) {
     incarnations.note(claim.incarnation, of: claim.address)
     if claim.source == claim.address { lives.noteLiar(claim.address, claim.incarnation) }
-    accusations.note(claim.source, of: claim.address, at: claim.incarnation)
+    accusations.insert(Accusation(accuser: claim.source, accused: claim.address, incarnation: claim.incarnation))
   }
 
   /// The adversary speaks as this member, whose cookie it has.

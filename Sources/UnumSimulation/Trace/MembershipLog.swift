@@ -44,9 +44,6 @@ package struct FalseAlarms: Equatable, Sendable {
   package var deaths = 0
 
   package static func - (later: FalseAlarms, earlier: FalseAlarms) -> FalseAlarms {
-    var difference = later
-    difference.suspicions -= earlier.suspicions
-    difference.deaths -= earlier.deaths
-    return difference
+    FalseAlarms(suspicions: later.suspicions - earlier.suspicions, deaths: later.deaths - earlier.deaths)
   }
 }
