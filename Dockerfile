@@ -51,10 +51,6 @@ RUN ldd /image/usr/bin/unum | grep -o '/lib[^ ]*' | xargs -I{} cp -L --parents {
 # The tests of `swift test`. Some of them read files outside of Sources and Tests.
 FROM swift:6.3-bookworm AS test
 WORKDIR /src
-# hadolint ignore=DL3008
-RUN apt-get update && \
-    apt-get install -y --no-install-recommends curl python3 && \
-    rm -rf /var/lib/apt/lists/*
 COPY . .
 # The package manager's download cache.
 ENV XDG_CACHE_HOME=/var/cache

@@ -133,9 +133,7 @@ let package = Package(
     .testTarget(
       name: "UnumCLITests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSimulation", locks, logging, nio,
-        nioPosix,
-        system,
+        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", logging, nio, nioPosix, system,
       ],
       swiftSettings: strict),
     .testTarget(

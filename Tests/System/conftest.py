@@ -274,6 +274,25 @@ def start(tmp_path):
         yield nodes.start
 
 
+@pytest.fixture
+def spawn(tmp_path):
+    """Starts the program with any arguments, until the test ends. `output()` of the process has both streams, unless redirected."""
+    network = Network(tmp_path)
+
+    def start(line, before=(), **variables):
+        file = tmp_path / f"output{len(network.processes)}"
+        with file.open("w") as output:
+            process = network.spawn([*before, PROGRAM, *line.split()], variables, stdout=output, stderr=output)
+        process.output = file.read_text
+        return process
+
+    yield start
+    for process in network.processes:
+        process.kill()
+        process.wait()
+        print(process.output()[-4000:])
+
+
 @pytest.fixture(scope="session")
 def start_shared(tmp_path_factory):
     """Starts nodes that tests share, because a new node holds back its first write for 1.5 s."""

@@ -25,12 +25,13 @@ import time
 import pytest
 
 ROOT = pathlib.Path(__file__).parents[2]
-# Planted bugs, and the next version of the wire format.
+# Planted bugs.
 CHANGES = ROOT / "Tests/System/changes"
 PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or ROOT / ".build/debug/unum")
 SIMULATOR = os.path.join(os.path.dirname(PROGRAM), "unum-sim")
 # Nodes must not inherit settings such as CLUSTER_ADDR.
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+ENVIRONMENT |= {name: os.environ[name] for name in ("ASAN_OPTIONS", "TSAN_OPTIONS") if name in os.environ}
 # Seconds to wait for what must come. It is generous, because it only costs time when a test fails.
 PATIENCE = 20
 JSON = "Accept: application/json"
@@ -72,6 +73,24 @@ def run(command, within=300, **options):
     done = subprocess.run(words, capture_output=True, text=True, timeout=within, **{"cwd": ROOT} | options)
     assert done.returncode == 0, f"{command}\n{done.stdout[-12000:]}\n{done.stderr[-6000:]}"
     return done.stdout.strip()
+
+
+def unum(line, directory=None, before=(), **variables):
+    """Runs the program to its end. `line` is a list of words, or is split at spaces. `before` is a command that runs it."""
+    command = [*before, PROGRAM, *(line.split() if isinstance(line, str) else line)]
+    return subprocess.run(command, env=ENVIRONMENT | variables, cwd=directory, capture_output=True, text=True, timeout=60)
+
+
+def shell(script):
+    """A command that runs a program through bash, where it is "$@"."""
+    return ["bash", "-c", script, "bash"]
+
+
+def complaint(done, status):
+    """The one line with which a program has failed."""
+    __tracebackhide__ = True
+    assert (done.returncode, done.stdout) == (status, "") and re.fullmatch(r"unum: .*\n", done.stderr), done
+    return done.stderr
 
 
 def tool(name):
@@ -203,10 +222,10 @@ class Node:
     `wrapper` is a command that runs it, and keeps its process id.
     """
 
-    def __init__(self, directory, *options, name, tokens=None, keys=None, disk=False, files=None, wrapper=()):
+    def __init__(self, directory, *options, name, tokens=None, keys=None, disk=False, files=None, wrapper=(), bind="127.0.0.1:0"):
         directory.mkdir()
         self.directory, self.connections = directory, []
-        command = [PROGRAM, "serve", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--name", name, *options]
+        command = [PROGRAM, "serve", "--bind", bind, "--http", "127.0.0.1:0", "--name", name, *options]
         for option, file, text in ("--token-file", "tokens", tokens), ("--key-file", "keys", keys):
             if text:
                 command += [option, write_secret(directory / file, text)]
@@ -246,6 +265,9 @@ class Node:
 
     def metrics(self, *fields):
         return parse_metrics(self.ask("GET /metrics", *fields).text)
+
+    def statuses(self):
+        return {member["name"]: member["status"] for member in self.ask("GET /members", JSON).json["members"]}
 
     def await_watchers(self, count, *fields):
         until(lambda: self.metrics(*fields)["unum_http_watchers"] == count)

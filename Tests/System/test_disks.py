@@ -8,7 +8,7 @@ import time
 import pytest
 
 from conftest import is_whole
-from loopback import PROGRAM, meanwhile, tool, until
+from loopback import PROGRAM, meanwhile, run, tool, until
 
 
 @pytest.fixture
@@ -116,3 +116,33 @@ def test_a_node_does_not_start_on_a_full_disk(network, data):
     host = network.host("10.0.0.1/24")
     host.run(f"mkdir {data}; mount -t tmpfs -o size=4k none {data}")
     assert "No space left on device" in last_words(host.start("--data", data / "node", wait=False))
+
+
+def node_with_backup(start):
+    """A node that holds the stamp 2.6, and a directory `backup` from before that write."""
+    node = start(disk=True).writable()
+    run("cp -R data backup", cwd=node.directory)
+    assert node.ask("POST /set/6").status == 200
+    return node
+
+
+@pytest.mark.parametrize("change, reason", [
+    ("rm -r data", "removed or renamed"), ("mv data away", "removed or renamed"), ("rm data/value", "removed or renamed"),
+    ("cp -R data twin; mv data away; mv twin data", "was replaced"), ("mv backup/value data/value", "was replaced"),
+    ("cp backup/value data/value", "no longer holds"), (": > data/value", "no longer holds"), ("echo >> data/value", "no longer holds")])
+def test_no_write_is_confirmed_once_the_file_is_not_the_nodes_any_more(start, change, reason):
+    node = node_with_backup(start)
+    run(change, cwd=node.directory)
+    answer = node.ask("POST /set/7?wait=1")
+    assert answer.status in (503, 504) and reason in answer.text
+    assert (node.ask("POST /set/8").status, node.ask("GET /readyz").status, node.stamp()) == (503, 503, "2.6")
+
+
+def test_an_idle_node_notices_a_restored_backup_and_leaves_it_as_it_is(start):
+    node = node_with_backup(start)
+    run("cp backup/value data/value", cwd=node.directory)
+    until(lambda: "The disk failed (the file 'value' no longer holds" in node.log())
+    node.ask("GET /notify/9/9")
+    node.process.terminate()
+    assert node.process.wait(20) == 0
+    run("cmp backup/value data/value", cwd=node.directory)

@@ -2,16 +2,10 @@
 
 import json
 import os
-import subprocess
 
 import pytest
 
-from loopback import ENVIRONMENT, PROGRAM, run, until
-
-
-def unum(line, directory=None, before=(), **variables):
-    command = [*before, PROGRAM, *line.split()]
-    return subprocess.run(command, env=ENVIRONMENT | variables, cwd=directory, capture_output=True, text=True, timeout=60)
+from loopback import PROGRAM, run, until, unum
 
 
 @pytest.mark.parametrize("options", [(), ("--http-port", 9000)])

@@ -1,74 +1,13 @@
-// `unum top`: in a real terminal of the usual size, and as lines alone.
+// The lines that `unum top` shows.
 
 import Foundation
-import TestHelpers
 import Testing
 import UnumClient
 import UnumCore
 
 @testable import UnumCLI
 
-@Suite(.ownThreads) struct TopTests {
-  /// Runs a program in a terminal of 80 by 24 until all of these texts, with bars between them, are in one picture,
-  /// ends it by keys or a signal, and prints the last picture, whether the terminal is as it was, and the status.
-  private static let terminal = """
-    import fcntl, os, pty, select, signal, struct, subprocess, sys, termios
-    awaited, end, *command = sys.argv[1:]
-    ours, its = pty.openpty()
-    fcntl.ioctl(its, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
-    before = termios.tcgetattr(its)
-    program = subprocess.Popen(command, stdin=its, stdout=its, stderr=its, start_new_session=True)
-    seen = b""
-    while not seen.endswith(b"\\x1b[J") or any(
-            text.encode() not in seen.split(b"\\x1b[H")[-1] for text in awaited.split("|")):
-        seen += os.read(ours, 65536)
-    picture = seen.split(b"\\x1b[H")[-1]
-    if end.startswith("SIG"):
-        program.send_signal(signal.Signals[end])
-    else:
-        os.write(ours, end.encode())
-    status = program.wait()
-    while select.select([ours], [], [], 0)[0]:
-        seen += os.read(ours, 65536)
-    isRestored = all(seen.rfind(on) > seen.rfind(off) for on, off in [
-        (b"\\x1b[?1049l", b"\\x1b[?1049h"), (b"\\x1b[?25h", b"\\x1b[?25l"), (b"\\x1b[?7h", b"\\x1b[?7l")])
-    print(picture.decode().replace("\\x1b[K", "").replace("\\x1b[J", "").replace("\\r", ""), end="")
-    print("restored" if isRestored and termios.tcgetattr(its) == before else "NOT restored", status)
-    """
-
-  private func top(_ address: String, until text: String, then end: String) async throws -> [String] {
-    let outcome = try await Running(
-      ["-c", Self.terminal, text, end, Running.unum, "top", address], program: "/usr/bin/python3"
-    ).outcome(within: .seconds(300))
-    #expect(outcome.standardError == "")
-    return outcome.standardOutput.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map(String.init)
-  }
-
-  @Test func `a small terminal has the value, the members and the log, and q ends it`() async throws {
-    let first = try await RunningNode("first")
-    let second = try await RunningNode("second", join: [first.gossip])
-    try await eventually("two members") { try await second.members().count == 2 }
-    _ = try await first.get("/set/-5")
-    let wanted = "live;|Value -5, generation 1, brought by first|2 of 2 active| ms  current| NewVal: -5"
-    let lines = try await top(second.http, until: wanted, then: "q")
-    #expect(lines.last == "restored 0")
-    #expect(lines.count <= 24 && lines.allSatisfy { $0.count <= 80 }, "\(lines)")
-    #expect(lines.first == "Unum at \(second.http), live; q quits")
-    #expect(lines.contains("Value -5, generation 1, brought by first"))
-    #expect(lines.contains { $0.hasPrefix("first ") && $0.hasSuffix(" ms  current") }, "\(lines)")
-    #expect(lines.contains { $0.hasPrefix("second ") && $0.hasSuffix("this node") }, "\(lines)")
-    #expect(lines.contains { $0.contains(" NewVal: -5 Gen: 1 Notifier: first") }, "\(lines)")
-    #expect(lines.contains { $0.hasPrefix("Round trips") && $0.contains("Local health") }, "\(lines)")
-  }
-
-  @Test(arguments: ["SIGINT", "SIGTERM", "SIGHUP", "\u{3}"])
-  func `the terminal is as it was after a signal, and after Ctrl-C`(end: String) async throws {
-    let node = try await RunningNode("one")
-    #expect(try await top(node.http, until: "one ", then: end).last == "restored 0")
-  }
-
-  // MARK: Lines
-
+struct TopTests {
   private func member(_ name: String, _ number: Int, _ status: String, _ copy: String) -> String {
     """
     {"name":"\(name)","address":"10.0.0.\(number):7946","http_port":8080,"status":"\(status)","incarnation":1,"generation":7,\

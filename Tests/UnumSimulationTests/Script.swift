@@ -1,11 +1,8 @@
 // A script: what to do to a cluster, step by step, and what each node must hold and list whenever the cluster agrees.
 //
-// Real time differs in every run, so a script may contain only steps that end the same way whatever their timing:
-// writes follow each other on one node, or wait until the others have the last one, or happen on two sides that cannot
-// hear each other. Then the design alone decides the result (`ScriptModel`), and simulated nodes and real processes
-// must both reach it with the same steps.
-//
-// Rejected: scripts of any steps at any time. Their results would have to be compared with bounds, which hide mistakes.
+// It contains only steps that end the same way whatever their timing: writes follow each other on one node, or wait
+// until the others have the last one, or happen on two sides that cannot hear each other. Then the design alone decides
+// the exact result (`ScriptModel`), which a trial's random faults do not allow.
 
 import UnumCore
 
@@ -142,14 +139,14 @@ struct Script {
   }
 }
 
-extension Script {
-  /// The steps from each cut to its end.
-  var cutSpans: [ArraySlice<ScriptStep>] {
-    steps.indices.compactMap { index in
-      guard case .cut = steps[index] else { return nil }
-      return steps[(index + 1)...].prefix { $0 != .heal }
-    }
-  }
+/// A partition of the network.
+struct Cut: Equatable {
+  /// The nodes of one side; empty if nothing is cut.
+  var side: [Int]
+  /// Only what this side sends to the others is blocked.
+  var isOneWay = false
+  /// Only datagrams are blocked.
+  var sparesHTTP = false
 }
 
 /// What the design says about a script, without protocol or time.
