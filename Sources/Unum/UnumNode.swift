@@ -15,20 +15,6 @@ public import ServiceLifecycle
 /// It finds and probes the other members with SWIM (Das, Gupta and Motivala 2002) and Lifeguard (Dadgar, Phillips and
 /// Currey 2018), and keeps a copy of the value. Every method may be called from any thread.
 public final class UnumNode: Service {
-  /// Whether a node's value can be trusted.
-  public enum State: Equatable, Sendable {
-    /// It is waiting to hear the cluster's value, usually for milliseconds.
-    case starting
-    /// It has the cluster's value, or is the first node. A voter with a new disk may still be waiting for its seat.
-    case ready
-    /// It is ready, but cut off: it knows of other nodes, and none is active. Its value may be out of date.
-    case alone
-    /// It refuses writes for this reason, and may not have the cluster's value.
-    case unready(reason: String)
-    /// It is stopping, or has stopped.
-    case leaving
-  }
-
   /// The node stopped, or the waiting service was told to, before what it waited for.
   public struct Stopped: Error {}
 
@@ -150,10 +136,13 @@ extension UnumNode {
   public var updates: Updates<Stamp> { Updates(of: .value, in: shown) { $0.stamp } }
 
   /// Whether the value can be trusted now.
-  public var state: State { State(shown.readiness) }
+  public var state: NodeState { NodeState(shown.readiness) }
+
+  /// Why the node is in its ``state``, as a clause for people: "it has met 1 of the 2 nodes that are a majority".
+  public var stateReason: String { shown.readiness.inWords }
 
   /// The present state, and then always the newest. It ends as ``updates`` does.
-  public var states: Updates<State> { Updates(of: .readiness, in: shown) { State($0.readiness) } }
+  public var states: Updates<NodeState> { Updates(of: .readiness, in: shown) { NodeState($0.readiness) } }
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
   /// and departed members stay listed for an hour.
@@ -174,7 +163,7 @@ extension UnumNode {
   /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
-  /// Returns once the node is ``State/ready`` or ``State/alone``. In a running cluster that takes milliseconds, and
+  /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and
   /// three seconds if no seed answers. With a size and without a value, it takes until a majority has met.
   /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
   public func waitUntilReady() async throws { try await wait { agent != nil && shown.readiness.serving != nil } }
@@ -243,16 +232,5 @@ extension UnumNode {
   package func trace(last: Duration, about member: String?) throws(Trace.Refusal) -> Trace {
     guard let agent else { throw .off }
     return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }
-  }
-}
-
-extension UnumNode.State {
-  fileprivate init(_ readiness: ReadinessState) {
-    switch readiness {
-    case .starting: self = .starting
-    case .ready(let worth), .withoutSeat(let worth): self = worth == .alone ? .alone : .ready
-    case .unreachable, .heldBack, .withoutMajority, .notStoring: self = .unready(reason: readiness.inWords)
-    case .leaving: self = .leaving
-    }
   }
 }

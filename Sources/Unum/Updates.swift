@@ -36,13 +36,7 @@ public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
   }
 }
 
-/// A change in the list of members.
-public enum MemberEvent: Equatable, Sendable {
-  /// A member is new, has another status, or has restarted.
-  case changed(Member)
-  /// A dead or departed member is no longer listed.
-  case forgotten(Address)
-
+extension MemberEvent {
   /// What happened between two lists. Round trips and copies do not count, because they change all the time.
   package static func between(_ old: [Member], and new: [Member]) -> [MemberEvent] {
     var before = Dictionary(old.map { ($0.address, $0) }) { first, _ in first }

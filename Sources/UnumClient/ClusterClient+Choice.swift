@@ -23,10 +23,10 @@ extension ClusterClient {
   func best<Result>(
     onCutOff: (@Sendable (String) -> Void)? = nil,
     _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState)
-  ) async throws(ClientError) -> Result {
+  ) async throws(StoreError) -> Result {
     var failures: [NodeFailure] = []
     // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
-    var refused: ClientError?
+    var refused: StoreError?
     var reserve: (node: Endpoint, state: NodeState, result: Result)?
     for node in await inTurn() where !Task.isCancelled {
       do {
@@ -34,15 +34,15 @@ extension ClusterClient {
         if state == .ready { return result }
         if reserve.map({ state.rank < $0.state.rank }) ?? true { reserve = (node, state, result) }
       } catch {
-        if let refusal = error.refusal, refusal.isFinal {
-          guard error.state == .alone else { throw .refused(refusal) }
-          refused = .refused(refusal)
+        if error.refusal?.isFinal == true {
+          guard error.state == .alone else { throw .refused(error) }
+          refused = .refused(error)
         }
         failures.append(error)
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
-    guard let reserve else { throw refused ?? ClientError(afterAll: failures) }
+    guard let reserve else { throw refused ?? StoreError(afterAll: failures) }
     if reserve.state == .alone { (onCutOff ?? self.onCutOff)(reserve.node.name) }
     return reserve.result
   }
@@ -50,8 +50,8 @@ extension ClusterClient {
   /// The result of the best node, for a request that goes to no node while a better one exists.
   /// - Parameter verdict: what a failure means; nil if the next node may get the request.
   func bestAfterProbing<Result>(
-    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState), verdict: (NodeFailure) -> ClientError?
-  ) async throws(ClientError) -> Result {
+    _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState), verdict: (NodeFailure) -> StoreError?
+  ) async throws(StoreError) -> Result {
     let nodes = await inTurn()
     var failures: [NodeFailure] = []
     var turns: [(node: Endpoint, state: NodeState?)] = nodes.map {
@@ -77,7 +77,7 @@ extension ClusterClient {
         failures.append(error)
       }
     }
-    throw Task.isCancelled ? .cancelled : ClientError(afterAll: failures)
+    throw Task.isCancelled ? .cancelled : StoreError(afterAll: failures)
   }
 
   /// What a node says about itself. Its status does not matter: one that drains says 503, and serves as before.

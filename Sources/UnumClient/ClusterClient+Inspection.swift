@@ -19,8 +19,8 @@ extension ClusterClient {
   }
 
   /// What the best node knows about the members.
-  /// - Throws: ``ClientError/unavailable(_:)``, ``ClientError/refused(_:)`` or ``ClientError/cancelled``.
-  public func members() async throws(ClientError) -> MemberList {
+  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  public func members() async throws(StoreError) -> MemberList {
     try await best { node throws(NodeFailure) in
       let answer = try await ask(node, Call("members"))
       return (try answer.decoded(), answer.head.state)
@@ -28,20 +28,20 @@ extension ClusterClient {
   }
 
   /// The same as the node writes it. It throws as ``members()`` does.
-  public func members(as format: Format) async throws(ClientError) -> String { try await page("members", as: format) }
+  public func members(as format: Format) async throws(StoreError) -> String { try await page("members", as: format) }
 
   /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
   /// there are tokens, and throws as ``members()`` does.
-  public func history(as format: Format) async throws(ClientError) -> String { try await page("history", as: format) }
+  public func history(as format: Format) async throws(StoreError) -> String { try await page("history", as: format) }
 
   /// The metrics of the best node, in Prometheus' text format. It throws as ``members()`` does.
-  public func metrics() async throws(ClientError) -> String { try await page("metrics", as: .text) }
+  public func metrics() async throws(StoreError) -> String { try await page("metrics", as: .text) }
 
   /// Why the best node that is ready says so, in one line.
-  /// - Throws: ``ClientError/unavailable(_:)`` if none is ready, with each node's reason.
-  public func readiness() async throws(ClientError) -> String { try await page("readyz", as: .text) }
+  /// - Throws: `unavailable` if none is ready, with each node's reason.
+  public func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
-  private func page(_ path: String, as format: Format) async throws(ClientError) -> String {
+  private func page(_ path: String, as format: Format) async throws(StoreError) -> String {
     var call = Call(path)
     call.accept = format.mediaType
     return try await best { node throws(NodeFailure) in
@@ -60,7 +60,7 @@ extension ClusterClient {
   /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the answer is cut.
   public func trace(
     last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
-  ) async throws(ClientError) -> some AsyncSequence<String, any Error> & Sendable {
+  ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
     var call = Call("trace", query: ["last": last.asParameter])
     call.query["about"] = member
     (call.accept, call.isStream, call.limit) = (format.mediaType, true, .max)
@@ -69,7 +69,7 @@ extension ClusterClient {
       let (head, parts) = try await open(node, call, within: .seconds(60))
       return (parts, head.state)
     } verdict: { failure in
-      failure.refusal.flatMap { $0.isFinal ? .refused($0) : nil }
+      failure.refusal?.isFinal == true ? .refused(failure) : nil
     }
     return Self.untilShutdown {
       for try await case .line(let line) in parts { return line }
@@ -79,19 +79,19 @@ extension ClusterClient {
 
   /// The events of the best node, until it ends its stream or a better one appears: the value, each member, and their changes.
   ///
-  /// This is one node's view, ready or not. To follow the cluster's value, use ``watch(followsReset:)``.
+  /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
   /// - Parameter includesLog: whether to add the lines of the node's log.
   /// - Throws: as ``members()`` does. The sequence throws a ``NodeFailure`` if the node falls silent.
   public func events(
     includesLog: Bool = false
-  ) async throws(ClientError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
+  ) async throws(StoreError) -> some AsyncSequence<NodeEvent, any Error> & Sendable {
     try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
   }
 
   /// The same, with a client of the node that sends them.
   package func eventsOfBestNode(
     includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
-  ) async throws(ClientError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
+  ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
     let call = Call.events(["members", "state"] + (includesLog ? ["log"] : []))
     let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeFailure) in
       let (head, parts) = try await open(node, call, within: Call.longestSilence)
@@ -172,8 +172,12 @@ public struct NodeEvent: Equatable, Sendable {
 
   /// The node's stamp, if this is a `value`.
   public var stamp: Stamp? { name == "value" ? Stamp(json: data) : nil }
-  /// The member that is new or has changed, if this is a `member`.
-  public var member: MemberList.Member? { name == "member" ? MemberList.Member(json: data) : nil }
+  /// The change of the members, if this is a `member`.
+  public var member: MemberEvent? {
+    guard name == "member" else { return nil }
+    if let member = Member(json: data) { return .changed(member) }
+    return [String: String](json: data)?["address"].flatMap(Address.init(text:)).map { .forgotten($0) }
+  }
   /// The line, if this is a `log`.
   public var logLine: LogLine? { name == "log" ? LogLine(json: data) : nil }
 
@@ -260,73 +264,5 @@ public struct MemberList: Decodable, Equatable, Sendable {
     public let name: String
     /// What the voters have measured. At another node than this voter, it may be a few seconds old.
     public let state: State
-  }
-
-  /// A member, as the node that answers sees it. What that node does not know is nil.
-  public struct Member: Decodable, Equatable, Sendable {
-    /// What a node believes about a member.
-    public enum Status: String, Decodable, Sendable {
-      /// It answers.
-      case alive
-      /// It did not answer, and may still object.
-      case suspect
-      /// It did not object.
-      case dead
-      /// It announced that it was leaving.
-      case left
-      /// It is dead, and a member with its name is alive at another address.
-      case replaced
-      /// It is no longer listed. Only events say so, and they name just its address.
-      case forgotten
-    }
-
-    /// What a member does in a cluster with voters.
-    public enum Role: String, Decodable, Sendable {
-      /// It votes, and puts the writes in order.
-      case proposer
-      /// It votes.
-      case voter
-      /// It passes writes on to a voter, and learns the value by gossip.
-      case follower
-    }
-
-    /// The name that it chose, which may contain any character.
-    public let name: String?
-    /// Where it gossips, as `ip:port`.
-    public let address: String
-    /// Its HTTP port, if other machines can reach that.
-    public let httpPort: UInt16?
-    /// What the node believes about it.
-    public let status: Status
-    /// Its part in agreement; nil if the cluster has no voters, and in events.
-    public let role: Role?
-    /// The name of the key that it seals its datagrams with.
-    public let key: String?
-    private let generation: UInt64?
-    private let value: Int64?
-    private let milliseconds: Double?
-    private let copy: String?
-    private let isAnswering: Bool?
-
-    /// The stamp that it held when it was last heard from.
-    public var stamp: Stamp? { generation.flatMap { held in value.map { Stamp(generation: held, value: $0) } } }
-    /// The time of a ping and its answer.
-    public var roundTrip: Duration? {
-      milliseconds.flatMap { Int64(exactly: ($0 * 1000).rounded()) }.map { .microseconds($0) }
-    }
-    /// Whether it holds the node's stamp.
-    public var convergence: Convergence? { copy.flatMap(Convergence.init(rawValue:)) }
-    /// Whether it is the node that answers.
-    public var isSelf: Bool { isAnswering == true }
-    /// Whether it is alive or suspect, and so may hold the value.
-    public var isActive: Bool { status == .alive || status == .suspect }
-
-    private enum CodingKeys: String, CodingKey {
-      case name, address, status, role, key, generation, value
-      case httpPort = "http_port"
-      case milliseconds = "rtt_ms"
-      case copy = "convergence"
-      case isAnswering = "self"
-    }
   }
 }

@@ -36,12 +36,12 @@ public struct ClusterSession: Codable, Equatable, Sendable {
 /// ```swift
 /// let client = try ClusterClient(addresses: ["10.0.0.1", "https://example.com/unum"])
 /// try await client.set(5)
-/// for try await case .value(let stamp) in client.watch() { print(stamp.value) }
+/// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
 ///
 /// Each call uses a node in touch with its cluster, and one that is cut off only if no other answers. Keep a client for as
 /// long as you need one: it holds connections open until it is released.
-public final class ClusterClient: Sendable {
+public final class ClusterClient: ValueStore {
   /// The addresses. A call asks them in this order, beginning with the last good one. Errors name them in this form.
   public var addresses: [String] { finder.given.map(\.name) }
   /// What this client has seen; nil before its first value. Each read and write sends it to the node.
@@ -74,14 +74,14 @@ public final class ClusterClient: Sendable {
   ///   - eventLoopGroup: runs the connections, and must outlive the client.
   ///   - onCutOff: gets the address whenever a call has had to use a node that is cut off from all other members. What
   ///     it read may be stale, and what it wrote may be undone. A watch reports ``ValueWatch/Warning/cutOff`` instead.
-  /// - Throws: ``ClientError/invalid(_:)``.
+  /// - Throws: `invalid`.
   public init(
     addresses: [String], token: String? = nil, authorities: String? = nil, cluster: String? = nil,
     session: ClusterSession? = nil, timeout: Duration = .seconds(5),
     httpConfiguration: HTTPClient.Configuration = HTTPClient.Configuration(),
     eventLoopGroup: any EventLoopGroup = HTTPClient.defaultEventLoopGroup,
     onCutOff: @escaping @Sendable (_ address: String) -> Void = { _ in }
-  ) throws(ClientError) {
+  ) throws(StoreError) {
     guard !addresses.isEmpty else { throw .invalid("a client needs at least one address") }
     if let cluster, let session, session.cluster != cluster {
       throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
@@ -112,7 +112,7 @@ public final class ClusterClient: Sendable {
   }
 
   /// The same for an address.
-  package convenience init(of address: String, like other: ClusterClient) throws(ClientError) {
+  package convenience init(of address: String, like other: ClusterClient) throws(StoreError) {
     self.init(of: try Endpoint(address), like: other)
   }
 
@@ -120,8 +120,8 @@ public final class ClusterClient: Sendable {
   package func clientsOfEachNode() async -> [ClusterClient] { await nodes().map { ClusterClient(of: $0, like: self) } }
 
   /// Sends this token from now on, also when a watch reconnects.
-  /// - Throws: ``ClientError/invalid(_:)``; the old one then stays.
-  public func replaceToken(with token: String?) throws(ClientError) {
+  /// - Throws: `invalid`; the old one then stays.
+  public func replaceToken(with token: String?) throws(StoreError) {
     guard token?.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) ?? true else {
       throw .invalid("the token has a space or a character outside ASCII")
     }
@@ -129,13 +129,13 @@ public final class ClusterClient: Sendable {
   }
 
   /// Trusts these certificates, in PEM format, for requests from now on; nil for the system's. Open streams go on.
-  /// - Throws: ``ClientError/invalid(_:)``; the old ones then stay.
-  public func replaceAuthorities(with authorities: String?) throws(ClientError) {
+  /// - Throws: `invalid`; the old ones then stay.
+  public func replaceAuthorities(with authorities: String?) throws(StoreError) {
     let tls = try authorities.map(trusting)
     credentials.withLockedValue { $0.tls = tls }
   }
 
-  private func trusting(_ authorities: String) throws(ClientError) -> TLSConfiguration {
+  private func trusting(_ authorities: String) throws(StoreError) -> TLSConfiguration {
     guard let roots = try? NIOSSLCertificate.fromPEMBytes(Array(authorities.utf8)) else {
       throw .invalid("the authorities are not certificates in PEM format")
     }
@@ -148,8 +148,8 @@ public final class ClusterClient: Sendable {
   private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
 
   /// Reads the value from the best node that is ready.
-  /// - Throws: ``ClientError/unavailable(_:)``, ``ClientError/refused(_:)`` or ``ClientError/cancelled``.
-  public func get() async throws(ClientError) -> Stamp {
+  /// - Throws: `unavailable`, `refused` or `cancelled`.
+  public func read() async throws(StoreError) -> Stamp {
     let (stamp, head): (Stamp, Head) = try await best { node throws(NodeFailure) in
       let answer = try await ask(node, Call("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
@@ -163,8 +163,8 @@ public final class ClusterClient: Sendable {
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
   /// - Parameter timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
   ///   Nil for two seconds.
-  /// - Throws: as ``get()`` does; ``ClientError/refused(_:)`` also if the cluster has no voters.
-  public func readLinearizable(timeout: Duration? = nil) async throws(ClientError) -> Stamp {
+  /// - Throws: as ``read()`` does, and `noVoters`.
+  public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
     var call = Call("get", query: ["linearizable": ""])
     call.query["timeout"] = timeout?.asParameter
     return try await best { node throws(NodeFailure) in
@@ -176,90 +176,29 @@ public final class ClusterClient: Sendable {
     }
   }
 
-  // MARK: Writes
-
-  /// Writes a value, and returns its stamp as soon as one node holds it, or a majority of the voters if there are any.
-  /// - Parameters:
-  ///   - value: what to write.
-  ///   - condition: write only if this is the present stamp. That needs voters.
-  ///   - timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
-  ///     Nil for two seconds. Any other needs voters.
-  /// - Throws: ``ClientError/unknown(_:)`` if it may have been written. After any other error it was not.
-  @discardableResult
-  public func set(_ value: Int64, ifCurrent condition: Stamp? = nil, timeout: Duration? = nil) async throws(ClientError)
-    -> Stamp
-  {
-    try await write("set/\(value)", if: condition, query: [:], timeout: timeout) { $0 }
-  }
-
-  /// Writes a value, and waits until enough members hold it.
-  /// - Parameters:
-  ///   - value: what to write.
-  ///   - condition: write only if this is the present stamp. That needs voters.
-  ///   - goal: how many members; a majority needs nodes that know the cluster's size, or voters.
-  ///   - timeout: how long the node waits for them, in whole milliseconds; five minutes at most. With voters it
-  ///     includes the wait for those, and is two minutes at most.
-  /// - Throws: ``ClientError/unconfirmed(_:_:)`` if it was written, but too few hold it or another write replaced it;
-  ///   ``ClientError/unknown(_:)`` if nobody can tell. After any other error it was not written.
-  @discardableResult
-  public func set(
-    _ value: Int64, ifCurrent condition: Stamp? = nil, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)
-  ) async throws(ClientError) -> Receipt {
-    try await write("set/\(value)", if: condition, waitFor: goal, within: timeout)
-  }
-
-  /// Adds to the value, and returns the stamp of the sum. That needs voters.
-  /// - Parameters:
-  ///   - amount: what to add; it may be negative.
-  ///   - condition: add only if this is the present stamp.
-  ///   - timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
-  ///     Nil for two seconds.
-  /// - Throws: ``ClientError/unknown(_:)`` if it may have been added. After any other error it was not.
-  @discardableResult
-  public func add(_ amount: Int64, ifCurrent condition: Stamp? = nil, timeout: Duration? = nil)
-    async throws(ClientError) -> Stamp
-  {
-    try await write("add/\(amount)", if: condition, query: [:], timeout: timeout) { $0 }
-  }
-
-  /// Adds to the value, and then waits and throws as ``set(_:ifCurrent:waitFor:timeout:)`` does. That needs voters.
-  @discardableResult
-  public func add(
-    _ amount: Int64, ifCurrent condition: Stamp? = nil, waitFor goal: CopyGoal, timeout: Duration = .seconds(2)
-  ) async throws(ClientError) -> Receipt {
-    try await write("add/\(amount)", if: condition, waitFor: goal, within: timeout)
-  }
-
-  private func write(
-    _ path: String, if condition: Stamp?, waitFor goal: CopyGoal, within time: Duration
-  ) async throws(ClientError) -> Receipt {
-    let wait =
-      switch goal {
-      case .majority: "majority"
-      case .all: "all"
-      case .count(let count): "\(count)"
+  /// Writes to the best node. The write reaches a second node only if the first certainly has not applied it.
+  ///
+  /// Its timeout counts for each node that is asked, in whole milliseconds.
+  public func write(_ write: Write) async throws(StoreError) -> WriteResult {
+    let path =
+      switch write.change {
+      case .set(let value): "set/\(value)"
+      case .add(let amount): "add/\(amount)"
       }
-    return try await write(path, if: condition, query: ["wait": wait], timeout: time) { (receipt: Receipt) in
-      receipt.stamp
-    }
-  }
-
-  /// Every write goes through here. It reaches a second node only if the first certainly has not applied it.
-  private func write<Result: Decodable>(
-    _ path: String, if condition: Stamp?, query: [String: String], timeout: Duration?, stamp: (Result) -> Stamp
-  ) async throws(ClientError) -> Result {
-    try await bestAfterProbing { node throws(NodeFailure) in
-      var call = Call(path, query: query.merging(sessionQuery) { $1 }, isWrite: true)
-      call.condition = condition
-      call.query["timeout"] = timeout?.asParameter
-      let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
-      let result: Result = try answer.decoded()
-      keep(answer.head.session(at: stamp(result)))
+    return try await bestAfterProbing { node throws(NodeFailure) in
+      var call = Call(path, query: sessionQuery, isWrite: true)
+      call.condition = write.condition
+      call.query["wait"] = write.copies?.text
+      call.query["timeout"] = write.timeLimit?.asParameter
+      let answer = try await ask(node, call, within: timeout + (write.timeLimit ?? .zero))
+      let receipt = write.copies == nil ? nil : try answer.decoded() as Receipt
+      let result = WriteResult(stamp: try answer.decoded(), receipt: receipt)
+      keep(answer.head.session(at: result.stamp))
       return (result, answer.head.state)
     } verdict: { failure in
       keep(failure.refusal?.tagged)
-      let verdict = ClientError(endingWrite: failure)
-      if case .unconfirmed = verdict, failure.state == .alone { onCutOff(failure.address) }
+      let verdict = StoreError(endingWrite: failure)
+      if verdict?.code.wasWritten == true, failure.state == .alone { onCutOff(failure.address) }
       return verdict
     }
   }

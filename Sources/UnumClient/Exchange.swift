@@ -34,7 +34,7 @@ struct Endpoint: Sendable {
   /// A node's default port. URLs keep the default of their scheme.
   private static let port = 8080
 
-  init(_ text: String) throws(ClientError) {
+  init(_ text: String) throws(StoreError) {
     let isURL = text.contains("://")
     let isBareIPv6 = !text.hasPrefix("[") && text.count { $0 == ":" } > 1
     let url = isURL ? text : isBareIPv6 ? "http://[\(text)]" : "http://\(text)"
@@ -103,18 +103,9 @@ struct Call: Sendable {
   }
 }
 
-/// What a node says about itself in each answer. `alone` is ready, but cut off from all other members.
-enum NodeState: String, Decodable {
-  case ready, alone, unready
-
+extension NodeState {
   /// The order in which a client prefers nodes; the lowest comes first.
-  var rank: Int {
-    switch self {
-    case .ready: 0
-    case .alone: 1
-    case .unready: 2
-    }
-  }
+  var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
 }
 
 /// The fields that only a node sends.
@@ -128,7 +119,7 @@ struct Head: Sendable {
 
 extension Head {
   init?(_ fields: HTTPHeaders) {
-    guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init) else { return nil }
+    guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init(rawValue:)) else { return nil }
     let cluster = fields.first(name: "Unum-Cluster").flatMap { name in
       name.utf8.contains(UInt8(ascii: "%")) ? URLComponents(string: "?name=" + name)?.queryItems?.first?.value : name
     }

@@ -12,18 +12,25 @@ import ServiceLifecycle
 public import UnumCore
 
 extension ClusterClient {
+  /// The values of ``watchWithWarnings(followsReset:)``. It throws as that does.
+  public func watch() -> StampSequence {
+    StampSequence(watchWithWarnings().compactMap { if case .value(let stamp) = $0 { stamp } else { nil } })
+  }
+
   /// The present value, each newer one, and warnings while the value may be stale. A slow reader skips to the newest.
   ///
   /// Each loop over it opens one connection to each address, or two for a name with several nodes, and reconnects
   /// until the loop ends. A node that is cut off counts only while there is no better one. It throws
-  /// ``ClientError/unavailable(_:)`` or ``ClientError/refused(_:)`` if no node accepts it at the start, and the latter
+  /// `unavailable` or `refused` if no node accepts it at the start, and the latter
   /// also if all nodes refuse its token for three minutes; see ``replaceToken(with:)``.
   /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
   ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
-  public func watch(followsReset: Bool = false) -> ValueWatch { ValueWatch(client: self, followsReset: followsReset) }
+  public func watchWithWarnings(followsReset: Bool = false) -> ValueWatch {
+    ValueWatch(client: self, followsReset: followsReset)
+  }
 }
 
-/// The sequence of ``ClusterClient/watch(followsReset:)``. It ends at a graceful shutdown, or when its task is
+/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown, or when its task is
 /// cancelled.
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
@@ -77,7 +84,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
     deinit { streams.close() }
 
     /// Waits for the next event; nil at a graceful shutdown, or if the task is cancelled.
-    public func next() async throws(ClientError) -> Event? {
+    public func next() async throws(StoreError) -> Event? {
       // The clock brings news several times a second.
       for await _ in streams.news {
         guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
@@ -137,9 +144,9 @@ private final class Streams: Sendable {
     for cancel in cancels.values { cancel() }
   }
 
-  func nextEvent() throws(ClientError) -> ValueWatch.Event? {
+  func nextEvent() throws(StoreError) -> ValueWatch.Event? {
     let (result, session) = state.withLockedValue { state in
-      (Result { () throws(ClientError) in try state.view.nextEvent(at: .now) }, state.view.session)
+      (Result { () throws(StoreError) in try state.view.nextEvent(at: .now) }, state.view.session)
     }
     guard let event = try result.get() else { return nil }
     client.keep(session, isReset: session.map { event == .reset($0.stamp) } ?? false)

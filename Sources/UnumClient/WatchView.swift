@@ -120,7 +120,7 @@ struct WatchView {
     return isDue
   }
 
-  mutating func nextEvent(at now: ContinuousClock.Instant) throws(ClientError) -> ValueWatch.Event? {
+  mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
     try giveUpIfHopeless(at: now)
     if cluster == nil {
       let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < Self.choosingTime) }
@@ -159,13 +159,13 @@ struct WatchView {
   }
 
   /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token may not.
-  private mutating func giveUpIfHopeless(at now: ContinuousClock.Instant) throws(ClientError) {
+  private mutating func giveUpIfHopeless(at now: ContinuousClock.Instant) throws(StoreError) {
     let failures = sources.compactMap(\.failure)
     let haveAllFailed = !sources.isEmpty && failures.count == sources.count
     let isRefused = haveAllFailed && failures.allSatisfy { [401, 403].contains($0.refusal?.status) }
     refusedSince = isRefused ? refusedSince ?? now : nil
     guard wasAnswered ? now - (refusedSince ?? now) >= Self.tokenTime : haveAllFailed else { return }
-    throw failures.compactMap(\.refusal).first { $0.status < 500 }.map { .refused($0) } ?? .unavailable(failures)
+    throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
   }
 
   /// The worst that is wrong now.

@@ -75,9 +75,9 @@ extension UnumRoutes {
 
   /// Gives the node some work, and goes on with its result. An application's services start together, so a request may
   /// come a moment before the node runs.
-  private func ask<Outcome: Sendable>(
-    _ start: @escaping @Sendable (_ completion: @escaping @Sendable (Outcome) -> Void) -> Void,
-    then next: @escaping @Sendable (Outcome) throws(Refusal) -> RouteResult
+  private func ask(
+    _ start: @escaping @Sendable (@escaping UnumNode.Completion) -> Void,
+    then next: @escaping @Sendable (Result<WriteResult, StoreError>) throws(Refusal) -> RouteResult
   ) -> RouteResult {
     let work = RouteResult.callback { resume in start { outcome in resume { () throws(Refusal) in try next(outcome) } }
     }
@@ -98,9 +98,9 @@ extension UnumRoutes {
     let timeout = try call.timeout(hasVoters: node.hasVoters)
     if try call.isLinearizable() || node.hasVoters && newer != nil && !call.route.isWrite {
       return ask { [node] in
-        node.perform(AgreedOperation(.read), by: nil, within: timeout, completion: $0)
-      } then: { (result: UnumNode.OperationResult) throws(Refusal) in
-        try next(result.mapError(Refusal.init).get())
+        node.submitRead(timeout: timeout, completion: $0)
+      } then: { result throws(Refusal) in
+        try next(result.mapError(Refusal.init).get().stamp)
       }
     }
     // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
@@ -121,9 +121,9 @@ extension UnumRoutes {
     // The stamp's lineage is unknown until a datagram from its writer arrives.
     return ask { [self] in
       node.merge(seen, .unknown, from: "client", via: writer(of: call), completion: $0)
-    } then: { (error: WriteError?) throws(Refusal) in
-      guard let error else { return try next() }
-      guard case .aboveCeiling(let ceiling) = error else { throw Refusal(error) }
+    } then: { result throws(Refusal) in
+      guard case .failure(let error) = result else { return try next() }
+      guard let ceiling = error.ceiling else { throw Refusal(error) }
       // If members hold it, this node will have it in a moment.
       throw .notNow(
         "above_ceiling",
@@ -166,7 +166,7 @@ extension UnumRoutes {
 
   /// The answer to a read. Caches may keep it, but must revalidate it before each use.
   private func value(_ stamp: Stamp, _ format: Format) -> Reply {
-    prepared.reply(.value(isJSON: format == .json), at: stamp, in: node.stateWord) {
+    prepared.reply(.value(isJSON: format == .json), at: stamp, in: node.servingState) {
       tagged(Reply(stamp, format, caching: "no-cache"), with: stamp)
     }
   }
@@ -254,43 +254,29 @@ extension UnumRoutes {
 extension UnumRoutes {
   private func write(_ call: Call) throws(Refusal) -> RouteResult {
     let write = try call.write(hasVoters: node.hasVoters)
-    let timeout = try call.timeout(hasVoters: node.hasVoters)
-    if let copies = try call.copies() { return try self.write(write, for: call, waitingFor: copies, within: timeout) }
+    guard write.copies == nil else { return try writeAndWait(write, for: call) }
     return try catchUp(for: call) { [self] _ throws(Refusal) in
       ask { [self] in
-        node.perform(write, by: .client(writer(of: call)), within: timeout, completion: $0)
-      } then: { [self] (result: UnumNode.OperationResult) throws(Refusal) in
-        let stamp = try result.mapError(Refusal.init).get()
+        node.submit(write, by: .client(writer(of: call)), completion: $0)
+      } then: { [self] result throws(Refusal) in
+        let stamp = try result.mapError(Refusal.init).get().stamp
         return .ready(tagged(Reply(stamp, call.format), with: stamp))
       }
     }
   }
 
-  private func write(_ write: AgreedOperation, for call: Call, waitingFor copies: CopyGoal, within timeout: Duration?)
-    throws(Refusal) -> RouteResult
-  {
+  /// A write that waits for copies. In JSON the answer has the receipt, also if it is an error.
+  private func writeAndWait(_ write: Write, for call: Call) throws(Refusal) -> RouteResult {
     // The node checks this too, but by then `seen=` would be merged.
-    guard copies != .majority || node.knowsMajority else { throw Refusal(.noSize) }
+    guard write.copies != .majority || node.knowsMajority else { throw Refusal(.noSize) }
     let seat = try seat(for: call)
     return try catchUp(for: call) { [self] _ throws(Refusal) in
       .task { [self] () async throws(Refusal) in
-        let result = await seat.wait {
-          await node.perform(
-            write, by: .client(writer(of: call)), waitFor: copies, timeout: timeout ?? WaitTime.usual,
-            until: seat.dismissal)
-        }
-        return .ready(receipt(try result.mapError(Refusal.init).get(), call.format))
+        let result = await seat.wait { await node.write(write, by: .client(writer(of: call)), until: seat.dismissal) }
+        let written = try result.mapError(Refusal.init).get()
+        return .ready(tagged(Reply(call.format, text: String(written.stamp.value), json: written), with: written.stamp))
       }
     }
-  }
-
-  /// The value, as for any write, or an error that says why we cannot confirm it. In JSON it is the receipt either way.
-  private func receipt(_ receipt: Receipt, _ format: Format) -> Reply {
-    guard var refusal = WriteError(receipt).map(Refusal.init) else {
-      return tagged(Reply(format, text: String(receipt.stamp.value), json: receipt), with: receipt.stamp)
-    }
-    refusal.receipt = receipt
-    return tagged(Reply(refusal, format), with: receipt.stamp)
   }
 
   /// The answer is empty: only then can the Go tutorial's clients reuse a connection.
@@ -298,9 +284,9 @@ extension UnumRoutes {
     let (stamp, lineage, notifier) = try call.notify()
     return ask { [self] in
       node.merge(stamp, lineage, from: notifier, via: writer(of: call), completion: $0)
-    } then: { (error: WriteError?) throws(Refusal) in
-      guard let error else { return .ready(Reply()) }
-      guard case .aboveCeiling(let ceiling) = error else { throw Refusal(error) }
+    } then: { result throws(Refusal) in
+      guard case .failure(let error) = result else { return .ready(Reply()) }
+      guard let ceiling = error.ceiling else { throw Refusal(error) }
       throw Refusal(
         .badRequest, "above_ceiling",
         "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "

@@ -144,10 +144,11 @@ extension UnumRoutes {
     do { return try step() } catch { return refuse(call, error) }
   }
 
-  /// An error, with the ETag of the present stamp if that is the reason.
+  /// An error, with the ETag of the present stamp if that is the reason, or of a write that was taken all the same.
   func refuse(_ call: Call, _ refusal: Refusal) -> RouteResult {
     let reply = Reply(refusal, call.format)
-    return .ready(refusal.current == nil ? reply : tagged(reply, with: refusal.current))
+    guard let stamp = refusal.current ?? refusal.receipt?.stamp else { return .ready(reply) }
+    return .ready(tagged(reply, with: stamp))
   }
 
   /// Waits for whatever a route waits for, in a task of Hummingbird's.
@@ -176,7 +177,7 @@ extension UnumRoutes {
   /// The same for any answer, also one that no route has made.
   /// - Parameter time: since the request was complete; nil if the client asked to wait.
   func finished(_ reply: consuming Reply, of route: Route?, after time: Duration?) -> Reply {
-    reply.commonFields = prepared.commonFields(in: node.stateWord)
+    reply.commonFields = prepared.commonFields(in: node.servingState)
     counts.count(route, status: reply.status.code, after: time)
     return reply
   }

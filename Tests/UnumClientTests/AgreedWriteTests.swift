@@ -18,7 +18,7 @@ import UnumCore
 
   @Test func `a write is a POST, and has its condition as an ETag`() async throws {
     let node = try await FakeNode(.value(5))
-    #expect(try await client(node.address).add(-2) == Stamp(generation: 1, value: 5))
+    #expect(try await client(node.address).add(-2).stamp == Stamp(generation: 1, value: 5))
     try await client(node.address).add(2, ifCurrent: Self.stamp)
     try await client(node.address).set(7, ifCurrent: Self.stamp)
     #expect(node.requests.map { $0.prefix { $0 != "H" } } == ["POST /add/-2 ", "POST /add/2 ", "POST /set/7 "])
@@ -41,8 +41,8 @@ import UnumCore
   func `a write that may have been applied is sent once`(reply: FakeNode.Reply) async throws {
     let (first, second) = (try await FakeNode(reply), try await FakeNode(.value(5)))
     for (index, write) in writes(of: try client(first.address, second.address)).enumerated() {
-      let error = await #expect(throws: ClientError.self) { try await write() }
-      guard case .unknown = error else { throw try #require(error) }
+      let error = await #expect(throws: StoreError.self) { try await write() }
+      #expect(error?.code == .unknown)
       #expect(first.writes == index + 1 && second.writes == 0)
     }
   }
@@ -50,7 +50,7 @@ import UnumCore
   @Test(arguments: ["no_majority", "not_founded", "no_seat", "disks_lost", "below_known", "timeout"])
   func `a write that was not applied goes to the next node, with its condition`(reason: String) async throws {
     let (first, second) = (try await FakeNode(.problem(503, reason)), try await FakeNode(.value(5)))
-    #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).value == 5)
+    #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).stamp.value == 5)
     #expect([first, second].map(\.writes) == [1, 1] && second.requests.last?.contains("If-Match: ") == true)
   }
 
@@ -60,12 +60,9 @@ import UnumCore
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
     for write in writes(of: client) {
-      let error = await #expect(throws: ClientError.self) { try await write() }
-      switch (error, status) {
-      case (.conditionFailed(let current, _), 412), (.overflow(let current, _), 409):
-        #expect(current == Stamp(generation: 9, value: 7) && client.session?.stamp == current)
-      default: throw try #require(error)
-      }
+      let error = await #expect(throws: StoreError.self) { try await write() }
+      #expect(error?.code.rawValue == reason && error?.code.wasWritten == false)
+      #expect(error?.current == Stamp(generation: 9, value: 7) && client.session?.stamp == error?.current)
     }
     #expect(second.requests.isEmpty)
   }

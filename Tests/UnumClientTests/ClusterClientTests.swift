@@ -19,8 +19,8 @@ import UnumCore
   ])
   func `a read believes only a complete answer of a ready node`(reply: FakeNode.Reply, words: String) async throws {
     let (bad, good) = (try await FakeNode(reply), try await FakeNode(.value(5)))
-    #expect(try await client(bad.address, good.address).get().value == 5)
-    let error = await #expect(throws: ClientError.self) { try await client(FakeNode.nobody, bad.address).get() }
+    #expect(try await client(bad.address, good.address).read().value == 5)
+    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody, bad.address).read() }
     let text = try #require(error).description
     #expect(text.contains("nobody listens at \(FakeNode.nobody); \(bad.address): ") && text.contains(words), "\(text)")
     #expect(bad.requests.count == 2 && good.requests.count == 1)
@@ -29,31 +29,31 @@ import UnumCore
   @Test(arguments: [cut, .close(""), .stranger(502), .stranger(503), .stranger(200), .problem(504, "unknown")])
   func `a write that may have been taken goes to no other node`(reply: FakeNode.Reply) async throws {
     let (first, second) = (try await FakeNode(reply), try await FakeNode(.value(5)))
-    let error = await #expect(throws: ClientError.self) { try await client(first.address, second.address).set(5) }
-    guard case .unknown = error else { throw try #require(error) }
+    let error = await #expect(throws: StoreError.self) { try await client(first.address, second.address).set(5) }
+    #expect(error?.code == .unknown)
     #expect(first.requests.last?.hasPrefix("POST /set/5 ") == true && first.writes == 1 && second.writes == 0)
   }
 
   @Test func `a write that certainly was not taken goes to the next node`() async throws {
     let (proxy, full) = (try await FakeNode { _ in .stranger(502) }, try await FakeNode(.problem(503, "overloaded")))
     let good = try await FakeNode(.value(5))
-    #expect(try await client(FakeNode.nobody, proxy.address, full.address, good.address).set(5).value == 5)
+    #expect(try await client(FakeNode.nobody, proxy.address, full.address, good.address).set(5).stamp.value == 5)
     #expect([proxy, full, good].map(\.writes) == [0, 1, 1])
-    let error = await #expect(throws: ClientError.self) { try await client(FakeNode.nobody).set(5) }
-    guard case .unavailable = error else { throw try #require(error) }
+    let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody).set(5) }
+    #expect(error?.code == .unavailable)
   }
 
   @Test(arguments: [(408, "too_slow"), (429, "busy"), (409, "other_cluster")])
   func `a refusal that is about one node goes to the next`(status: Int, reason: String) async throws {
     let (first, second) = (try await FakeNode(.problem(status, reason)), try await FakeNode(.value(5)))
-    #expect(try await client(first.address, second.address).get().value == 5)
-    #expect(try await client(first.address, second.address).set(5).value == 5)
+    #expect(try await client(first.address, second.address).read().value == 5)
+    #expect(try await client(first.address, second.address).set(5).stamp.value == 5)
   }
 
   @Test func `the address that answered last is asked first`() async throws {
     let (bad, good) = (try await FakeNode(.stranger(502)), try await FakeNode(.value(5)))
     let client = try client(bad.address, good.address)
-    for _ in 1...3 { _ = try await client.get() }
+    for _ in 1...3 { _ = try await client.read() }
     #expect(bad.requests.count == 1 && good.requests.count == 3)
   }
 
@@ -72,31 +72,31 @@ import UnumCore
     let warnings = NIOLockedValueBox([String]())
     let warn: @Sendable (String) -> Void = { address in warnings.withLockedValue { $0.append(address) } }
     let reader = try client(alone.address, good.address, onCutOff: warn)
-    #expect(try await reader.get().value == 5 && reader.session?.stamp.value == 5)
-    #expect(try await client(alone.address, good.address, onCutOff: warn).set(5).value == 5)
+    #expect(try await reader.read().value == 5 && reader.session?.stamp.value == 5)
+    #expect(try await client(alone.address, good.address, onCutOff: warn).set(5).stamp.value == 5)
     #expect(try await client(alone.address, good.address, onCutOff: warn).metrics().contains("5"))
     #expect(alone.writes == 0 && warnings.withLockedValue { $0.isEmpty })
 
     let unready = try await FakeNode { _ in .value(42, state: "unready") }
     let last = try client(unready.address, alone.address, FakeNode.nobody, onCutOff: warn)
-    #expect(try await last.get().value == 9)
-    #expect(try await last.set(9).value == 9 && unready.writes == 0)
+    #expect(try await last.read().value == 9)
+    #expect(try await last.set(9).stamp.value == 9 && unready.writes == 0)
     #expect(warnings.withLockedValue { $0 } == [alone.address, alone.address])
   }
 
   @Test func `a node that is cut off gets no write that a good one has refused for now`() async throws {
     let alone = try await FakeNode { _ in .value(9, state: "alone") }
     let full = try await FakeNode(.problem(503, "overloaded"))
-    await #expect(throws: ClientError.self) { try await client(alone.address, full.address).set(5) }
+    await #expect(throws: StoreError.self) { try await client(alone.address, full.address).set(5) }
     #expect([alone, full].map(\.writes) == [0, 1])
   }
 
   @Test func `a node that is cut off cannot refuse a read that a good one answers`() async throws {
     let alone = try await FakeNode(.node(401, #"{"detail":"Who?","reason":"unauthorized"}"#, state: "alone"))
     let good = try await FakeNode(.value(5))
-    #expect(try await client(alone.address, good.address).get().value == 5)
-    let error = await #expect(throws: ClientError.self) { try await client(alone.address, FakeNode.nobody).get() }
-    guard case .refused = error else { throw try #require(error) }
+    #expect(try await client(alone.address, good.address).read().value == 5)
+    let error = await #expect(throws: StoreError.self) { try await client(alone.address, FakeNode.nobody).read() }
+    #expect(error?.code == .refused)
   }
 
   @Test func `a node that drains gets a write like any other`() async throws {
@@ -117,12 +117,12 @@ import UnumCore
     let port = try await FakeNode(.value(4)).stop()
     let client = try ClusterClient(addresses: ["127.0.0.1:\(port)"], timeout: .seconds(90))
     for _ in 1...30 {
-      let error = await #expect(throws: ClientError.self) { try await client.get() }
+      let error = await #expect(throws: StoreError.self) { try await client.read() }
       // With retries, it would be silence.
       try #require(error?.description.contains("nobody listens") == true)
     }
     let node = try await FakeNode(port: port) { _ in .value(5) }
-    #expect(try await client.get().value == 5 && node.requests.count == 1)
+    #expect(try await client.read().value == 5 && node.requests.count == 1)
   }
 
   @Test func `a cancelled read closes its connection`() async throws {
@@ -133,7 +133,7 @@ import UnumCore
     }
     // Longer than the suite's time limit, so that the timeout cannot be what closes it.
     let client = try client(hung.address, timeout: .seconds(3600))
-    let reading = Task { try await client.get() }
+    let reading = Task { try await client.read() }
     for await _ in arrivals.prefix(1) {}
     reading.cancel()
     await #expect(throws: (any Error).self) { try await reading.value }
@@ -143,20 +143,20 @@ import UnumCore
 
   @Test func `a hung node gets no write if there is another address`() async throws {
     let hung = try await FakeNode { _ in .hold("") }
-    let error = await #expect(throws: ClientError.self) {
+    let error = await #expect(throws: StoreError.self) {
       try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).set(5)
     }
-    guard case .unavailable(let failures) = error else { throw try #require(error) }
-    #expect(failures.first?.cause == .silence(.milliseconds(300)) && hung.writes == 0)
+    #expect(error?.code == .unavailable)
+    #expect(error?.failures.first?.cause == .silence(.milliseconds(300)) && hung.writes == 0)
   }
 
   @Test(arguments: [302, 307]) func `no redirect is followed`(status: Int) async throws {
     let target = try await FakeNode(.value(5))
     let proxy = try await FakeNode(.stranger(status, fields: "Location: http://\(target.address)/set/5\r\n"))
-    await #expect(throws: ClientError.self) { try await client(proxy.address).set(5) }
-    await #expect(throws: ClientError.self) { try await client(proxy.address).get() }
+    await #expect(throws: StoreError.self) { try await client(proxy.address).set(5) }
+    await #expect(throws: StoreError.self) { try await client(proxy.address).read() }
     // A redirected request would be there before this one.
-    _ = try await client(target.address).get()
+    _ = try await client(target.address).read()
     #expect(target.requests.count == 1 && proxy.requests.count == 2)
   }
 
@@ -165,16 +165,16 @@ import UnumCore
     let receipt = #","generation":3,"value":5,"copies":1,"wanted":2,"of":2,"on_disk":0,"waited_ms":1,"behind":[]"#
     let node = try await FakeNode(.problem(status, reason, more: receipt, fields: "ETag: W/\"3.5\"\r\n"))
     let client = try client(node.address)
-    let error = await #expect(throws: ClientError.self) { try await client.set(5, waitFor: .count(2)) }
-    guard case .unconfirmed(let receipt, _) = error else { throw try #require(error) }
-    #expect(receipt.copies == 1 && client.session?.stamp == Stamp(generation: 3, value: 5))
+    let error = await #expect(throws: StoreError.self) { try await client.set(5, waitFor: .count(2)) }
+    #expect(error?.code.rawValue == reason && error?.code.wasWritten == true)
+    #expect(error?.receipt?.copies == 1 && client.session?.stamp == Stamp(generation: 3, value: 5))
     #expect(node.requests.first?.hasPrefix("POST /set/5?timeout=2000ms&wait=2 ") == true)
   }
 
   @Test func `a request has the prefix, the token, and the session with its cluster`() async throws {
     let node = try await FakeNode(.value(5))
     let client = try ClusterClient(addresses: ["http://\(node.address)/unum/"], token: "secret", timeout: .seconds(90))
-    _ = try await client.get()
+    _ = try await client.read()
     #expect(client.session == ClusterSession(stamp: Stamp(generation: 1, value: 5), cluster: FakeNode.cluster))
     try await client.set(-6)
     #expect(node.requests.last?.hasPrefix("POST /unum/set/-6?cluster=a%20%26%2B&seen=1.5 ") == true, "\(node.requests)")
@@ -184,10 +184,10 @@ import UnumCore
   @Test func `a refused token ends a request at the first node`() async throws {
     let (first, second) = (try await FakeNode(.problem(401, "token_needed")), try await FakeNode(.value(5)))
     let client = try client(first.address, second.address)
-    for call in [{ try await client.get() }, { try await client.set(5) }] as [() async throws -> Stamp] {
-      let error = await #expect(throws: ClientError.self) { try await call() }
-      guard case .refused(let refusal) = error else { throw try #require(error) }
-      #expect(refusal.reason == "token_needed" && second.requests.isEmpty)
+    for call in [{ try await client.read() }, { try await client.set(5).stamp }] as [() async throws -> Stamp] {
+      let error = await #expect(throws: StoreError.self) { try await call() }
+      #expect(error?.code == .refused)
+      #expect(error?.refusal?.reason == "token_needed" && second.requests.isEmpty)
     }
   }
 
@@ -196,14 +196,14 @@ import UnumCore
       try client("a", "a:1", "::1", "[::1]:2", "https://a/b").addresses
         == ["a:8080", "a:1", "[::1]:8080", "[::1]:2", "https://a/b"])
     for text in ["", "a b", "a:0", "a:70000", "a:b", "ftp://a", "http://me:secret@a", "http://a?b", "--flag"] {
-      #expect(throws: ClientError.self, "\(text)") { try client(text) }
+      #expect(throws: StoreError.self, "\(text)") { try client(text) }
     }
-    #expect(throws: ClientError.self) { try ClusterClient(addresses: ["a"], token: "a\r\nb") }
+    #expect(throws: StoreError.self) { try ClusterClient(addresses: ["a"], token: "a\r\nb") }
   }
 
   @Test func `a hung node is not asked for a trace if there is another address`() async throws {
     let hung = try await FakeNode { _ in .hold("") }
-    await #expect(throws: ClientError.self) {
+    await #expect(throws: StoreError.self) {
       _ = try await client(hung.address, FakeNode.nobody, timeout: .milliseconds(300)).trace()
     }
     #expect(!hung.requests.contains { $0.contains("/trace") })
@@ -230,7 +230,7 @@ import UnumCore
       return number < 3 ? .close(text) : .hold(text)
     }
     let client = try client(FakeNode.nobody, node.address)
-    for try await case .value(let stamp) in client.watch() where stamp.value == 3 { break }
+    for try await stamp in client.watch() where stamp.value == 3 { break }
     #expect(client.session?.stamp.value == 3 && !node.requests.contains { $0.contains("seen=") })
     for await _ in node.closings.prefix(3) {}
   }

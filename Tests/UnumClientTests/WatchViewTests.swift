@@ -123,7 +123,7 @@ import UnumCore
     #expect(try watcher.events() == [], "the other node may come back, and take the token")
     _ = watcher.end(1, with: NodeFailure(try Endpoint("b"), .refused(refusal)))
     #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
-    #expect(throws: ClientError.self) { try watcher.events(for: 60) }
+    #expect(throws: StoreError.self) { try watcher.events(for: 60) }
   }
 
   @Test func `it gives up if no address answers at the start`() throws {
@@ -131,6 +131,6 @@ import UnumCore
     _ = watcher.end(0, with: nil)
     #expect(try watcher.events(for: 9) == [])
     _ = watcher.end(1, with: nil)
-    #expect(throws: ClientError.self) { try watcher.events() }
+    #expect(throws: StoreError.self) { try watcher.events() }
   }
 }

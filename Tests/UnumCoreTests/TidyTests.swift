@@ -45,9 +45,10 @@ import Testing
 
   /// Expects that no line of code in these sources meets the condition.
   static func expectNone(
-    _ folder: String, _ what: String, at location: SourceLocation = #_sourceLocation, where isWrong: (String) -> Bool
+    _ folder: String, _ what: String, except exempt: String? = nil, at location: SourceLocation = #_sourceLocation,
+    where isWrong: (String) -> Bool
   ) {
-    let sources = sources.filter { $0.file.path.hasPrefix("\(folder)/") }
+    let sources = sources.filter { $0.file.path.hasPrefix("\(folder)/") && $0.file.path != exempt }
     #expect(sources.count > 0, "no files in \(folder)")
     for (file, code) in sources {
       for (number, line) in code.enumerated() where isWrong(line) {
@@ -60,7 +61,8 @@ import Testing
     let words = [
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
-    Self.expectNone("Sources/UnumCore", "not pure") { code in
+    // That file only declares what the node and the client share.
+    Self.expectNone("Sources/UnumCore", "not pure", except: "Sources/UnumCore/Value/ValueStore.swift") { code in
       words.contains { code.contains($0) } && !code.contains("effectiveClock") && !code.contains("latestClock")
     }
   }

@@ -112,15 +112,15 @@ import Unum
   @Test func `a prepared answer is made again for another stamp, state or kind, and only then`() {
     let prepared = PreparedReplies()
     var made = 0
-    func ask(_ format: Format, _ generation: UInt64, _ state: String) -> String {
+    func ask(_ format: Format, _ generation: UInt64, _ state: NodeState) -> String {
       prepared.reply(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
         made += 1
         return Reply("\(made)")
       }.body
     }
     let bodies = [
-      ask(.text, 1, "ready"), ask(.json, 1, "ready"), ask(.text, 1, "ready"), ask(.text, 2, "ready"),
-      ask(.json, 2, "ready"), ask(.json, 2, "alone"), ask(.text, 2, "alone"),
+      ask(.text, 1, .ready), ask(.json, 1, .ready), ask(.text, 1, .ready), ask(.text, 2, .ready),
+      ask(.json, 2, .ready), ask(.json, 2, .alone), ask(.text, 2, .alone),
     ]
     #expect(bodies == ["1", "2", "1", "3", "4", "5", "6"])
   }

@@ -12,7 +12,7 @@ extension AgreedOperation {
     }
     let exact: Int128
     switch change {
-    case .read: return .done(stamp)
+    case nil: return .done(stamp)
     case .set(let value): exact = Int128(value)
     case .add(let amount): exact = Int128(stamp.value) + Int128(amount)
     }
@@ -44,7 +44,7 @@ extension ClientHistory {
     var history = ClientHistory(initial: Stamp(generation: UInt64(generator.below(3)), value: 42))
     var (stamp, stamps) = (history.initial, [history.initial])
     for number in 0...generator.below(7) {
-      let set = AgreedOperation.Change.set(Int64(number + 1) * spacing)
+      let set: AgreedOperation.Change = .set(Int64(number + 1) * spacing)
       let changes = [.read, .read, set, set, .add(1), .add(1), .add(1), .add(.max)]
       var operation = AgreedOperation(changes[generator.below(changes.count)])
       let near = stamps[max(0, stamps.count - 1 - generator.below(3))]

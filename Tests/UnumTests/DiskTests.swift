@@ -29,7 +29,7 @@ import UnumCore
     return try #require(disk)
   }
 
-  private func close(_ disk: Disk, with latest: Write? = nil) async {
+  private func close(_ disk: Disk, with latest: VersionedStamp? = nil) async {
     await disk.close(with: latest, within: .seconds(60), on: loop)
   }
 
@@ -44,8 +44,8 @@ import UnumCore
     #expect(errors.all == [nil])
     await close(first)
     let second = try await reopen()
-    #expect(second.restored == Write(stamp, lineage))
-    await close(second, with: Write(Stamp(generation: 9, value: 1)))
+    #expect(second.restored == VersionedStamp(stamp, lineage))
+    await close(second, with: VersionedStamp(Stamp(generation: 9, value: 1)))
     let third = try await reopen()
     #expect(third.restored.stamp == Stamp(generation: 9, value: 1))
     await close(third)
@@ -59,7 +59,7 @@ import UnumCore
     for generation in 1...20 as ClosedRange<UInt64> {
       try await one.node.merge(Stamp(generation: generation, value: 1))
     }
-    #expect(try await one.node.set(7) == Stamp(generation: 21, value: 7))
+    #expect(try await one.node.set(7).stamp == Stamp(generation: 21, value: 7))
     #expect(log.contains("NewVal: 7 Gen: 21 Notifier: self"))
     try await one.stop()
   }
@@ -69,12 +69,11 @@ import UnumCore
     try await one.node.set(1)
     try FileManager.default.removeItem(atPath: directory)
     // The node's own look at its file, every five seconds, may come first.
-    let first = await #expect(throws: WriteError.self) { try await one.node.set(2) }
+    let first = await #expect(throws: StoreError.self) { try await one.node.set(2) }
     #expect(first?.description.contains("removed or renamed") == true)
     try await eventually("it is not ready") { one.node.state != .ready }
-    guard case .notReady = await #expect(throws: WriteError.self, performing: { try await one.node.set(3) }) else {
-      throw CancellationError()
-    }
+    let second = await #expect(throws: StoreError.self) { try await one.node.set(3) }
+    #expect(second?.code == .notReady)
     try await one.stop()
   }
 

@@ -20,7 +20,7 @@ import UnumCore
     let (one, two) = try await TestNode.pair(log: log)
     var updates = two.node.updates.makeAsyncIterator()
     #expect(await updates.next() == .initial)
-    let stamp = try await one.node.set(5)
+    let stamp = try await one.node.set(5).stamp
     #expect(stamp == Stamp(generation: 1, value: 5) && one.node.current == stamp)
     #expect(await updates.next() == stamp)
     #expect(two.node.current == stamp)
@@ -48,14 +48,14 @@ import UnumCore
     let reading = Task { for await _ in one.node.updates {} }
     reading.cancel()
     await reading.value
-    #expect(try await one.node.set(1).value == 1)
+    #expect(try await one.node.set(1).stamp.value == 1)
     try await one.stop()
   }
 
   @Test func `many writers each get a generation of their own`() async throws {
     let one = try await TestNode.start()
     let generations = try await withThrowingTaskGroup(of: UInt64.self) { tasks in
-      for value in 1...400 as ClosedRange<Int64> { tasks.addTask { try await one.node.set(value).generation } }
+      for value in 1...400 as ClosedRange<Int64> { tasks.addTask { try await one.node.set(value).stamp.generation } }
       return try await tasks.reduce(into: []) { $0.append($1) }
     }
     #expect(generations.sorted() == Array(1...400))
@@ -76,19 +76,20 @@ import UnumCore
       }
       try await tasks.waitForAll()
     }
-    let error = await #expect(throws: WriteError.self) { try await one.node.merge(Stamp(generation: .max, value: 1)) }
-    guard case .aboveCeiling = error else { throw try #require(error) }
+    let error = await #expect(throws: StoreError.self) { try await one.node.merge(Stamp(generation: .max, value: 1)) }
+    #expect(error?.code == .aboveCeiling)
     try await one.stop()
   }
 
   @Test func `a write that waits for copies gets a receipt, or an error that says what was written`() async throws {
     let (one, two) = try await TestNode.pair { $0.size = 3 }
-    let receipt = try await one.node.set(5, waitFor: .majority, timeout: .seconds(60))
+    let receipt = try #require(try await one.node.set(5, waitFor: .majority, timeout: .seconds(60)).receipt)
     #expect((receipt.copies, receipt.needed, receipt.members) == (2, 2, 3) && two.node.current == receipt.stamp)
-    let error = await #expect(throws: WriteError.self) {
+    let error = await #expect(throws: StoreError.self) {
       try await one.node.set(6, waitFor: .count(3), timeout: .milliseconds(50))
     }
-    guard case .tooFewCopies(let short) = error else { throw try #require(error) }
+    let short = try #require(error?.receipt)
+    #expect(error?.code == .tooFewCopies)
     #expect(short.needed == 3 && one.node.current == short.stamp && short.stamp.value == 6)
     try await two.stop()
     try await one.stop()
@@ -99,17 +100,19 @@ import UnumCore
     let replaced = Task { try await one.node.set(5, waitFor: .count(2), timeout: .seconds(3600)) }
     try await eventually("it is written") { one.node.current.value == 5 }
     try await one.node.merge(Stamp(generation: 1, value: 9))
-    guard case .failure(WriteError.overwritten) = await replaced.result else { throw CancellationError() }
+    let replacedError = await #expect(throws: StoreError.self) { try await replaced.value }
+    #expect(replacedError?.code == .overwritten)
     let cancelled = Task { try await one.node.set(7, waitFor: .count(2), timeout: .seconds(3600)) }
     try await eventually("it is written") { one.node.current.value == 7 }
     cancelled.cancel()
-    guard case .failure(WriteError.tooFewCopies) = await cancelled.result else { throw CancellationError() }
+    let cancelledError = await #expect(throws: StoreError.self) { try await cancelled.value }
+    #expect(cancelledError?.code == .tooFewCopies)
     try await one.stop()
   }
 
   @Test func `without a size there is no majority, and nothing is written`() async throws {
     let one = try await TestNode.start()
-    await #expect(throws: WriteError.noSize) { try await one.node.set(5, waitFor: .majority) }
+    await #expect(throws: StoreError.noSize) { try await one.node.set(5, waitFor: .majority) }
     #expect(one.node.current == .initial)
     try await one.stop()
   }
@@ -160,7 +163,7 @@ import UnumCore
     let group = ServiceGroup(services: [node], logger: Logger(label: "services"))
     async let running: Void = group.run()
     try await node.waitUntilReady()
-    #expect(try await early.value == 5)
+    #expect(try await early.stamp.value == 5)
     let address = try #require(node.address)
     #expect(
       log.contains(
@@ -169,7 +172,7 @@ import UnumCore
     await group.triggerGracefulShutdown()
     try await running
     #expect(node.state == .leaving && log.all.last == "info Stopped")
-    await #expect(throws: WriteError.notReady(reason: "leaving the cluster")) { try await node.set(6) }
+    await #expect(throws: StoreError.notReady(.leaving)) { try await node.set(6) }
     await #expect(throws: UnumNode.Stopped.self) { try await node.waitUntilReady() }
     await #expect(throws: StartError.self) { try await node.run() }
     try await expectFree(address)
@@ -187,9 +190,10 @@ import UnumCore
   @Test func `a node without a majority is not ready, and says why`() async throws {
     let one = try await TestNode.start { ($0.size, $0.tuning.joinTimeout) = (3, .milliseconds(100)) }
     for await state in one.node.states where state != .starting {
-      guard case .unready(let reason) = state else { throw CancellationError() }
-      #expect(reason.contains("has met 1 of the 2 nodes"))
-      await #expect(throws: WriteError.notReady(reason: reason)) { try await one.node.set(1) }
+      #expect(state == .unready && one.node.stateReason.contains("has met 1 of the 2 nodes"))
+      let readiness = ReadinessState.withoutMajority(met: 1, needed: 2)
+      await #expect(throws: StoreError.notReady(readiness)) { try await one.node.set(1) }
+      await #expect(throws: StoreError.notRead(readiness)) { try await one.node.read() }
       break
     }
     let waiting = Task { try await one.node.waitUntilReady() }

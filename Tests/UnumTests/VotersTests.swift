@@ -47,7 +47,7 @@ import UnumCore
     let d = try await start("d", joining: a, log: log) { $0.keys = keys }
     try await waitUntilAgreeing(a, b, c, d)
     let values = try await withThrowingTaskGroup(of: Int64.self) { tasks in
-      for node in [a, b, c, d].map(\.node) { for _ in 0..<25 { tasks.addTask { try await node.add(1).value } } }
+      for node in [a, b, c, d].map(\.node) { for _ in 0..<25 { tasks.addTask { try await node.add(1).stamp.value } } }
       return try await tasks.reduce(into: []) { $0.append($1) }
     }
     #expect(values.sorted() == Array(43...142))
@@ -65,13 +65,13 @@ import UnumCore
     let (log, first) = (Log(), Stamp(generation: 1, value: 5))
     let a = try await start("a", of: ["a"], log: log)
     try await waitUntilAgreeing(a)
-    #expect(try await a.node.set(5, ifCurrent: .initial) == first && a.node.current == first)
-    await #expect(throws: WriteError.conditionFailed(current: first)) { try await a.node.set(6, ifCurrent: .initial) }
-    await #expect(throws: WriteError.overflow(current: first)) { try await a.node.add(.max, ifCurrent: first) }
-    await #expect(throws: WriteError.notAgreed(current: first)) {
+    #expect(try await a.node.set(5, ifCurrent: .initial).stamp == first && a.node.current == first)
+    await #expect(throws: StoreError.conditionFailed(current: first)) { try await a.node.set(6, ifCurrent: .initial) }
+    await #expect(throws: StoreError.overflow(current: first)) { try await a.node.add(.max, ifCurrent: first) }
+    await #expect(throws: StoreError.notAgreed(current: first)) {
       try await a.node.merge(Stamp(generation: 9, value: 9))
     }
-    #expect(try await a.node.set(7, waitFor: .majority, timeout: .seconds(60)).onDisk == 1)
+    #expect(try await a.node.set(7, waitFor: .majority, timeout: .seconds(60)).receipt?.onDisk == 1)
     try await stop(a)
     #expect(log.all.first?.hasSuffix("voters a: this node votes") == true)
     #expect(
@@ -84,7 +84,7 @@ import UnumCore
     let a = try await start("a", of: ["a"])
     let d = try await start("d", of: ["a"], joining: a)
     try await waitUntilAgreeing(d)
-    await #expect(throws: WriteError.conditionFailed(current: .initial)) {
+    await #expect(throws: StoreError.conditionFailed(current: .initial)) {
       try await d.node.add(1, ifCurrent: Stamp(generation: .max, value: 42))
     }
     try await stop(d, a)
@@ -92,10 +92,10 @@ import UnumCore
 
   @Test func `without voters, nothing is added, compared or read linearizably`() async throws {
     let one = try await TestNode.start()
-    await #expect(throws: WriteError.noVoters) { try await one.node.add(1) }
-    await #expect(throws: WriteError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
-    await #expect(throws: WriteError.noVoters) { try await one.node.readLinearizable() }
-    await #expect(throws: WriteError.noVoters) { try await one.node.set(1, timeout: .seconds(1)) }
+    await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
+    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
+    await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
+    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, timeout: .seconds(1)) }
     #expect(one.node.current == .initial)
     try await one.stop()
   }
@@ -103,13 +103,13 @@ import UnumCore
   @Test(arguments: [Duration.zero, .seconds(-1), .seconds(121)])
   func `a timeout that the voters do not take is refused`(timeout: Duration) async throws {
     let a = try await start("a", of: ["a"])
-    let refusal = WriteError.invalidTimeout(timeout)
+    let refusal = StoreError.invalidTimeout(timeout)
     await #expect(throws: refusal) { try await a.node.add(1, timeout: timeout) }
     await #expect(throws: refusal) { try await a.node.set(1, timeout: timeout) }
     await #expect(throws: refusal) { try await a.node.set(1, ifCurrent: .initial, timeout: timeout) }
     await #expect(throws: refusal) { try await a.node.set(1, waitFor: .all, timeout: timeout) }
     await #expect(throws: refusal) { try await a.node.readLinearizable(timeout: timeout) }
-    #expect(try await a.node.add(1, timeout: .seconds(120)).generation == 1)
+    #expect(try await a.node.add(1, timeout: .seconds(120)).stamp.generation == 1)
     try await stop(a)
   }
 
@@ -125,7 +125,7 @@ import UnumCore
     try await stop(b, c)
     let reason = "no majority of the voters can vote (b is away, c is away)"
     try await eventually("it names both") { log.contains(reason) }
-    await #expect(throws: WriteError.notApplied(reason: reason)) { try await a.node.add(1) }
+    await #expect(throws: StoreError.notDone(.noMajority, because: reason)) { try await a.node.add(1) }
     try await stop(a)
   }
 
@@ -141,9 +141,9 @@ import UnumCore
         end.wait()
       }
     }
-    let errors = Collected<WriteError>()
-    a.node.perform(AgreedOperation(.add(1)), by: .application) {
-      if case .failure(let one) = $0 { errors.add(one.error) }
+    let errors = Collected<StoreError>()
+    a.node.submit(Write(.add(1)), by: .application) {
+      if case .failure(let one) = $0 { errors.add(one) }
     }
     try await stop(a)
     end.signal()
@@ -183,7 +183,7 @@ import UnumCore
     }
     let after = try await waitFor("it starts") { try? await start("a", of: ["a"]) { $0.initialGeneration = 70 } }
     try await waitUntilAgreeing(after)
-    #expect(try await after.node.add(1) == Stamp(generation: 72, value: 44))
+    #expect(try await after.node.add(1).stamp == Stamp(generation: 72, value: 44))
     try await stop(after)
   }
 

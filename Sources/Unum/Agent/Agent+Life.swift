@@ -101,7 +101,7 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
-    let first = disk?.written ?? Write(configuration.given.initial)
+    let first = disk?.written ?? VersionedStamp(configuration.given.initial)
     history.withLockedValue { $0.add(first.stamp, from: disk?.written == nil ? .initial : .disk, at: Now.timeOfDay) }
     var system = SystemRandomNumberGenerator()
     let node = Node(
@@ -166,9 +166,9 @@ extension Agent {
     let waiting = core.withLockedValue { core in
       core.isOver = true
       defer { core.waiting = [:] }
-      return core.waiting.values.map(\.answer)
+      return core.waiting.values
     }
-    for completion in waiting { completion(.notStored("the node stopped")) }
+    for client in waiting { give(.notStored("the node stopped"), to: client) }
     await disk?.close(with: core.withLockedValue { $0.node?.replica.register.latest }, within: Agent.diskTime, on: loop)
     await workers?.notifier.close()
     await joinPorts.close()

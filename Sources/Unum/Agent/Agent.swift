@@ -60,31 +60,36 @@ final class Agent: Sendable {
 
   // MARK: What clients ask; each completion is called exactly once, on any thread
 
-  func set(_ value: Int64, by writer: History.Source?, completion: @escaping @Sendable (Answer) -> Void) {
-    request(completion, writer: writer) { .setRequested(value, $0) }
+  func set(_ value: Int64, by writer: History.Source?, completion: @escaping UnumNode.Completion) {
+    request(for: .init(request: .write, writer: writer, completion: completion)) { .setRequested(value, $0) }
   }
 
   /// Only with voters.
-  func perform(
+  func propose(
     _ operation: AgreedOperation, by writer: History.Source?, within timeout: Duration?,
-    completion: @escaping @Sendable (Answer) -> Void
+    completion: @escaping UnumNode.Completion
   ) {
-    request(completion, writer: writer) { .operationRequested(operation, $0, within: timeout) }
+    let client = AgentCore.Client(
+      request: operation.change == .read ? .read : .agreedWrite, writer: writer, completion: completion)
+    request(for: client) { .operationRequested(operation, $0, within: timeout) }
   }
 
   func notify(
     _ stamp: Stamp, _ lineage: Lineage, by notifier: String, via client: History.Client?,
-    completion: @escaping @Sendable (Answer) -> Void
+    completion: @escaping UnumNode.Completion
   ) {
-    request(completion, via: client) { .notified(stamp, lineage, by: notifier, $0) }
+    request(for: .init(request: .write, completion: completion), via: client) {
+      .notified(stamp, lineage, by: notifier, $0)
+    }
   }
 
   /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is withdrawn.
   func waitForCopies(
     of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until withdrawal: Withdrawal,
-    completion: @escaping @Sendable (Answer) -> Void
+    completion: @escaping UnumNode.Completion
   ) {
-    let identity = request(completion) { .copiesWanted(stamp, goal, within: time, $0) }
+    let client = AgentCore.Client(request: .copies(of: stamp), completion: completion)
+    let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0) }
     withdrawal.whenWithdrawn { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
 
@@ -128,10 +133,9 @@ extension Agent {
   /// once.
   @discardableResult
   private func request(
-    _ completion: @escaping @Sendable (Answer) -> Void, writer: History.Source? = nil,
+    for client: AgentCore.Client,
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
-    let client = AgentCore.Client(answer: completion, writer: writer)
     let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.Outcome, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
@@ -147,15 +151,14 @@ extension Agent {
     return identity
   }
 
-  private func give(_ answer: Answer, to client: AgentCore.Client?) {
-    switch answer {
-    case .accepted(let stamp), .agreed(.done(let stamp)):
-      guard let writer = client?.writer else { break }
-      history.withLockedValue { $0.add(stamp, from: writer, at: Now.timeOfDay) }
-      log.write(accepted: stamp, from: writer)
-    default: break
+  func give(_ answer: Answer, to client: AgentCore.Client?) {
+    guard let client else { return }
+    let result = answer.result(of: client.request, voters: agreement)
+    if let writer = client.writer, case .success(let written) = result {
+      history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
+      log.write(accepted: written.stamp, from: writer)
     }
-    client?.answer(answer)
+    client.completion(result)
   }
 }
 

@@ -23,11 +23,22 @@ struct AgentCore {
     }
   }
 
+  /// What a client waits for. The same answer of the core means something else to each.
+  enum Request: Equatable {
+    /// A write without voters, or a merge.
+    case write
+    case agreedWrite
+    /// A linearizable read.
+    case read
+    case copies(of: Stamp)
+  }
+
   /// A client that waits for an answer.
   struct Client: Sendable {
-    let answer: @Sendable (Answer) -> Void
+    let request: Request
     /// Who writes, if this is a write. The log and the history then show an accepted stamp as written here.
-    let writer: History.Source?
+    var writer: History.Source?
+    let completion: UnumNode.Completion
   }
 
   /// What clients see. We change it under the node's lock, so they see changes in the order in which they happened.

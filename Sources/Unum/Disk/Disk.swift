@@ -31,9 +31,9 @@ package final class Disk: Sendable {
   }
 
   /// What the file held at the start.
-  let restored: Write
+  let restored: VersionedStamp
   /// The same, if somebody wrote it. Generation 0 is only what an earlier process was started with.
-  var written: Write? { restored.stamp.generation > 0 ? restored : nil }
+  var written: VersionedStamp? { restored.stamp.generation > 0 ? restored : nil }
   /// The votes that the file held at the start, with the identity of this disk. Only a voter has cast any.
   let votes: VoterRecord
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
@@ -65,7 +65,7 @@ package final class Disk: Sendable {
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster), hasVoters: hasVoters)
       (self.file, self.wasTorn) = (file, wasTorn)
-      restored = Write(found.store.last.stamp, found.store.last.lineage)
+      restored = VersionedStamp(found.store.last.stamp, found.store.last.lineage)
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
       if forgotten > 0 { try Disk.forgetMembers(in: directory) }
@@ -231,7 +231,7 @@ extension Disk {
   /// - Parameters:
   ///   - time: how long to wait for a disk that hangs.
   ///   - loop: for the timer.
-  func close(with latest: Write?, within time: Duration, on loop: any EventLoop) async {
+  func close(with latest: VersionedStamp?, within time: Duration, on loop: any EventLoop) async {
     let isDone = Latch()
     let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = isDone.open() }
     thread.submit { [self] work in

@@ -1,7 +1,5 @@
 // The one way in which Unum writes and reads JSON. FoundationEssentials does the work.
 
-import UnumCore
-
 #if canImport(FoundationEssentials)
   import FoundationEssentials
 #else
@@ -27,9 +25,4 @@ package enum JSON {
     decoder.keyDecodingStrategy = keepsNames ? .useDefaultKeys : .convertFromSnakeCase
     return try? decoder.decode(type, from: Data(text.utf8))
   }
-}
-
-extension Duration {
-  /// As JSON has times.
-  package var milliseconds: Double { Double(microseconds) / 1000 }
 }

@@ -40,9 +40,9 @@ struct ClientOptions: ParsableArguments {
     try await ClusterClient.run(addresses, trust: trust, session: session, json: json) { client in
       do {
         try await command(client)
-      } catch ClientError.refused(let refusal) where refusal.reason == "other_cluster" && !json {
-        throw sessionFile.flatMap { file in session.map { file.belongs(to: $0.cluster) } }
-          ?? ClientError.refused(refusal)
+      } catch let error as StoreError where error.code == .refused && error.refusal?.reason == "other_cluster" && !json
+      {
+        throw sessionFile.flatMap { file in session.map { file.belongs(to: $0.cluster) } } ?? error
       }
     }
   }
@@ -78,11 +78,11 @@ extension ClusterClient {
         defer { tasks.cancelAll() }
         try await command(client)
       }
-    } catch ClientError.invalid(let problem) {
+    } catch let error as StoreError where error.code == .invalid && error.refusal == nil {
       throw ConfigurationError(
-        given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: problem,
+        given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: error.description,
         remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
-    } catch let error as ClientError {
+    } catch let error as StoreError {
       error.report(asJSON: json)
       throw ExitCode(error.status)
     } catch let error as NodeFailure {
@@ -113,18 +113,18 @@ extension MultiThreadedEventLoopGroup {
   }
 }
 
-extension ClientError {
+extension StoreError {
   /// Prints the node's own JSON, or else a line for people.
   func report(asJSON json: Bool) {
     if json, let refusal { Terminal.say(refusal.body) } else { Terminal.complain(advice) }
   }
 
   fileprivate var status: Int32 {
-    switch self {
-    case .unavailable(let failures): failures.contains(where: \.isFromNode) ? 1 : 2
+    switch code {
+    case .unavailable: failures.contains(where: \.isFromNode) ? 1 : 2
     case .unknown: 3
     case .conditionFailed, .overflow: 4
-    case .invalid, .refused, .unconfirmed, .cancelled: 1
+    default: 1
     }
   }
 
@@ -135,18 +135,6 @@ extension ClientError {
     guard status == 2 else { return description }
     return description.contains("not trusted")
       ? "\(self); name its authority's certificate with --ca-file" : "\(self); name others, or set UNUM_ADDR"
-  }
-
-  /// The last error that a node sent.
-  private var refusal: NodeRefusal? {
-    switch self {
-    case .refused(let refusal), .conditionFailed(_, let refusal), .overflow(_, let refusal),
-      .unconfirmed(_, let refusal):
-      refusal
-    case .unknown(let failure): failure.refusal
-    case .unavailable(let failures): failures.compactMap(\.refusal).last
-    case .invalid, .cancelled: nil
-    }
   }
 }
 

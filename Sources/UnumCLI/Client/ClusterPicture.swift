@@ -20,10 +20,10 @@ struct ClusterPicture: Sendable {
   let node: String
   private var figures = Figures()
   private var stamp: Stamp?
-  private var members: [MemberList.Member] = []
+  private var members: [Member] = []
   /// Only with voters. Events say nothing about them, so these two come from the last answer alone.
   private var agreement: MemberList.Agreement?
-  private var roles: [String: MemberList.Member.Role] = [:]
+  private var roles: [Address: Member.Role] = [:]
   /// The log's last lines, newest first.
   private var log: [(time: String, message: String)] = []
   /// When the last value came.
@@ -45,9 +45,13 @@ struct ClusterPicture: Sendable {
     answered = now
     take(event.stamp, at: now)
     if let line = event.logLine { take(line) }
-    guard let member = event.member else { return }
-    let place = members.firstIndex { $0.address == member.address }.map { $0..<$0 + 1 }
-    members.replaceSubrange(place ?? members.count..<members.count, with: member.status == .forgotten ? [] : [member])
+    switch event.member {
+    case .changed(let member):
+      let place = members.firstIndex { $0.address == member.address }
+      if let place { members[place] = member } else { members.append(member) }
+    case .forgotten(let address): members.removeAll { $0.address == address }
+    case nil: break
+    }
   }
 
   mutating func take(_ line: NodeEvent.LogLine) {
@@ -190,13 +194,13 @@ extension MemberList.Voter.State {
   var inWords: String { rawValue.replacing("_", with: " ") }
 }
 
-extension MemberList.Member {
+extension Member {
   fileprivate var isNoteworthy: Bool { status != .alive || convergence == .behind }
 
   /// The cells of its line.
   fileprivate var cells: [String] {
     [
-      name.map { ForeignText.name($0) } ?? "-", address, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
+      ForeignText.name(name), address.description, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
       stamp.map { "\($0.generation)" } ?? "-", roundTrip.map(Figures.inMilliseconds) ?? "-",
       isSelf ? "this node" : convergence?.rawValue ?? "-",
     ]

@@ -25,7 +25,7 @@ struct GetCommand: AsyncParsableCommand {
     }
     let time = try timeout.map(Quantity.timeForVoters)
     try await options.withClient(addresses) { client in
-      let stamp = try await linearizable ? client.readLinearizable(timeout: time) : client.get()
+      let stamp = try await linearizable ? client.readLinearizable(timeout: time) : client.read()
       try options.sessionFile?.merge(client.session)
       try Terminal.answer(etag ? stamp.text : options.line(stamp, stamp))
     }

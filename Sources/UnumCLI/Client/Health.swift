@@ -66,9 +66,9 @@ struct Health: AsyncParsableCommand {
       // A node needs no token for this, so only one that was typed is sent.
       if trust.tokenFile != nil { _ = try trust.load(into: client) }
       return Health.say(try await client.readiness())
-    } catch ClientError.unavailable(let failures) {
+    } catch let error as StoreError where error.code == .unavailable {
       // A node's own line begins with "not ready" too.
-      for failure in failures { Health.say(failure.refusal?.detail ?? "not ready: \(failure)") }
+      for failure in error.failures { Health.say(failure.refusal?.detail ?? "not ready: \(failure)") }
     } catch let error as ConfigurationError {
       throw error
     } catch {

@@ -34,7 +34,7 @@ struct HistoryCommand: AsyncParsableCommand {
       if answers.histories.isEmpty, let error = named.compactMap({ answers.errors[$0.addresses[0]] }).first {
         throw error
       }
-      let others = members.filter { answers.histories[$0.address] == nil }
+      let others = members.filter { answers.histories[$0.address.description] == nil }
       let securePort = answers.histories.values.compactMap(\.httpsPort).min()
       // Behind a proxy that speaks TLS, we know no way to the others that keeps the token secret.
       let isProxied = securePort == nil && client.addresses.contains { $0.hasPrefix("https://") }
@@ -42,10 +42,10 @@ struct HistoryCommand: AsyncParsableCommand {
         let urls = others.compactMap { $0.url(securePort: securePort) }
         answers = await ask(urls.compactMap { try? ClusterClient(of: $0, like: client) }, adding: answers)
       }
-      for member in others where answers.histories[member.address] == nil {
+      for member in others where answers.histories[member.address.description] == nil {
         let error = member.url(securePort: securePort).flatMap { answers.errors[$0] }
         let why = error.map { "\($0)" } ?? "add its address to the command"
-        Terminal.complain("the list lacks what \(ForeignText.name(member.name ?? member.address)) knows: \(why)")
+        Terminal.complain("the list lacks what \(ForeignText.name(member.name)) knows: \(why)")
       }
       let entries = HistoryCommand.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
@@ -99,10 +99,12 @@ struct HistoryCommand: AsyncParsableCommand {
   }
 }
 
-extension MemberList.Member {
+extension Member {
   /// Where to ask it; nil if other machines cannot reach that.
   func url(securePort: UInt16?) -> String? {
-    guard let httpPort, let host = address.lastIndex(of: ":").map({ address[..<$0] }) else { return nil }
-    return securePort.map { "https://\(host):\($0)" } ?? "\(host):\(httpPort)"
+    guard httpPort != 0 else { return nil }
+    var target = address
+    target.port = securePort ?? httpPort
+    return securePort == nil ? "\(target)" : "https://\(target)"
   }
 }

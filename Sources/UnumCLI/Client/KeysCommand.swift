@@ -25,11 +25,14 @@ struct KeysCommand: AsyncParsableCommand {
   }
 
   /// The active members and their keys, and how many use each.
-  private static func text(members: [MemberList.Member]) -> String {
-    func name(_ member: MemberList.Member) -> String { ForeignText.name(member.name ?? member.address) }
+  private static func text(members: [Member]) -> String {
+    func name(_ member: Member) -> String { ForeignText.name(member.name) }
     let active = members.filter(\.isActive)
-    let rows = [["NAME", "ADDRESS", "KEY"]] + active.map { [name($0), $0.address, $0.key ?? "none"] }
-    let uses = Dictionary(grouping: active) { $0.key ?? "no key" }.sorted { $0.key < $1.key }.map { key, users in
+    let rows =
+      [["NAME", "ADDRESS", "KEY"]]
+      + active.map { [name($0), $0.address.description, $0.sealKey?.description ?? "none"] }
+    let uses = Dictionary(grouping: active) { $0.sealKey?.description ?? "no key" }.sorted { $0.key < $1.key }.map {
+      key, users in
       "\(users.count) active member\(users.count == 1 ? " uses" : "s use") \(key)"
     }
     let dead = members.filter { $0.status == .dead }.map {

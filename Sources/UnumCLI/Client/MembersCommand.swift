@@ -22,6 +22,13 @@ struct MembersCommand: AsyncParsableCommand {
     }
   }
 
+  private static func line(_ change: MemberEvent) -> String {
+    switch change {
+    case .changed(let member): "\(ForeignText.name(member.name)) \(member.address) \(member.status.rawValue)"
+    case .forgotten(let address): "\(address) forgotten"
+    }
+  }
+
   /// Prints the changes for as long as somebody reads them. If a stream ends, the best node continues.
   private func follow(_ client: ClusterClient) async throws {
     var wasAnswered = false
@@ -32,15 +39,12 @@ struct MembersCommand: AsyncParsableCommand {
         wasAnswered = true
         isRefused = false
         for try await event in events {
-          guard let member = event.member else { continue }
-          let words = [member.name.map { ForeignText.name($0) }, member.address, member.status.rawValue]
-          guard try Terminal.answer(options.json ? event.data : words.compactMap(\.self).joined(separator: " ")) else {
-            return
-          }
+          guard let change = event.member else { continue }
+          guard try Terminal.answer(options.json ? event.data : Self.line(change)) else { return }
         }
-      } catch ClientError.unavailable where wasAnswered {
+      } catch let error as StoreError where wasAnswered && error.code == .unavailable {
         // At the start, somebody may have mistyped the address. Later, the nodes will come back.
-      } catch ClientError.refused(let refusal) where wasAnswered && refusal.status == 401 {
+      } catch let error as StoreError where wasAnswered && error.refusal?.status == 401 {
         // The nodes may get new tokens before we do.
         if !isRefused { Terminal.complain("the node no longer takes the token; trying again") }
         isRefused = true

@@ -20,15 +20,15 @@ struct SeatCheck {
   private var shownName: String { ForeignText.name(name) }
 
   /// Why the voter does not hold its seat, or why nobody can tell; nil if it does.
-  /// - Throws: `ClientError.refused` if a node refuses the request itself, as for want of a token.
+  /// - Throws: a `StoreError` if a node refuses the request itself, as for want of a token.
   func obstacle() async throws -> String? {
     do {
       try await check(at: find())
       return nil
     } catch let obstacle as Obstacle {
       return obstacle.words
-    } catch ClientError.unavailable(let failures) {
-      return failures.map(\.description).joined(separator: "; ")
+    } catch let error as StoreError where error.code == .unavailable {
+      return error.failures.map(\.description).joined(separator: "; ")
     }
   }
 

@@ -68,18 +68,6 @@ struct WriteOptions: ParsableArguments {
   @Flag(help: "Print the new stamp, <generation>.<value>, as --if takes it.") var etag = false
   @OptionGroup var options: ClientOptions
 
-  /// A write whose words have all been understood.
-  private struct Write {
-    var verb: Verb
-    var number: Int64
-    var condition: Stamp?
-    var goal: CopyGoal?
-    var time: Duration?
-
-    /// Scripts repeat such a write after status 1, so that status must never stand for one that was taken.
-    var needsVoters: Bool { verb == .add || condition != nil }
-  }
-
   /// - Parameter words: the number, and then addresses.
   func run(_ verb: Verb, _ words: [String]) async throws {
     try UnknownOption.refuseAny(in: words)
@@ -90,7 +78,8 @@ struct WriteOptions: ParsableArguments {
         remedy: "give a 64-bit integer first, as in unum \(verb.rawValue) 5")
     }
     try options.check(etag: etag)
-    let write = try Write(verb: verb, number: number, condition: stamp(), goal: goal(), time: time())
+    let write = try Write(
+      verb == .set ? .set(number) : .add(number), ifCurrent: stamp(), waitFor: goal(), timeout: time())
     try await options.withClient(Array(words.dropFirst())) { client in
       let line: String
       do {
@@ -130,25 +119,12 @@ struct WriteOptions: ParsableArguments {
 
   /// Sends the write, and returns the line to print.
   private func send(_ write: Write, with client: ClusterClient) async throws -> String {
-    let (number, condition) = (write.number, write.condition)
-    guard let goal = write.goal else {
-      let stamp =
-        switch write.verb {
-        case .set: try await client.set(number, ifCurrent: condition, timeout: write.time)
-        case .add: try await client.add(number, ifCurrent: condition, timeout: write.time)
-        }
-      return etag ? stamp.text : options.line(stamp, stamp)
-    }
-    let time = write.time ?? WaitTime.usual
-    do throws(ClientError) {
-      let receipt =
-        switch write.verb {
-        case .set: try await client.set(number, ifCurrent: condition, waitFor: goal, timeout: time)
-        case .add: try await client.add(number, ifCurrent: condition, waitFor: goal, timeout: time)
-        }
-      return etag ? receipt.stamp.text : options.line(receipt.stamp, receipt)
+    do throws(StoreError) {
+      let result = try await client.write(write)
+      return etag ? result.stamp.text : options.line(result.stamp, result)
     } catch {
-      guard case .unconfirmed = error, write.needsVoters else { throw error }
+      // Scripts repeat a write that needs voters after status 1, so that must never stand for one that was taken.
+      guard error.code.wasWritten == true, write.needsVoters else { throw error }
       error.report(asJSON: options.json)
       throw ExitCode(3)
     }

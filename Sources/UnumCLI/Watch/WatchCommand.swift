@@ -119,7 +119,7 @@ struct WatchCommand: AsyncParsableCommand {
 
   /// Passes on each stamp, until `take` returns false.
   private func follow(_ client: ClusterClient, _ take: (Stamp) throws -> Bool) async throws {
-    for try await event in client.watch(followsReset: followReset) {
+    for try await event in client.watchWithWarnings(followsReset: followReset) {
       switch event {
       case .value(let stamp), .reset(let stamp):
         try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))

@@ -176,7 +176,7 @@ struct Gossip: Equatable, Sendable {
   ///   - loss: the share of pings that got lost lately.
   ///   - nextSentinel: the member whose connection the next notify should keep open.
   mutating func advance(
-    _ held: Write, loss: Double, nextSentinel: (Instant) -> Address?, _ context: Context,
+    _ held: VersionedStamp, loss: Double, nextSentinel: (Instant) -> Address?, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     antiEntropy.advance(context, using: &generator, into: &outbox)

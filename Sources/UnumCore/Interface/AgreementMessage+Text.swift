@@ -4,7 +4,7 @@ extension AgreedOperation {
   package var inWords: String {
     let verb =
       switch change {
-      case .read: "read"
+      case nil: "read"
       case .set(let value): "set \(value)"
       case .add(let amount): "add \(amount)"
       }

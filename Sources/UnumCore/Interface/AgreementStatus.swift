@@ -43,6 +43,14 @@ package struct AgreementStatus: Equatable, Sendable {
   package var round: UInt64
   /// What came of the operations of this node's own clients.
   package var outcomes: OutcomeCounts
+
+  /// What a member does. The list also has earlier processes with the proposer's name, which are gone.
+  func role(of member: Member) -> Member.Role {
+    guard voters.contains(where: { $0.name == member.name }) else { return .follower }
+    // A term names a seat, and not which of two namesakes began it.
+    guard !duplicated.contains(member.name) else { return .voter }
+    return member.name == proposer && member.isActive ? .proposer : .voter
+  }
 }
 
 /// How many operations had each `AgreedOutcome`.

@@ -8,6 +8,15 @@ public enum CopyGoal: Equatable, Sendable {
   case all
   /// This many. The node itself is enough for 1 or less.
   case count(Int)
+
+  /// As in `?wait=`.
+  package var text: String {
+    switch self {
+    case .majority: "majority"
+    case .all: "all"
+    case .count(let count): "\(count)"
+    }
+  }
 }
 
 /// What a client learns about the copies of its write.
@@ -47,9 +56,11 @@ public struct Receipt: Equatable, Sendable {
     return isSuperseded ? .overwritten : copies >= needed ? .copied : .tooFewCopies
   }
 
-  package init(
+  /// Makes a receipt from its parts.
+  /// - Parameter isSuperseded: whether a concurrent write took its place; nil if nobody can tell.
+  public init(
     stamp: Stamp, copies: Int, onDisk: Int, needed: Int, members: Int, behind: [String], waited: Duration,
-    isSuperseded: Bool?
+    isSuperseded: Bool? = false
   ) {
     (self.stamp, self.copies, self.onDisk, self.needed, self.members) = (stamp, copies, onDisk, needed, members)
     (self.behind, self.waited, self.isSuperseded) = (behind, waited, isSuperseded)
@@ -68,12 +79,11 @@ extension Receipt: Codable {
   /// Reads the answer to `/set/<n>?wait=…`.
   public init(from decoder: any Swift.Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
-    let milliseconds = try fields.decode(Double.self, forKey: .waited)
     self.init(
       stamp: try Stamp(from: decoder), copies: try fields.decode(Int.self, forKey: .copies),
       onDisk: try fields.decode(Int.self, forKey: .onDisk), needed: try fields.decode(Int.self, forKey: .needed),
       members: try fields.decode(Int.self, forKey: .members), behind: try fields.decode([String].self, forKey: .behind),
-      waited: .microseconds(Int64(exactly: (milliseconds * 1000).rounded()) ?? 0),
+      waited: Duration(jsonMilliseconds: try fields.decode(Double.self, forKey: .waited)),
       isSuperseded: try fields.decodeIfPresent(Bool.self, forKey: .superseded))
   }
 
@@ -86,7 +96,15 @@ extension Receipt: Codable {
     try fields.encode(needed, forKey: .needed)
     try fields.encode(members, forKey: .members)
     try fields.encode(behind, forKey: .behind)
-    try fields.encode(Double(waited.microseconds) / 1000, forKey: .waited)
+    try fields.encode(waited.milliseconds, forKey: .waited)
     try fields.encode(isSuperseded, forKey: .superseded)
   }
+}
+
+extension Duration {
+  /// As JSON has times.
+  package var milliseconds: Double { Double(microseconds) / 1000 }
+
+  /// The reverse; zero for a number that no node writes.
+  init(jsonMilliseconds: Double) { self = .microseconds(Int64(exactly: (jsonMilliseconds * 1000).rounded()) ?? 0) }
 }

@@ -58,7 +58,7 @@ package struct Record: Equatable, Sendable {
 }
 
 /// The status that people see.
-public enum MemberStatus: String, Equatable, Sendable, CaseIterable {
+public enum MemberStatus: String, Codable, Sendable, CaseIterable {
   /// It answers.
   case alive = "alive"
   /// It has missed a probe, and has a moment to refute that (SWIM, section 4.2).

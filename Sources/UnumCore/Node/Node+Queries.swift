@@ -25,14 +25,14 @@ extension Node {
   /// A copy of everything that people may ask about. It takes time in proportion to the number of members.
   package func status(at real: Now) -> StatusSnapshot {
     let register = replica.register
-    let views = Member.all(
+    var views = Member.all(
       in: context.members, ourselves: context.ourselves, stamp: register.stamp, since: register.changed,
       at: real.monotonic - stalled)
+    let agreement = agreement
+    for index in views.indices { views[index].role = agreement?.role(of: views[index]) }
     let count = ConvergenceCount(of: views.compactMap(\.convergence))
     let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
-    let clocksAhead = views.count {
-      !$0.isSelf && $0.incarnation > ceiling && ($0.status == .alive || $0.status == .suspect)
-    }
+    let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
     return StatusSnapshot(
       stamp: register.stamp, readiness: presence.worth(context), addressProblem: presence.reachability.complaint?.why,
       isLeaving: presence.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,

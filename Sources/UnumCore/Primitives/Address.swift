@@ -60,6 +60,24 @@ extension Address: CustomStringConvertible {
   /// `10.0.0.1:7946` or `[fd00::1]:7946`.
   public var description: String { isIPv4 ? "\(host):\(port)" : "[\(host)]:\(port)" }
 
+  /// Reads exactly what `description` writes; nil for anything else.
+  public init?(text: String) {
+    guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()) else { return nil }
+    let host = text[..<colon]
+    if host.first == "[" {
+      let parts = host.dropFirst().dropLast().split(separator: ":", omittingEmptySubsequences: false)
+      var groups = parts.compactMap { UInt16($0, radix: 16) }
+      let gap = min(parts.firstIndex(where: \.isEmpty) ?? 0, groups.count)
+      groups.insert(contentsOf: repeatElement(0, count: max(8 - groups.count, 0)), at: gap)
+      let word = { (groups: ArraySlice<UInt16>) -> UInt64 in groups.reduce(0) { $0 << 16 | UInt64($1) } }
+      self.init(high: word(groups.prefix(4)), low: word(groups.suffix(4)), port: port)
+    } else {
+      let bytes = host.split(separator: ".").compactMap { UInt8($0) }
+      self.init(ipv4: bytes.reduce(0) { $0 << 8 | UInt32($1) }, port: port)
+    }
+    guard description == text else { return nil }
+  }
+
   /// The address without its port, with IPv6 in the form that RFC 5952 (section 4) recommends.
   public var host: String {
     if isIPv4 {

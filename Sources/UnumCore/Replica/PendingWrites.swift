@@ -18,7 +18,7 @@ struct PendingWrites: Equatable, Sendable {
     /// For the cluster's stamp, because the write goes on top of it.
     case firstStamp(value: Int64)
     /// For the disk.
-    case disk(Write)
+    case disk(VersionedStamp)
   }
 
   private struct Waiting: Equatable, Sendable {
@@ -61,7 +61,7 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
-  mutating func add(_ write: Write, _ request: RequestID) {
+  mutating func add(_ write: VersionedStamp, _ request: RequestID) {
     list.append(Waiting(request: request, state: .disk(write)))
   }
 
@@ -92,7 +92,7 @@ struct PendingWrites: Equatable, Sendable {
 
   /// The disk has stored the stamp that was on its way.
   /// - Returns: the writes that need not wait any longer, oldest first.
-  mutating func finishedStoring() -> [(write: Write, request: RequestID)] {
+  mutating func finishedStoring() -> [(write: VersionedStamp, request: RequestID)] {
     isHung = false
     guard let stamp = onItsWay else { return [] }
     (stored, onItsWay, diskDeadline) = (stamp, nil, .distantFuture)
@@ -137,7 +137,7 @@ struct PendingWrites: Equatable, Sendable {
 
   private func stamped(
     _ waiting: ArraySlice<Waiting>
-  ) -> [(write: Write, request: RequestID)] {
+  ) -> [(write: VersionedStamp, request: RequestID)] {
     waiting.compactMap { if case .disk(let write) = $0.state { (write, $0.request) } else { nil } }
   }
 

@@ -20,7 +20,7 @@ package struct Replica: Equatable, Sendable {
   private var spreadTime = SpreadTime()
   private var skew: SkewReports
 
-  init(_ restored: Write, hasDisk: Bool, at now: Instant, _ settings: Settings) {
+  init(_ restored: VersionedStamp, hasDisk: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, isAgreed: settings.voters != nil, at: now)
     writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
     skew = SkewReports(at: now)
@@ -139,7 +139,7 @@ package struct Replica: Equatable, Sendable {
   /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for strangers, members still
   /// post it, and that changes nothing.
   mutating func notified(
-    of write: Write, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+    of write: VersionedStamp, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
     guard context.settings.voters == nil else {
       let isAhead = write.stamp > register.stamp
@@ -156,7 +156,7 @@ package struct Replica: Equatable, Sendable {
   /// Shows a stamp that the voters have committed. Its proposer sends it to all.
   mutating func agreed(_ stamp: Stamp, isOurs: Bool, at now: Instant, into outbox: inout Outbox) {
     if isOurs, stamp > register.stamp { spreadTime.wrote(stamp, at: now) }
-    merge(Write(stamp), from: "the voters", because: isOurs ? .write : .directMail, at: now, into: &outbox)
+    merge(VersionedStamp(stamp), from: "the voters", because: isOurs ? .write : .directMail, at: now, into: &outbox)
   }
 
   /// Merges the stamp of a datagram, and notes what its sender holds.
@@ -171,7 +171,7 @@ package struct Replica: Equatable, Sendable {
       let isSentToAll = message.body.kind == .directMail || message.body.kind == .agreement
       let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
       merge(
-        Write(message.stamp, message.lineage),
+        VersionedStamp(message.stamp, message.lineage),
         from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause, at: now,
         into: &outbox)
     } else {
@@ -205,7 +205,7 @@ package struct Replica: Equatable, Sendable {
   }
 
   private mutating func merge(
-    _ write: Write, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
+    _ write: VersionedStamp, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
     into outbox: inout Outbox
   ) {
     let (held, stamp) = (register.stamp, write.stamp)

@@ -5,11 +5,8 @@
 
 /// A read or a write that the voters put into one order with all others.
 package struct AgreedOperation: Equatable, Sendable {
-  package enum Change: Equatable, Sendable {
-    case read
-    case set(Int64)
-    case add(Int64)
-  }
+  /// A write's change, or nil for a read.
+  package typealias Change = Write.Change?
 
   package var change: Change
   /// The stamp that must be the present one; nil if any will do.
@@ -20,12 +17,20 @@ package struct AgreedOperation: Equatable, Sendable {
     self.condition = condition
   }
 
+  /// No datagram may carry a higher generation, and a condition on the highest fails just as well.
+  package init(_ write: Write) {
+    let condition = write.condition.map {
+      Stamp(generation: min($0.generation, Wire.maximumGeneration), value: $0.value)
+    }
+    self.init(write.change, if: condition)
+  }
+
   /// Carries it out. Each write raises the generation by one.
   package func apply(to stamp: inout Stamp) -> AgreedOutcome {
     guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
     let (value, overflows): (Int64, Bool)
     switch change {
-    case .read: return .done(stamp)
+    case nil: return .done(stamp)
     case .set(let new): (value, overflows) = (new, false)
     case .add(let amount): (value, overflows) = stamp.value.addingReportingOverflow(amount)
     }
@@ -33,6 +38,10 @@ package struct AgreedOperation: Equatable, Sendable {
     stamp = Stamp(generation: stamp.generation + 1, value: value)
     return .done(stamp)
   }
+}
+
+extension AgreedOperation.Change {
+  package static var read: Self { nil }
 }
 
 /// What came of an operation.
@@ -65,6 +74,18 @@ package enum AgreementProblem: UInt8, CaseIterable, Sendable {
   /// The voters that answer hold an older stamp than nodes show: a disk was restored from a copy, or a member lies. They
   /// wait for a voter that holds the newer one.
   case belowKnown
+
+  /// Its code in errors, whose raw value also names it in `/members`.
+  package var code: StoreError.Code {
+    switch self {
+    case .noMajority: .noMajority
+    case .notFounded: .notFounded
+    case .noSeat: .noSeat
+    case .disksLost: .disksLost
+    case .timeout: .timeout
+    case .belowKnown: .belowKnown
+    }
+  }
 
   /// Whether it takes more than a moment to end, so that operations are refused at once.
   var isLasting: Bool {

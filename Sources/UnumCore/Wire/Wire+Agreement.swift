@@ -143,7 +143,7 @@ extension WireEncoder {
     for operation in operations {
       let (number, argument): (UInt8, Int64?) =
         switch operation.change {
-        case .read: (0, nil)
+        case nil: (0, nil)
         case .set(let value): (1, value)
         case .add(let amount): (2, amount)
         }

@@ -10,44 +10,9 @@ extension JSON {
     func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
   }
 
-  /// A member, in `/members` and in events.
-  struct MemberObject: Encodable {
-    let name: String
-    let address: String
-    @OrNull var httpPort: UInt16?
-    let status: String
-    let incarnation: UInt64
-    @OrNull var generation: UInt64?
-    @OrNull var value: Int64?
-    @OrNull var text: String?
-    @OrNull var lastHeardMs: Double?
-    @OrNull var rttMs: Double?
-    @OrNull var convergence: String?
-    let `self`: Bool
-    let key: String?
-    let role: String?
-
-    init(_ member: Member, role: String? = nil) {
-      self.role = role
-      name = member.name
-      address = member.address.description
-      status = member.status.rawValue
-      incarnation = member.incarnation
-      self.`self` = member.isSelf
-      key = member.sealKey?.description
-      httpPort = member.reachedPort
-      generation = member.stamp?.generation
-      value = member.stamp?.value
-      text = member.stamp.map { String($0.value) }
-      lastHeardMs = member.lastHeard?.milliseconds
-      rttMs = member.roundTrip?.milliseconds
-      convergence = member.convergence?.rawValue
-    }
-  }
-
   /// The answer to `/members`.
   struct Members: Encodable {
-    let members: [MemberObject]
+    let members: [Member]
     let stamp: Stamp
     let convergence: [String: Int]
     let sets: UInt64
@@ -59,7 +24,7 @@ extension JSON {
 
     init(_ status: StatusSnapshot, warning: String? = nil) {
       self.warning = warning
-      members = status.members.map { MemberObject($0, role: status.agreement?.role(of: $0)) }
+      members = status.members
       agreement = status.agreement.map(Agreement.init)
       stamp = status.stamp
       convergence = [
@@ -95,7 +60,7 @@ extension JSON {
       round = status.round
       summary = status.summary
       proposer = status.proposer
-      problem = status.problem?.word
+      problem = status.problem?.code.rawValue
     }
   }
 

@@ -12,8 +12,8 @@ enum MembersText {
       let keys = status.members.map { $0.sealKey.map { $0.description } ?? "-" }
       rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
     }
-    if let agreement = status.agreement {
-      rows = zip(rows, ["ROLE"] + status.members.map(agreement.role)).map { $0 + [$1] }
+    if status.agreement != nil {
+      rows = zip(rows, ["ROLE"] + status.members.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
     }
     let lines = [convergence(status), voters(status), initialValues(status), collisions(status)]
     return Table.aligned(rows) + "\n" + lines.joined()
@@ -29,7 +29,7 @@ enum MembersText {
     let risk = "so the value may be out of date"
     guard readiness.serving != .alone else { return "Cut off: no other member is active, \(risk)" }
     guard status.agreement == nil else { return nil }
-    let active = status.members.filter { $0.status == .alive || $0.status == .suspect }
+    let active = status.members.filter(\.isActive)
     // Without a size, the members that have died tell how many there should be. One may be back at another address.
     let missing = Set(status.members.filter { $0.status == .dead }.map(\.name)).subtracting(active.map(\.name))
     let all = size ?? active.count + missing.count
@@ -113,14 +113,6 @@ extension AgreementStatus {
     if !duplicated.isEmpty { clauses.append("several live members are named \(LogText.list(duplicated))") }
     if let problem { clauses.append("writes fail, because \(problem.inWords)") }
     return clauses.joined(separator: "; ") + "."
-  }
-
-  /// What a member does. The list also has earlier processes with the proposer's name, which are gone.
-  func role(of member: Member) -> String {
-    guard voters.contains(where: { $0.name == member.name }) else { return "follower" }
-    // A term names a seat, and not which of two namesakes began it.
-    guard !duplicated.contains(member.name) else { return "voter" }
-    return member.name == proposer && [.alive, .suspect].contains(member.status) ? "proposer" : "voter"
   }
 }
 

@@ -99,7 +99,7 @@ enum MetricsText {
     page.gauge(
       "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
       status.problem == nil ? 0 : 1)
-    page.gauge("unum_proposer", "Whether this node proposes.", own.map(status.role) == "proposer" ? 1 : 0)
+    page.gauge("unum_proposer", "Whether this node proposes.", own?.role == .proposer ? 1 : 0)
     page.gauge("unum_agreement_term", "The highest term seen; it rises when the proposer changes.", status.term)
     page.gauge("unum_agreement_round", "The last round that this voter knows to be decided.", status.round)
     page.family("unum_agreed_operations_total", "counter", "Writes and linearizable reads at this node, by outcome.")

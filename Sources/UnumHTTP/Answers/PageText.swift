@@ -22,7 +22,7 @@ enum PageText {
       "warning": escaped(warning ?? ""), "value": String(status.stamp.value),
       "generation": String(status.stamp.generation),
       "copies": MembersText.convergence(status), "voters": escaped(MembersText.voters(status)),
-      "members": status.members.map { row($0, role: status.agreement?.role(of: $0)) }.joined(),
+      "members": status.members.map(row).joined(),
       "lines": lines.reversed().map(item).joined(),
     ])
   }
@@ -81,10 +81,10 @@ enum PageText {
       .joined()
   }
 
-  private static func row(_ member: Member, role: String?) -> String {
+  private static func row(_ member: Member) -> String {
     func cell(_ text: String?, _ name: String = "") -> String { "<td class=\"\(name)\">\(escaped(text ?? "–"))" }
     let status = member.status.rawValue
-    let name = ForeignText.visible(member.name) + (role.map { " (\($0))" } ?? "")
+    let name = ForeignText.visible(member.name) + (member.role.map { " (\($0.rawValue))" } ?? "")
     return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
       + cell(member.stamp.map { String($0.value) }) + cell(member.stamp.map { String($0.generation) }, "more")
       + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")

@@ -73,7 +73,7 @@ private struct Anything: Decodable { init(from decoder: any Decoder) {} }
 /// How far an application can trust a flag. SDKs pass this on, unlike the fields of an answer.
 struct FlagMetadata: Encodable {
   /// As in `Unum-State`.
-  let state: String
+  let state: NodeState
   let generation: UInt64
 }
 

@@ -35,7 +35,7 @@ extension UnumRoutes {
       return failure(.serviceUnavailable, "GENERAL", "This node is not ready: \(node.readiness.inWords).")
     }
     let stamp = node.current
-    let metadata = FlagMetadata(state: node.stateWord, generation: stamp.generation)
+    let metadata = FlagMetadata(state: node.servingState, generation: stamp.generation)
     let evaluation = (flag ?? .rollout).evaluate(stamp.value, for: call.body).with(metadata)
     guard let flag else { return allFlags(call, of: stamp, metadata, rollout: evaluation) }
     return prepared.reply(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {
@@ -45,7 +45,7 @@ extension UnumRoutes {
 
   private func allFlags(_ call: Call, of stamp: Stamp, _ metadata: FlagMetadata, rollout: Evaluation) -> Reply {
     // A page keeps its tag when another user signs in, so the tag must cover all that the context decides.
-    let tag = "\"\(stamp.text)-\(metadata.state)-\(rollout.outcome)\""
+    let tag = "\"\(stamp.text)-\(metadata.state.rawValue)-\(rollout.outcome)\""
     var answer = Reply(status: .notModified)
     if call.fields["if-none-match"]?.contains(tag) != true {
       let stream = streamPath(for: call)

@@ -16,7 +16,7 @@ final class PreparedReplies: Sendable {
 
   private struct Prepared {
     var stamp = Stamp.initial
-    var state = ""
+    var state = NodeState.starting
     var replies: [Kind: Reply] = [:]
   }
 
@@ -24,10 +24,10 @@ final class PreparedReplies: Sendable {
   private static let limit = 128
 
   private let prepared = NIOLockedValueBox(Prepared())
-  private let common = NIOLockedValueBox((second: UInt64.zero, state: "", fields: ResponseFields()))
+  private let common = NIOLockedValueBox((second: UInt64.zero, state: NodeState.starting, fields: ResponseFields()))
 
   /// - Parameter state: the node's, as in `Unum-State`.
-  func reply(_ kind: Kind, at stamp: Stamp, in state: String, otherwise make: () -> Reply) -> Reply {
+  func reply(_ kind: Kind, at stamp: Stamp, in state: NodeState, otherwise make: () -> Reply) -> Reply {
     if let reply = prepared.withLockedValue({ $0.stamp == stamp && $0.state == state ? $0.replies[kind] : nil }) {
       return reply
     }
@@ -42,14 +42,14 @@ final class PreparedReplies: Sendable {
   /// The fields that every answer has. `Unum-State` lets a client tell a ready node's answer from anything else, and RFC
   /// 9110 (section 6.6.1) requires the date. The other two keep browsers from taking an answer for a script, and from
   /// giving it to a page of another site.
-  func commonFields(in state: String) -> ResponseFields {
+  func commonFields(in state: NodeState) -> ResponseFields {
     let now = Now.timeOfDay
     return common.withLockedValue { common in
       guard common.second != now / 1_000_000 || common.state != state else { return common.fields }
       common.second = now / 1_000_000
       common.state = state
       common.fields = [
-        "Unum-State": state, "Date": Timestamp.http(microseconds: now), "X-Content-Type-Options": "nosniff",
+        "Unum-State": state.rawValue, "Date": Timestamp.http(microseconds: now), "X-Content-Type-Options": "nosniff",
         "Cross-Origin-Resource-Policy": "same-origin",
       ]
       return common.fields

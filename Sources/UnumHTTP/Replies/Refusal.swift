@@ -45,54 +45,31 @@ struct Refusal: Error, Sendable {
     "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
       + "replace it if anyone could listen.")
 
-  init(_ error: WriteError) {
-    switch error {
-    case .notReady: self = .notNow("not_ready", error.description)
-    case .overloaded: self = .notNow("overloaded", error.description)
-    case .aboveCeiling: self = .notNow("above_ceiling", error.description)
-    case .noSize:
-      self.init(
-        .badRequest, "no_size",
+  init(_ error: StoreError) {
+    let sentence =
+      switch error.code {
+      case .noSize:
         "Nothing was written: wait=majority needs the cluster's size. Start the nodes with --size (CLUSTER_SIZE), or say "
-          + "how many copies you want, as in wait=2 or wait=all.")
-    case .noVoters:
-      self.init(
-        .badRequest, "no_voters",
+          + "how many copies you want, as in wait=2 or wait=all."
+      case .noVoters:
         "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
-          + "any time. Start the nodes with --voters (VOTERS), or use plain /set and /get.")
-    case .invalidTimeout: self = .badRequest(error.description)
-    case .conditionFailed(let stamp): self.init(.preconditionFailed, "condition_failed", error, current: stamp)
-    case .overflow(let stamp): self.init(.conflict, "overflow", error, current: stamp)
-    case .notAgreed(let stamp): self.init(.conflict, "not_agreed", error, current: stamp)
-    // If the voters are the reason, `init(_: OperationFailure)` has a better word.
-    case .notApplied: self = .notNow("not_ready", error.description)
-    case .tooFewCopies: self.init(.gatewayTimeout, "too_few_copies", error.description)
-    case .overwritten: self.init(.conflict, "overwritten", error.description)
-    case .unknown: self.init(.gatewayTimeout, "unknown", error.description)
-    }
-  }
-
-  init(_ failure: OperationFailure) {
-    self.init(failure.error)
-    if case .notApplied = failure.error, let problem = failure.problem { reason = problem.word }
-  }
-
-  private init(_ status: HTTPResponse.Status, _ reason: String, _ error: WriteError, current: Stamp) {
-    self.init(status, reason, error.description)
-    self.current = current
+          + "any time. Start the nodes with --voters (VOTERS), or use plain /set and /get."
+      default: error.description
+      }
+    let reason = error.code.rawValue
+    self = error.code.isRetryable ? .notNow(reason, sentence) : Refusal(error.code.status, reason, sentence)
+    receipt = error.receipt
+    current = error.current
   }
 }
 
-extension AgreementProblem {
-  /// Its name in errors and in `/members`.
-  var word: String {
+extension StoreError.Code {
+  /// The status of a code that is not retryable.
+  fileprivate var status: HTTPResponse.Status {
     switch self {
-    case .noMajority: "no_majority"
-    case .notFounded: "not_founded"
-    case .noSeat: "no_seat"
-    case .disksLost: "disks_lost"
-    case .timeout: "timeout"
-    case .belowKnown: "below_known"
+    case .conditionFailed: .preconditionFailed
+    case .overflow, .notAgreed, .overwritten: .conflict
+    default: wasWritten == false ? .badRequest : .gatewayTimeout
     }
   }
 }

@@ -12,7 +12,7 @@ extension Call {
   private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
 
   /// The write that `/set` or `/add` asks for.
-  func write(hasVoters: Bool) throws(Refusal) -> AgreedOperation {
+  func write(hasVoters: Bool) throws(Refusal) -> Write {
     // A client that sends this believes that it may try again, and would add twice.
     guard !hasVoters || fields["idempotency-key"] == nil else {
       throw Refusal(
@@ -26,7 +26,10 @@ extension Call {
     }
     guard hasVoters || route == .set && fields["if-match"] == nil else { throw Refusal(.noVoters) }
     let number = try value()
-    return AgreedOperation(route == .add ? .add(number) : .set(number), if: try condition())
+    var write = Write(route == .add ? .add(number) : .set(number), ifCurrent: try condition())
+    write.timeout = try timeout(hasVoters: hasVoters)
+    write.copies = try copies()
+    return write
   }
 
   /// The value to write or to add, from the path, or else from the body.
@@ -66,7 +69,7 @@ extension Call {
   }
 
   /// How many members must hold a write before it is answered; nil for none.
-  func copies() throws(Refusal) -> CopyGoal? {
+  private func copies() throws(Refusal) -> CopyGoal? {
     try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
       text == "majority"
         ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }

@@ -4,8 +4,6 @@
 package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but not so long that nobody remembers who asked.
   package static let longest: Duration = .seconds(300)
-  /// The wait for copies without `?timeout=`: short enough for people to wait, and long enough to notice dead members.
-  package static let usual: Duration = .seconds(2)
   /// How far back a trace may reach: a node remembers ten minutes.
   package static let longestTrace: Duration = .seconds(600)
 

@@ -23,7 +23,7 @@ struct EventStream: Sendable {
   let isForFlags: Bool
   /// The greatest stamp that the client has, from here or from another node.
   var seen: Stamp?
-  var shownState: String?
+  var shownState: NodeState?
   var shownMembers: [Member] = []
   var shownLine: UInt64 = 0
 
@@ -54,7 +54,7 @@ struct EventStream: Sendable {
   /// The events that the client does not have yet. Only a value has an id, so the client keeps that of the last one.
   private mutating func news() -> String {
     var text = ""
-    if topics.contains(.readiness), case let state = node.stateWord, state != shownState {
+    if topics.contains(.readiness), case let state = node.servingState, state != shownState {
       shownState = state
       text += event("state", ["state": state])
     }
@@ -81,8 +81,11 @@ struct EventStream: Sendable {
     guard now != shownMembers else { return "" }
     return MemberEvent.between(shownMembers, and: now).map { change in
       switch change {
-      case .changed(let member): event("member", JSON.MemberObject(member))
-      case .forgotten(let address): event("member", ["address": address.description, "status": "forgotten"])
+      case .changed(var member):
+        // No event follows when a role changes.
+        member.role = nil
+        return event("member", member)
+      case .forgotten(let address): return event("member", ["address": address.description, "status": "forgotten"])
       }
     }.joined()
   }
@@ -120,5 +123,5 @@ extension Stamp {
 
 extension UnumNode {
   /// The value of `Unum-State`.
-  var stateWord: String { serving.map { $0 == .alone ? "alone" : "ready" } ?? "unready" }
+  var servingState: NodeState { serving.map { NodeState(.ready($0)) } ?? .unready }
 }

@@ -213,8 +213,8 @@ extension Cluster {
   /// What a new process finds on its disk. The process rewrites that record before using it, or creates a file if there
   /// is none.
   /// - Returns: nil if that fails; the process then ends.
-  mutating func openStore(on host: Int) -> Write? {
-    let initial = Write(roles?.initial ?? .initial)
+  mutating func openStore(on host: Int) -> VersionedStamp? {
+    let initial = VersionedStamp(roles?.initial ?? .initial)
     guard let disk = hosts[host].disk else { return initial }
     hosts[host].disk?.repair()
     let cluster = Hash.of(hosts[host].settings.clusterIdentity)
@@ -235,7 +235,8 @@ extension Cluster {
     }
     hosts[host].store = store
     noteSynced(store.last.stamp, on: host)
-    return roles != nil && store.last.stamp.generation == 0 ? initial : Write(store.last.stamp, store.last.lineage)
+    return roles != nil && store.last.stamp.generation == 0
+      ? initial : VersionedStamp(store.last.stamp, store.last.lineage)
   }
 
   /// Tells the rules that the disk has the last record of the host's process.

@@ -145,7 +145,7 @@ private struct HistorySweep {
     case .add(1) where operation.condition == nil: spareAdds += 1
     case .set(let value) where operation.condition == nil && !seenSets.contains(value): spareSets += 1
     case .add(1), .set: choosy.append(operation)
-    case .add, .read: break
+    case .add, nil: break
     }
   }
 

@@ -5,8 +5,8 @@ import UnumClient
 enum ClientLoop {
   static func measure(address: String, reads: Int = 20_000) async throws {
     let client = try ClusterClient(addresses: [address])
-    _ = try await client.get()
-    let time = try await ContinuousClock().measure { for _ in 0..<reads { _ = try await client.get() } }
+    _ = try await client.read()
+    let time = try await ContinuousClock().measure { for _ in 0..<reads { _ = try await client.read() } }
     print("ClusterClient.get: \((time / reads).microseconds) µs")
   }
 }

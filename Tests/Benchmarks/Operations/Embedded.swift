@@ -66,7 +66,7 @@ enum Embedded {
   private static func timeToAll(_ value: Int64, among nodes: [UnumNode]) async throws -> Duration {
     try await Task.sleep(for: .milliseconds(500))
     let start = ContinuousClock.now
-    let stamp = try await nodes[Int(value) % nodes.count].set(value)
+    let stamp = try await nodes[Int(value) % nodes.count].set(value).stamp
     while !nodes.allSatisfy({ $0.current >= stamp }) { try await Task.sleep(for: .milliseconds(1)) }
     return .now - start
   }

@@ -3,6 +3,15 @@ import Testing
 @testable import UnumCore
 
 @Suite struct AddressTests {
+  @Test func `an address is read exactly as it is written`() {
+    for text in ["10.0.0.1:7946", "[::]:0", "[::1]:1", "[fd00::]:2", "[fd00::a:1]:3", "[1:2:3:4:5:0:7:8]:65535"] {
+      #expect(Address(text: text)?.description == text)
+    }
+    for text in ["", ":1", "[:1", "a:1", "1.2.3:1", "1.2.3.4.5:1", "1.2.3.4", "[x:x::]:1", "[1:2:3:4:5:6:7:8:9]:1"] {
+      #expect(Address(text: text) == nil, "\(text)")
+    }
+  }
+
   /// RFC 5952's rules, with a case or two for each.
   @Test(
     arguments: [

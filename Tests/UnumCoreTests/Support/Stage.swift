@@ -86,7 +86,7 @@ struct Stage {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: Write(restored), lastSeen: lastSeen, votes: votes)
+      restored: VersionedStamp(restored), lastSeen: lastSeen, votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
   }

@@ -13,7 +13,7 @@ async let running: Void = services.run()
 
 try await node.waitUntilReady()
 logger.info("The value is \(node.current.value)")
-let receipt = try await node.set(5, waitFor: .all)
-logger.info("\(receipt.copies) of \(node.members.count) members hold 5")
+let written = try await node.set(5, waitFor: .all)
+logger.info("\(written.receipt?.copies ?? 1) of \(node.members.count) members hold 5")
 for await stamp in node.updates { logger.info("Now it is \(stamp.value)") }
 try await running

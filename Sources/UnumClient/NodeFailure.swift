@@ -1,4 +1,4 @@
-// What can go wrong, sorted by what the caller should do next. Above all: was the value written?
+// What a node did in place of answering, and which `StoreError` a client makes of that.
 
 import AsyncHTTPClient
 import NIOCore
@@ -7,65 +7,47 @@ import NIOPosix
 import SystemPackage
 public import UnumCore
 
-/// Why a call failed. Descriptions may quote what a server sent, so escape them before they reach a terminal.
-public enum ClientError: Error, CustomStringConvertible {
-  /// An argument of the client cannot be used; the text says which.
-  case invalid(String)
-  /// No node could serve the request; here is what each address did. Nothing was written, so it is safe to try again.
-  case unavailable([NodeFailure])
-  /// A node refused the request itself, for example its token. Nothing was written, and trying again will not help.
-  case refused(NodeRefusal)
-  /// The voters hold this stamp, and not the one that the write asked for. Nothing was written.
-  case conditionFailed(Stamp, NodeRefusal)
-  /// The voters hold this stamp, and the sum with its value does not fit into 64 bits. Nothing was written.
-  case overflow(Stamp, NodeRefusal)
-  /// The value was written, but too few members confirmed it in time, or a concurrent write replaced it.
-  case unconfirmed(Receipt, NodeRefusal)
-  /// The value may have been written, or may still be, even after a read has not shown it. Only a write with a
-  /// condition is safe to repeat, with the same condition: any other could undo somebody else's, or count twice.
-  case unknown(NodeFailure)
-  /// The task was cancelled. Nothing was written.
-  case cancelled
+extension StoreError {
+  /// What each address did, if the error comes from a ``ClusterClient``.
+  public var failures: [NodeFailure] { causes.compactMap { $0 as? NodeFailure } }
+  /// The last error that a node sent to a ``ClusterClient``.
+  public var refusal: NodeRefusal? { failures.compactMap(\.refusal).last }
+
+  static let cancelled = StoreError(.cancelled, "the request was cancelled")
+
+  static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
+
+  static func unavailable(_ failures: [NodeFailure]) -> StoreError {
+    let lack = failures.contains(where: \.isFromNode) ? "can do that now" : "answered"
+    return StoreError(.unavailable, "no node \(lack) (\(failures.inWords))", causes: failures)
+  }
+
+  /// A node's own error, with its code and in its words.
+  static func refused(_ failure: NodeFailure) -> StoreError {
+    guard let refusal = failure.refusal else { return .unavailable([failure]) }
+    let code = refusal.reason.flatMap(Code.init(rawValue:)) ?? .refused
+    let receipt = Receipt(json: refusal.body)
+    let current = code.wasWritten == false ? refusal.tagged?.stamp ?? Stamp(json: refusal.body) : nil
+    return StoreError(code, refusal.detail, current: current, receipt: receipt, causes: [failure])
+  }
 
   /// What this failure means for a write; nil if the write certainly was not taken, and the next node may get it.
   init?(endingWrite failure: NodeFailure) {
     guard failure.wasSent, failure.refusal?.isOnlyThisNodes != true else { return nil }
-    guard let refusal = failure.refusal else {
-      self = .unknown(failure)
-      return
-    }
-    switch (refusal.reason, refusal.tagged?.stamp) {
-    case ("overwritten", _), ("too_few_copies", _):
-      self = Receipt(json: refusal.body).map { .unconfirmed($0, refusal) } ?? .unknown(failure)
-    case ("condition_failed", let current?): self = .conditionFailed(current, refusal)
-    case ("overflow", let current?): self = .overflow(current, refusal)
-    default: self = refusal.status < 500 && refusal.reason != nil ? .refused(refusal) : .unknown(failure)
-    }
+    self = .refused(failure)
+    let isClear =
+      code.wasWritten == true ? receipt != nil : failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
+    guard !isClear else { return }
+    // A node's own words end with the same advice.
+    let advice = code == .unknown ? "" : "; sending it again is safe only if it has a condition, and keeps the same one"
+    self = StoreError(
+      .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
   }
 
   /// No address has helped. If every one belongs to another cluster, trying again will not help either.
   init(afterAll failures: [NodeFailure]) {
-    let refusal = failures.allSatisfy { $0.refusal?.reason == "other_cluster" } ? failures.first?.refusal : nil
-    self = refusal.map { .refused($0) } ?? .unavailable(failures)
-  }
-
-  /// One line for people.
-  public var description: String {
-    switch self {
-    case .invalid(let problem): problem
-    case .unavailable(let failures):
-      "no node \(failures.contains(where: \.isFromNode) ? "can do that now" : "answered") (\(failures.inWords))"
-    case .refused(let refusal), .conditionFailed(_, let refusal), .overflow(_, let refusal),
-      .unconfirmed(_, let refusal):
-      refusal.detail
-    // A node's own words end with the same advice.
-    case .unknown(let failure) where failure.refusal?.reason == "unknown":
-      "the outcome of the write is unknown (\(failure))"
-    case .unknown(let failure):
-      "the outcome of the write is unknown (\(failure)); sending it again is safe only if it has a condition, and keeps "
-        + "the same one"
-    case .cancelled: "the request was cancelled"
-    }
+    let foreign = failures.allSatisfy { $0.refusal?.reason == "other_cluster" } ? failures.first : nil
+    self = foreign.map { .refused($0) } ?? .unavailable(failures)
   }
 }
 
