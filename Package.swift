@@ -19,7 +19,7 @@ let optimised: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"],
 
 /// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
 /// library.
-let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP"]
+let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP", "UnumText"]
 
 // The products of other packages that our targets use.
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
@@ -32,6 +32,7 @@ let hummingbirdTesting: Target.Dependency = .product(name: "HummingbirdTesting",
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let locks: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
+let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioExtras: Target.Dependency = .product(name: "NIOExtras", package: "swift-nio-extras")
 let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
@@ -56,6 +57,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-crypto", from: "4.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
+    .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
     .package(url: "https://github.com/apple/swift-nio-extras", from: "1.34.1"),
     .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.30.0"),
@@ -70,14 +72,20 @@ let package = Package(
     .target(name: "UnumCore", exclude: ["README.md"], swiftSettings: strict + optimised),
     .target(
       name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
+    // Helpers that the libraries and the program share. They are no products, and know nothing of nodes.
+    .target(name: "UnumText", swiftSettings: strict),
+    .target(name: "UnumFiles", dependencies: [system], swiftSettings: strict),
     .target(
       name: "Unum",
-      dependencies: ["UnumCore", crypto, lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
+      dependencies: [
+        "UnumCore", "UnumFiles", "UnumText", crypto, lifecycle, locks, logging, metrics, nio, nioHTTP, nioPosix, system,
+      ],
       swiftSettings: strict),
     .target(
       name: "UnumHTTP",
       dependencies: [
-        "Unum", "UnumCore", crypto, hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio, nioExtras,
+        "Unum", "UnumCore", "UnumText", crypto, hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio,
+        nioExtras,
         nioHTTP, nioPosix, nioSSL,
       ],
       exclude: ["Page/page.png"],
@@ -93,9 +101,11 @@ let package = Package(
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
-        "Unum", "UnumClient", "UnumCore", "UnumHTTP", arguments, httpClient, lifecycle, locks,
+        "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, httpClient, lifecycle, locks,
         logging, nio, nioPosix, signals, subprocess, system,
       ],
+      // The program sees what any application sees, so the public API has to be complete.
+      packageAccess: false,
       swiftSettings: strict),
     .executableTarget(
       name: "UnumSimulationCLI", dependencies: ["UnumCore", "UnumSimulation", arguments, system],
@@ -116,12 +126,16 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "UnumTests",
-      dependencies: ["TestHelpers", "Unum", "UnumCore", lifecycle, locks, logging, nio, nioHTTP, nioPosix, system],
+      dependencies: [
+        "TestHelpers", "Unum", "UnumCore", "UnumFiles", "UnumText", lifecycle, locks, logging, metrics, nio, nioHTTP,
+        nioPosix, system,
+      ],
       swiftSettings: strict),
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", hummingbird, hummingbirdTesting, httpTypes, lifecycle, locks,
+        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumText", hummingbird, hummingbirdTesting, httpTypes,
+        lifecycle, locks,
         logging, nio,
         nioPosix,
       ],
@@ -133,7 +147,8 @@ let package = Package(
     .testTarget(
       name: "UnumCLITests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", logging, nio, nioPosix, system,
+        "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumText", logging, nio,
+        nioPosix, system,
       ],
       swiftSettings: strict),
     .testTarget(
@@ -153,7 +168,7 @@ if Context.environment["UNUM_FUZZ"] != nil {
   package.targets += [
     .target(
       name: "UnumCLI",
-      dependencies: ["Unum", "UnumCore", "UnumHTTP", logging, system],
+      dependencies: ["Unum", "UnumFiles", "UnumHTTP", "UnumText", logging, system],
       sources: ["Configuration"], swiftSettings: strict),
     .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(

@@ -5,10 +5,6 @@ package import UnumCore
 
 extension UnumNode {
   /// The settings of a node. The program `unum` has an option for each.
-  ///
-  /// Log lines name those options when they give advice: `--join` is ``seeds``, `--alone` is ``startsAlone``,
-  /// `--key-file` is ``keys``, `--initial` is ``initialGeneration`` and ``initialValue``, and the others have the names
-  /// of their settings.
   public struct Configuration: Sendable {
     /// Members to join, 64 at most: `host`, `host:port` or `[ipv6]:port`, where the port is 7946 (UDP) unless given. A
     /// name with several addresses stands for all of them, and is looked up again on each attempt.
@@ -55,6 +51,13 @@ extension UnumNode {
     public var reportInterval = Duration.zero
     /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
     public var traceMemory = 0
+    /// Rewrites the lines of the log and the errors of `UnumHTTP`, for a program that has its own names for the settings.
+    ///
+    /// Advice names a property of this configuration, or of the routes', between backticks.
+    public var renameSettings: @Sendable (String) -> String = { $0 }
+
+    /// The numbers of ``voters`` that a cluster can have.
+    public static var voterCounts: [Int] { Array(Electorate.sizes) }
 
     /// The protocol's constants, which only tests change.
     package var tuning = Settings()

@@ -8,7 +8,7 @@ import NIOConcurrencyHelpers
 public import NIOCore
 public import NIOPosix
 public import ServiceLifecycle
-@_exported public import UnumCore
+public import UnumCore
 
 /// One member of a cluster, inside your own process.
 ///
@@ -156,6 +156,22 @@ extension UnumNode {
   public var address: Address? { agent?.identity.address }
 }
 
+// MARK: Monitoring
+
+extension UnumNode {
+  /// The node's state at one moment; nil before its start. It takes time in proportion to the members.
+  public func status() -> StatusSnapshot? { openAgent?.status() }
+
+  /// The last values that the node held and where each came from, in the order of their stamps.
+  public var history: [HistoryEntry] {
+    agent.map { agent in agent.history.withLockedValue { $0 }.entries(of: agent.identity.name) } ?? []
+  }
+
+  /// The node's series of `/metrics`; none before its start. It takes time in proportion to the members.
+  /// ``MetricsReporter`` hands them to swift-metrics.
+  public var metrics: [Metric] { status().map(metrics(with:)) ?? [] }
+}
+
 // MARK: Waiting
 
 extension UnumNode {
@@ -203,11 +219,6 @@ extension UnumNode {
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { shown.knowsValue }
 
-  /// The last values that the node held, in the order of their stamps.
-  package var history: [HistoryEntry] {
-    agent.map { agent in agent.history.withLockedValue { $0 }.entries(of: agent.identity.name) } ?? []
-  }
-
   /// Checks the notifies of members; nil for a node without keys.
   package var signatures: NotifySignatures? {
     if let agent = openAgent { return agent.bindings.withLockedValue { $0.signatures } }
@@ -220,11 +231,9 @@ extension UnumNode {
   /// How often the members have changed.
   package var memberChanges: UInt64 { shown.memberChanges }
 
-  /// The counters of the sockets and the disk.
-  package var metrics: [Metric] { agent?.metrics() ?? [] }
-
-  /// The node's whole state; nil before its start. It takes time in proportion to the members.
-  package func status() -> StatusSnapshot? { openAgent?.status() }
+  package func metrics(with status: StatusSnapshot) -> [Metric] {
+    Metric.all(of: status, readiness) + (agent?.metrics() ?? [])
+  }
 
   package func changes(of topics: Topics) -> Changes { shown.changes(of: topics) }
 

@@ -88,8 +88,11 @@ extension ClusterClient {
     try await eventsOfBestNode(includesLog: includesLog, onCutOff: onCutOff).events
   }
 
-  /// The same, with a client of the node that sends them.
-  package func eventsOfBestNode(
+  /// The events of the best node, with a client of that node alone.
+  /// - Parameters:
+  ///   - includesLog: whether the lines of its log are events too.
+  ///   - onCutOff: gets the address of the node if it is cut off from the others.
+  public func eventsOfBestNode(
     includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
   ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
     let call = Call.events(["members", "state"] + (includesLog ? ["log"] : []))

@@ -9,7 +9,7 @@ public import AsyncHTTPClient
 import NIOConcurrencyHelpers
 public import NIOCore
 import NIOSSL
-@_exported public import UnumCore
+public import UnumCore
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -52,7 +52,7 @@ public final class ClusterClient: ValueStore {
   let onCutOff: @Sendable (String) -> Void
   let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// Where the connections and their timers run.
-  package let loop: any EventLoop
+  public let loop: any EventLoop
   private let connections: Connections
   private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
   private let statedCluster: String?
@@ -111,13 +111,13 @@ public final class ClusterClient: ValueStore {
     seen = NIOLockedValueBox(nil)
   }
 
-  /// The same for an address.
-  package convenience init(of address: String, like other: ClusterClient) throws(StoreError) {
+  /// A client of one node, with the token, the TLS settings and the connections of another client.
+  public convenience init(of address: String, like other: ClusterClient) throws(StoreError) {
     self.init(of: try Endpoint(address), like: other)
   }
 
-  /// The same for each node behind the addresses.
-  package func clientsOfEachNode() async -> [ClusterClient] { await nodes().map { ClusterClient(of: $0, like: self) } }
+  /// A client for each node behind the addresses, to ask them one by one.
+  public func clientsOfEachNode() async -> [ClusterClient] { await nodes().map { ClusterClient(of: $0, like: self) } }
 
   /// Sends this token from now on, also when a watch reconnects.
   /// - Throws: `invalid`; the old one then stays.

@@ -144,7 +144,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   private static let tlsFaults: KeyValuePairs = [
     "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
     "failedToValidateHostname": "its certificate is for another name",
-    "WRONG_VERSION_NUMBER": "it does not speak TLS, so use the port of --https, or http://",
+    "WRONG_VERSION_NUMBER": "it does not speak TLS, so use its HTTPS port, or http://",
   ]
 
   /// The node's own error, if that is the cause.

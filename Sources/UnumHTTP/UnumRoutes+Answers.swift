@@ -6,6 +6,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 import Unum
+import UnumText
 
 extension UnumRoutes {
   func answer(_ call: Call) throws(Refusal) -> RouteResult {
@@ -42,18 +43,20 @@ extension UnumRoutes {
   }
 
   private func memberList(_ status: StatusSnapshot, _ format: Format) -> Reply {
-    Reply(format, text: MembersText.text(status), json: JSON.Members(status, warning: warning(status)))
+    Reply(
+      format, text: node.configuration.renameSettings(MembersText.text(status)),
+      json: JSON.Members(status, warning: warning(status)))
   }
 
   private func metrics(_ status: StatusSnapshot) -> Reply {
-    let others = node.metrics + configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
-    return Reply(MetricsText.render(status, node.readiness, shell: others), type: MetricsText.mediaType)
+    let others = configuration.extraMetrics() + counts.metrics(watchers: room.count, of: room.limit)
+    return Reply(MetricsText.render(node.metrics(with: status) + others), type: MetricsText.mediaType)
   }
 
   private func warning(_ status: StatusSnapshot) -> String? {
     // A node that drains is as good, or as bad, as before.
     let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
-    return MembersText.warning(status, readiness, size: node.configuration.size)
+    return MembersText.warning(status, readiness, size: node.configuration.size).map(node.configuration.renameSettings)
   }
 
   private func history(_ format: Format) async -> Reply {
@@ -228,8 +231,8 @@ extension UnumRoutes {
     guard configuration.showsTraces || call.client.address?.isLoopback == true && !isForwarded else {
       throw Refusal(
         .forbidden, "forbidden",
-        "Only this node's own machine may ask for traces, and not through a proxy; start the node with --trace-from any "
-          + "(TRACE_FROM) to show them to all.")
+        "Only this node's own machine may ask for traces, and not through a proxy; start the node with `showsTraces` "
+          + "to show them to all.")
     }
     // A minute is what people mean by "just now".
     let last = try call.time("last", longest: WaitTime.longestTrace) ?? .seconds(60)
@@ -243,7 +246,7 @@ extension UnumRoutes {
         throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
       case .off:
         throw Refusal(
-          .serviceUnavailable, "off", "This node records nothing: it runs with --trace-memory 0 (TRACE_MEMORY).")
+          .serviceUnavailable, "off", "This node records nothing: it runs with `traceMemory` 0.")
       }
     }
   }

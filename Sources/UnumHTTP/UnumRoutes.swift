@@ -8,6 +8,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 public import Unum
+import UnumCore
 
 /// A node's HTTP interface, to mount in a router of your own. ``UnumServer`` runs it on a port by itself.
 ///
@@ -38,6 +39,14 @@ public final class UnumRoutes: Sendable {
 
     /// Makes a configuration that needs these tokens, if any.
     public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
+
+    /// Whether an entry of ``allowedHosts`` can match any request: it is a host name, without a port.
+    public static func isValid(host: String) -> Bool {
+      !host.contains(":") && HostPort.isPlausible(host, defaultPort: DefaultPort.http)
+    }
+
+    /// Whether an entry of ``allowedOrigins`` can match any request: it has a scheme, a host and perhaps a port.
+    public static func isValid(origin: String) -> Bool { Origin(origin) != nil }
   }
 
   let node: UnumNode
@@ -97,7 +106,8 @@ public final class UnumRoutes: Sendable {
     let opened = new.rights().subtracting(old.rights())
     guard !opened.isEmpty else { return }
     node.logger.warning(
-      "The new tokens open this node: anybody may \(opened.contains(.write) ? "write" : "read") now, which needed a token before"
+      "The new tokens open this node: anybody may \(opened.contains(.write) ? "write" : "read") now, which needed a token before",
+      metadata: ["event": "unauthenticated"]
     )
   }
 
@@ -146,6 +156,8 @@ extension UnumRoutes {
 
   /// An error, with the ETag of the present stamp if that is the reason, or of a write that was taken all the same.
   func refuse(_ call: Call, _ refusal: Refusal) -> RouteResult {
+    var refusal = refusal
+    refusal.sentence = node.configuration.renameSettings(refusal.sentence)
     let reply = Reply(refusal, call.format)
     guard let stamp = refusal.current ?? refusal.receipt?.stamp else { return .ready(reply) }
     return .ready(tagged(reply, with: stamp))

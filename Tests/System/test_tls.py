@@ -306,7 +306,7 @@ def test_a_wrong_scheme_or_a_missing_port_gets_a_hint(secure, network):
     node = secure()
     for command in ["get"], ["set", "5"], ["watch"]:
         assert "if that port speaks TLS, use https://" in unum(*command, f"localhost:{node.secure_port}")[1]
-    assert "does not speak TLS, so use the port of --https, or http://" in unum("get", f"https://localhost:{node.port}")[1]
+    assert "does not speak TLS, so use its HTTPS port, or http://" in unum("get", f"https://localhost:{node.port}")[1]
     host = network.host("10.0.0.1/24")
     for scheme, meant, usual in ("https", 443, 8443), ("http", 80, 8080):
         assert f"means {meant}, and nodes usually have {usual}" in host.run(f"! {PROGRAM} get {scheme}://10.0.0.1 2>&1")

@@ -63,6 +63,12 @@ import Unum
     return pipe.readAll()
   }
 
+  @Test func onlyJSONRepeatsTheFieldsOfAnEvent() {
+    let body = { (log: Logger) in log.info("NewVal: 5", metadata: ["event": "e", "value": "5", "client": "c"]) }
+    #expect(written(.text, body).hasSuffix(" info NewVal: 5 client=c\n"))
+    #expect(written(.json, body).hasSuffix(#""client":"c","event":"e","value":"5"}"# + "\n"))
+  }
+
   @Test func textHasTimeLevelAndMessage() {
     let text = written(.text) { log in
       log.info("Ready")

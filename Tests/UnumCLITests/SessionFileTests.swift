@@ -5,6 +5,7 @@ import Testing
 import Unum
 import UnumClient
 import UnumCore
+import UnumText
 
 @testable import UnumCLI
 

@@ -3,6 +3,7 @@
 import Testing
 import Unum
 import UnumHTTP
+import UnumText
 
 @Suite struct AccessTokensTests {
   private static let good = "abcdefghijklmnopqrstuv"

@@ -11,6 +11,7 @@ import ServiceLifecycle
 import TestHelpers
 import Testing
 import Unum
+import UnumCore
 
 @testable import UnumHTTP
 

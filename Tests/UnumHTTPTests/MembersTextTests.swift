@@ -4,6 +4,7 @@ import Foundation
 import TestHelpers
 import Testing
 import Unum
+import UnumText
 
 @testable import UnumCore
 @testable import UnumHTTP

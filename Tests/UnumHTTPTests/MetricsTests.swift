@@ -115,7 +115,7 @@ struct MetricsPage {
 
 @Suite(.ownThreads) struct MetricsTests {
   private func page(_ sample: Sample, _ shell: [Metric] = []) throws -> MetricsPage {
-    try MetricsPage(MetricsText.render(sample.status(), sample.readiness, shell: shell))
+    try MetricsPage(MetricsText.render(Metric.all(of: sample.status(), sample.readiness) + shell))
   }
 
   @Test func `values are those of the node`() throws {

@@ -9,6 +9,7 @@ import NIOCore
 import TestHelpers
 import Testing
 import Unum
+import UnumText
 
 @testable import UnumHTTP
 

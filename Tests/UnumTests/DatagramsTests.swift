@@ -4,6 +4,7 @@ import SystemPackage
 import TestHelpers
 import Testing
 import UnumCore
+import UnumFiles
 
 @testable import Unum
 

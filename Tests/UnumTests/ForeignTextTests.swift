@@ -2,6 +2,7 @@
 
 import Testing
 import Unum
+import UnumText
 
 @Suite struct ForeignTextTests {
   @Test(arguments: [

@@ -3,6 +3,7 @@
 import TestHelpers
 import Testing
 import UnumCore
+import UnumText
 
 @testable import Unum
 

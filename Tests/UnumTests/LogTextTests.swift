@@ -109,14 +109,14 @@ import UnumCore
         .init(
           .error,
           "Member 10.0.0.2:7946 cannot reach us at our advertised address; "
-            + "set --advertise (ADVERTISE_ADDR) to one that leads here")
+            + "set the setting `advertise` to one that leads here")
       ),
       (
         .advertisedAddressRefused(by: two, .taken),
         .init(
           .error,
           "Member 10.0.0.2:7946 finds another process at our advertised address; "
-            + "set --advertise (ADVERTISE_ADDR) to one that leads here")
+            + "set the setting `advertise` to one that leads here")
       ),
       (
         .seedUnresolved(seed: 0, failure: "Name or service not known"),
@@ -132,7 +132,15 @@ import UnumCore
       ),
     ] as [(Report, LogLine)])
   func line(report: Report, line: LogLine) {
-    #expect(LogTextTests.lines.lines(for: report) == [line])
+    let lines = LogTextTests.lines.lines(for: report)
+    #expect(lines.map(\.withoutMetadata) == [line])
+    #expect(lines[0].metadata["event"] != nil)
+  }
+
+  @Test func aLineHasItsFactsAsMetadataAndEscapesThem() {
+    let report = Report.memberForgotten(name: "a\nb", LogTextTests.two)
+    let fields: Logger.Metadata = ["event": "member_forgotten", "member": #"a\u{A}b"#, "address": "10.0.0.2:7946"]
+    #expect(LogTextTests.lines.lines(for: report)[0].metadata == fields)
   }
 
   @Test func aSummaryListsMembersAndStateAsTheOriginalDoes() {
@@ -172,16 +180,22 @@ import UnumCore
 
   @Test func `only a write of this node has the notifier self`() {
     let stamp = Stamp(generation: 7, value: 5)
-    #expect(LogTextTests.lines.lines(for: .written(stamp)) == [.init(.info, "NewVal: 5 Gen: 7 Notifier: self")])
+    #expect(
+      LogTextTests.lines.lines(for: .written(stamp)).map(\.withoutMetadata) == [
+        .init(.info, "NewVal: 5 Gen: 7 Notifier: self")
+      ])
     let other = Report.valueChanged(from: .initial, to: stamp, notifier: "self")
-    #expect(LogTextTests.lines.lines(for: other) == [.init(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)])
+    #expect(
+      LogTextTests.lines.lines(for: other).map(\.withoutMetadata) == [
+        .init(.info, #"NewVal: 5 Gen: 7 Notifier: "self""#)
+      ])
   }
 
   @Test func `a line that stands for many events says how many`() {
     let entry = LogLimits.Entry.report(
       .valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))
     #expect(
-      LogTextTests.lines.lines(for: entry, others: 2312) == [
+      LogTextTests.lines.lines(for: entry, others: 2312).map(\.withoutMetadata) == [
         .init(.info, "NewVal: 5 Gen: 9 Notifier: n2 (and 2312 more before it)")
       ])
   }
@@ -190,4 +204,8 @@ import UnumCore
     let line = LogTextTests.lines.lines(for: .seedUnresolved(seed: 7, failure: "bad\nState: x"))
     #expect(line.map(\.message) == [#"Seed number 7 does not resolve (bad\u{A}State: x); trying again"#])
   }
+}
+
+extension LogLine {
+  fileprivate var withoutMetadata: LogLine { LogLine(level, message) }
 }

@@ -305,7 +305,8 @@ import UnumCore
     #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))
     try await eventually("they are counted") {
       one.node.metrics.contains {
-        $0.name == "unum_notifies_sent_total" && $0.labels.first?.1 == "delivered" && $0.value >= 1
+        $0.name == "unum_notifies_sent_total" && $0.samples[0].labels.first?.1 == "delivered"
+          && $0.samples[0].value >= 1
       }
     }
     try await one.stop()
@@ -325,7 +326,7 @@ import UnumCore
     let (one, two) = try await TestNode.pair()
     try await one.node.agent?.datagrams.currentChannel()?.close()
     try await eventually("it is bound anew, and says so") {
-      one.node.metrics.contains { $0.name == "unum_datagram_rebinds_total" && $0.value == 1 }
+      one.node.metrics.contains { $0.name == "unum_datagram_rebinds_total" && $0.samples[0].value == 1 }
     }
     try await one.node.set(9)
     try await eventually("it is heard again") { two.node.current.value == 9 }
@@ -355,7 +356,7 @@ import UnumCore
     let about = try lines(of: one.node, about: "n2")
     #expect(!about.isEmpty && about.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
     #expect(try lines(of: one.node, about: "n").isEmpty, "a part of a name is none")
-    #expect(one.node.metrics.filter { $0.name == "unum_replays_total" }.map(\.value) == [3, 0])
+    #expect(one.node.metrics.filter { $0.name == "unum_replays_total" }.map(\.samples[0].value) == [3, 0])
     try await two.stop()
     try await one.stop()
   }

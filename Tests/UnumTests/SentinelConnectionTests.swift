@@ -5,6 +5,7 @@ import NIOPosix
 import TestHelpers
 import Testing
 import UnumCore
+import UnumFiles
 
 @testable import Unum
 

@@ -3,6 +3,7 @@
 import Foundation
 import TestHelpers
 import Testing
+import UnumText
 
 @testable import Unum
 

@@ -191,8 +191,8 @@ import UnumCore
     let (keys, log) = (try ClusterKeys(text: ClusterKeys.generate()), Log())
     let a = try await start("a", of: ["a"]) { $0.keys = keys }
     let d = try await start("d", joining: a, log: log) { ($0.keys, $0.tuning.joinTimeout) = (keys, .seconds(1)) }
-    try await eventually("it says why") { log.contains("other voters (VOTERS)") }
-    #expect(!log.contains("KEY_FILE") && a.node.members.count == 1)
+    try await eventually("it says why") { log.contains("other voters (setting `voters`)") }
+    #expect(!log.contains("`keys`") && a.node.members.count == 1)
     try await stop(d, a)
   }
 

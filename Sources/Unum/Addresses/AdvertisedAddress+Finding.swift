@@ -9,6 +9,7 @@ import NIOPosix
 import ServiceLifecycle
 import SystemPackage
 package import UnumCore
+import UnumText
 
 extension AdvertisedAddress {
   /// How to turn a host into addresses.

@@ -1,6 +1,7 @@
 // The address at which peers reach this node, and where it comes from.
 
 package import UnumCore
+import UnumText
 
 /// An address, and how it was found.
 package struct AdvertisedAddress: Equatable, Sendable {

@@ -20,12 +20,6 @@ extension Address {
 }
 
 extension Address {
-  /// Whether it means all addresses of the machine: `0.0.0.0` or `::`.
-  package var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
-
-  /// Whether a socket bound to it takes both families: `::`.
-  package var isDualStack: Bool { high == 0 && low == 0 }
-
   /// Whether a socket bound to this address can send to that one.
   package func canSend(to target: Address) -> Bool { isDualStack || isIPv4 == target.isIPv4 }
 

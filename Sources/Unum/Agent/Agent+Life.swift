@@ -11,6 +11,7 @@ import NIOCore
 import NIOPosix
 import SystemPackage
 import UnumCore
+import UnumFiles
 
 extension Agent {
   /// The workers for effects that take time.
@@ -39,7 +40,7 @@ extension Agent {
     _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
     shown: Published
   ) async throws -> Agent {
-    let log = NodeLog(settings: configuration.settings, logger: logger, shown: shown, loop: loop)
+    let log = NodeLog(configuration, logger: logger, shown: shown, loop: loop)
     var disk: Disk?
     if let path = configuration.given.dataDirectory {
       disk = try await threads.runIfActive(eventLoop: loop) {
@@ -151,10 +152,11 @@ extension Agent {
     shown.change(.readiness) { $0.beginDraining() }
     guard bindings.withLockedValue({ $0.workers != nil }) else { return }
     if time > .zero {
-      log.logger.info("Leaving: not ready any more, but serving for another \(time.inWords)")
+      log.logger.info(
+        "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
       try? await Task.sleep(for: time)
     }
-    log.logger.info("Leaving: finishing requests, then telling the members")
+    log.logger.info("Leaving: finishing requests, then telling the members", metadata: ["event": "leaving"])
   }
 
   /// Tells the members, and closes everything. It ignores cancellation, and may be called only once.
@@ -179,7 +181,7 @@ extension Agent {
     }
     log.writeHeldBack()
     stopped.open()
-    if workers != nil { log.logger.info("Stopped") }
+    if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }
 
   /// Sends other nodes to other voters, and finishes what they have forwarded. Once we have left, nobody would tell us

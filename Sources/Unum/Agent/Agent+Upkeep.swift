@@ -21,7 +21,9 @@ extension Agent {
     let counts = datagrams.currentCounts
     if let line = LogText.dropped(counters, since: last, over: summaryInterval) { log.write(line) }
     if counts.rebinds > lastRebinds {
-      log.logger.warning("The datagram socket was lost and bound again (since the start: \(counts.rebinds))")
+      log.logger.warning(
+        "The datagram socket was lost and bound again (since the start: \(counts.rebinds))",
+        metadata: ["event": "socket_rebound"])
     }
     loop.assumeIsolated().scheduleTask(in: .microseconds(summaryInterval.microseconds)) { [weak self] in
       self?.summarise(since: counters, counts.rebinds)

@@ -4,6 +4,7 @@
 // a seed that does not resolve, it is not: the value may be right in a minute.
 
 package import UnumCore
+import UnumText
 
 /// Everything that an `Agent` needs to know.
 package struct AgentConfiguration: Sendable {

@@ -12,13 +12,16 @@ import UnumCore
 /// Writes the lines of one node.
 final class NodeLog: Sendable {
   let logger: Logger
+  private let renameSettings: @Sendable (String) -> String
   private let shown: Published
   private let loop: any EventLoop
   private let wording: NIOLockedValueBox<LogText>
   private let limits: NIOLockedValueBox<LogLimits>
 
   /// - Parameter loop: for the timers.
-  init(settings: Settings, logger: Logger, shown: Published, loop: any EventLoop) {
+  init(_ configuration: AgentConfiguration, logger: Logger, shown: Published, loop: any EventLoop) {
+    let settings = configuration.settings
+    renameSettings = configuration.given.renameSettings
     self.logger = logger
     self.shown = shown
     self.loop = loop
@@ -36,7 +39,9 @@ final class NodeLog: Sendable {
   ///   real news.
   /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
   func write(_ line: LogLine, isNews: Bool = true, by writer: LogLimits.Writer? = nil) {
-    logger.log(level: line.level, "\(line.message)", metadata: writer.map(Self.metadata))
+    let metadata = line.metadata.merging(writer.map(Self.metadata) ?? [:]) { $1 }
+    let line = LogLine(line.level, renameSettings(line.message))
+    logger.log(level: line.level, "\(line.message)", metadata: metadata)
     if isNews { shown.change(.log) { $0.add(line, at: Now.timeOfDay) } }
   }
 

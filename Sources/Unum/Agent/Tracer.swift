@@ -7,6 +7,7 @@
 import Logging
 import NIOConcurrencyHelpers
 import UnumCore
+import UnumText
 
 /// Starts replays, one at a time.
 final class Tracer: Sendable {

@@ -13,6 +13,7 @@ import NIOConcurrencyHelpers
 import NIOPosix
 import SystemPackage
 import UnumCore
+import UnumFiles
 
 import protocol NIOCore.EventLoop
 import struct NIOCore.TimeAmount

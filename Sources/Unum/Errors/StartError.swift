@@ -3,6 +3,7 @@
 import NIOCore
 import SystemPackage
 package import UnumCore
+import UnumFiles
 
 /// Why a node or its server does not start.
 public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
@@ -55,7 +56,8 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The settings with which to do that.
   public let settings: [Setting]
 
-  package init(_ cause: Cause, _ problem: String, remedy: String, with settings: [Setting] = []) {
+  /// Makes an error, for a program that checks more before it starts a node.
+  public init(_ cause: Cause, _ problem: String, remedy: String, with settings: [Setting] = []) {
     (self.cause, self.problem, self.remedy, self.settings) = (cause, problem, remedy, settings)
   }
 

@@ -1,28 +1,52 @@
 // One line of a history, as `/history` sends it and `unum history` reads it.
 
-package import UnumCore
+public import UnumCore
+import UnumText
 
 /// A value that a node held. Tools rely on the names: we may add some, but never change one.
-package struct HistoryEntry: Codable, Sendable {
-  /// The kinds of `History.Source`.
-  package enum Origin: String, Codable, Sendable { case client, application, notifier, disk, initial, clock }
-  /// What became of a write that no longer leads to the value, as far as its node can tell.
-  package enum Fate: String, Codable, Sendable { case overwritten, unknown }
+public struct HistoryEntry: Codable, Sendable {
+  /// How a node came by a value.
+  public enum Origin: String, Codable, Sendable {
+    /// A client wrote it over HTTP.
+    case client
+    /// The application that runs the node wrote it.
+    case application
+    /// Another node, or a client that had seen it, brought it.
+    case notifier
+    /// It was on the disk at the start.
+    case disk
+    /// It is the initial value.
+    case initial
+    /// The node took it when its clock was set back.
+    case clock
+  }
 
-  package let stamp: Stamp
+  /// What became of a write that no longer leads to the value, as far as its node can tell.
+  public enum Fate: String, Codable, Sendable {
+    /// It gave way to a write that was not made on top of it.
+    case overwritten
+    /// The node cannot tell whether the value was written on top of it.
+    case unknown
+  }
+
+  /// The value and its generation.
+  public let stamp: Stamp
   /// When the node got it, by its own clock (RFC 3339).
-  package let time: String
+  public let time: String
   /// The node's name.
-  package let node: String
-  package let origin: Origin
+  public let node: String
+  /// How the node came by it.
+  public let origin: Origin
   /// The client's IP address, or the notifier's name.
-  private(set) var from: String?
+  public private(set) var from: String?
   /// The IP address of the client that brought a notify, or a stamp that it had seen.
-  private(set) var via: String?
+  public private(set) var via: String?
   /// The name of the client's token.
-  private(set) var token: String?
-  var fate: Fate?
-  var overwrittenBy: Stamp?
+  public private(set) var token: String?
+  /// Nil unless it is a write that may be lost.
+  public internal(set) var fate: Fate?
+  /// The write that it gave way to, if that is known.
+  public internal(set) var overwrittenBy: Stamp?
 
   init(_ stamp: Stamp, from source: History.Source, at time: UInt64, on node: String) {
     (self.stamp, self.time, self.node) = (stamp, Timestamp.text(microseconds: time), node)
@@ -38,10 +62,10 @@ package struct HistoryEntry: Codable, Sendable {
   }
 
   /// Whether its node accepted it as a write.
-  package var isWrite: Bool { origin == .client || origin == .application }
+  public var isWrite: Bool { origin == .client || origin == .application }
 
-  /// A table for people. Everything in it may come from a stranger.
-  package static func table(_ entries: [HistoryEntry]) -> String {
+  /// A table for people, as `/history` shows it. Names in it are escaped, because they may come from strangers.
+  public static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
         ForeignText.visible(entry.time), String(entry.stamp.generation), String(entry.stamp.value),
@@ -66,12 +90,13 @@ package struct HistoryEntry: Codable, Sendable {
 }
 
 /// The answer to `/history`.
-package struct NodeHistory: Codable, Sendable {
+public struct NodeHistory: Codable, Sendable {
   /// Where the node gossips. Names need not be unique, and this is.
-  package let address: String
+  public let address: String
   /// Where it speaks TLS; nil if it does not.
-  package let httpsPort: UInt16?
-  package let entries: [HistoryEntry]
+  public let httpsPort: UInt16?
+  /// In the order of their stamps.
+  public let entries: [HistoryEntry]
 
   package init(address: String, httpsPort: UInt16?, entries: [HistoryEntry]) {
     (self.address, self.httpsPort, self.entries) = (address, httpsPort, entries)

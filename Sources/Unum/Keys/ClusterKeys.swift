@@ -1,6 +1,7 @@
 // The keys of a cluster, as operators write them: one per line, in base64.
 
 public import UnumCore
+import UnumText
 
 /// The secrets with which members seal their datagrams (AES-256-GCM) and sign their notifies (HMAC-SHA-256).
 public struct ClusterKeys: Sendable {

@@ -6,6 +6,7 @@
 
 import Crypto
 package import UnumCore
+import UnumText
 
 /// Signs notifies, and checks those of others.
 package struct NotifySignatures: Equatable, Sendable {

@@ -1,11 +1,14 @@
 // A line of a node's log. The node keeps its last ones, so that a client can show them without its standard error.
 
 package import Logging
+import UnumText
 
 /// One line of the log.
 package struct LogLine: Equatable, Sendable {
   package var level: Logger.Level
   package var message: String
+  /// The fields for machines. `event` is a stable word for the kind of line.
+  package var metadata: Logger.Metadata = [:]
   /// Counts the kept lines since the start, from 1; 0 until this one is kept.
   package var number: UInt64 = 0
   /// When it was kept, in microseconds since 1970.
@@ -14,5 +17,13 @@ package struct LogLine: Equatable, Sendable {
   package init(_ level: Logger.Level, _ message: String) {
     self.level = level
     self.message = message
+  }
+
+  /// The same line with the word for its kind, and with fields. They may come from strangers, so they are escaped.
+  package func event(_ word: String, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
+    var line = self
+    line.metadata = fields.compactMapValues { $0.map { .string(ForeignText.host($0.description)) } }
+    line.metadata["event"] = .string(word)
+    return line
   }
 }

@@ -3,25 +3,28 @@
 import Logging
 package import SystemPackage
 package import UnumCore
+import UnumText
 
 extension LogText {
   /// The seeds are on other machines, and no address of this one leads there.
   package static let noAddressYet = LogLine(
     .warning,
     "This machine has no address yet at which others could reach it: waiting up to "
-      + "\(AdvertisedAddress.networkTime.inWords) for one. Set --advertise (ADVERTISE_ADDR) to start without waiting")
+      + "\(AdvertisedAddress.networkTime.inWords) for one. Set the setting `advertise` to start without waiting"
+  ).event("no_address")
 
   /// The node takes another address.
   package static func moved(from old: Address, to new: AdvertisedAddress, because reason: MoveReason) -> LogLine {
     LogLine(
       .warning,
       "Moving from \(old) to \(new.address) (\(new.source.words)), because \(reason.rawValue); this node keeps its "
-        + "value and joins as a new member")
+        + "value and joins as a new member"
+    ).event("moved", ["address": new.address, "previous": old])
   }
 
   /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
   package static func openToAll(datagrams: Address?, http: Address?) -> LogLine? {
-    let open = [("UDP", datagrams, "a key (--key-file)"), ("HTTP", http, "a token (--token-file)")].compactMap {
+    let open = [("UDP", datagrams, "a key (`keys`)"), ("HTTP", http, "a token (`tokens`)")].compactMap {
       name, address, remedy in
       address.flatMap { $0.isLoopback ? nil : (port: "\(name) at \($0)", remedy: remedy) }
     }
@@ -30,20 +33,23 @@ extension LogText {
       .warning,
       "Anyone who can reach \(open.map(\.port).joined(separator: " or ")) can replace the value: require "
         + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on a network "
-        + "that you trust")
+        + "that you trust"
+    ).event("unauthenticated")
   }
 
   /// Says which key seals datagrams, and how many more can open them.
   package static func sealing(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
     let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
-    return switch keys.mode {
-    case .require: LogLine(.info, "Keys: \(keys.first.id) seals all datagrams, and others are dropped\(more)")
-    case .prefer:
-      LogLine(.warning, "Keys: \(keys.first.id) seals our datagrams, and plain ones are accepted too\(more)")
-    case .accept:
-      LogLine(.warning, "Keys: \(keys.first.id) opens datagrams, but does not seal ours yet: they are plain\(more)")
-    }
+    let line =
+      switch keys.mode {
+      case .require: LogLine(.info, "Keys: \(keys.first.id) seals all datagrams, and others are dropped\(more)")
+      case .prefer:
+        LogLine(.warning, "Keys: \(keys.first.id) seals our datagrams, and plain ones are accepted too\(more)")
+      case .accept:
+        LogLine(.warning, "Keys: \(keys.first.id) opens datagrams, but does not seal ours yet: they are plain\(more)")
+      }
+    return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
   }
 
   /// A datagram to the node's own address could not be sent.
@@ -51,7 +57,8 @@ extension LogText {
     LogLine(
       .error,
       "Cannot send a datagram to ourselves at \(address) (\(failure)): check this machine's firewall and loopback "
-        + "interface. If nothing can be sent to others either, no member will hear of this node")
+        + "interface. If nothing can be sent to others either, no member will hear of this node"
+    ).event("send_failed", ["address": address, "error": failure])
   }
 
   /// Says what the node's disk held at the start.
@@ -63,9 +70,10 @@ extension LogText {
       "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest whole one")
     let forgot = LogLine(
       .notice,
-      "Data: because of --join none, this node ignores the members of its last run (\(disk.forgotten)), and has removed "
+      "Data: because of `forgetsMembers`, this node ignores the members of its last run (\(disk.forgotten)), and has removed "
         + "their list")
-    return (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
+    let lines = (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
+    return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
 
   /// The first line: what started, and where.
@@ -79,7 +87,8 @@ extension LogText {
       "Unum \(UnumNode.version): \(ForeignText.name(identity.name)) at \(identity.address) (\(found.words)), "
         + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
         + "cluster \(ForeignText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")"
-        + role(of: identity.name, among: settings.voters))
+        + role(of: identity.name, among: settings.voters)
+    ).event("started", ["member": identity.name, "address": identity.address, "cluster": settings.cluster])
   }
 
   /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let a
@@ -88,10 +97,11 @@ extension LogText {
     let news = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
     guard !news.isEmpty else { return nil }
     let list = news.map { "\(now.dropped($0) - last.dropped($0)) \($0.rawValue)" }.joined(separator: ", ")
-    return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)")
+    return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)").event("datagrams_dropped")
   }
 
   /// New keys let in datagrams that the old ones kept out.
   package static let keysOpen = LogLine(
-    .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before")
+    .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
+  ).event("unauthenticated")
 }

@@ -2,6 +2,7 @@
 
 import Logging
 package import UnumCore
+import UnumText
 
 extension VoterStatus {
   /// Why this voter cannot vote, as a clause; nil if it can.
@@ -16,6 +17,25 @@ extension VoterStatus {
     case .noSeat: "\(name) has no seat"
     }
   }
+}
+
+extension VoterState {
+  /// Its name in `/members` and in metrics.
+  package var word: String {
+    switch self {
+    case .voting: "voting"
+    case .away: "away"
+    case .cutOff: "cut_off"
+    case .diskFailed: "disk_failed"
+    case .diskHung: "disk_hung"
+    case .noSeat: "no_seat"
+    }
+  }
+}
+
+extension AgreementStatus {
+  /// The names of the voters that can vote now.
+  package var voting: [String] { voters.filter { $0.state == .voting }.map(\.name) }
 }
 
 extension AgreementProblem {
@@ -42,10 +62,10 @@ extension AgreementProblem {
   fileprivate var remedy: String {
     switch self {
     case .noMajority: "start those that are away, let UDP pass to those that are cut off, or repair their disks"
-    case .notFounded: "start a node with each --name in --voters, and check --join"
+    case .notFounded: "start a node with each `name` in `voters`, and check `seeds`"
     case .noSeat: "that takes a majority of the others, and no second node with its name"
     case .disksLost:
-      "stop the writers, and start all nodes on empty directories with --initial <generation>.<value>, both above any "
+      "stop the writers, and start all nodes on empty directories with `initialValue` <generation>.<value>, both above any "
         + "that can have been issued"
     case .timeout: "check their disks, and UDP between them"
     case .belowKnown:
@@ -56,9 +76,6 @@ extension AgreementProblem {
 }
 
 extension LogText {
-  /// Names, with commas between them.
-  package static func list(_ names: [String]) -> String { names.map(ForeignText.name).joined(separator: ", ") }
-
   static func line(for report: AgreementReport) -> LogLine {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
@@ -72,13 +89,14 @@ extension LogText {
       LogLine(
         .error,
         "Voters: the live members \(addresses.map(\.description).joined(separator: " and ")) have the same voter's "
-          + "name, \(ForeignText.name(name)); stop all but one, or give them another --name")
+          + "name, \(ForeignText.name(name)); stop all but one, or give them another `name`")
     }
   }
 
   /// The end of the first line: whether this node votes.
   static func role(of name: String, among voters: Electorate?) -> String {
     guard let voters else { return "" }
-    return ", voters \(list(voters.names)): this node \(voters.seat(of: name) == nil ? "does not vote" : "votes")"
+    return
+      ", voters \(ForeignText.list(voters.names)): this node \(voters.seat(of: name) == nil ? "does not vote" : "votes")"
   }
 }

@@ -2,11 +2,11 @@
 //
 // Names of members and notifiers are untrusted bytes. A name that could be mistaken for something else, or that has a
 // newline or a terminal's control characters, is quoted and escaped, so nobody can forge a line, or an entry within
-// one. Rejected: writing the reports only as structured metadata, because the log's first reader is a person at a
-// terminal.
+// one. A message says everything that its metadata does, because the log's first reader is a person at a terminal.
 
 import Logging
 package import UnumCore
+import UnumText
 
 /// Turns reports into lines.
 package struct LogText: Sendable {
@@ -22,9 +22,12 @@ package struct LogText: Sendable {
     var lines: [LogLine]
     switch entry {
     case .report(let report, _): lines = self.lines(for: report)
-    case .written(let stamp, _): lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves)]
+    case .written(let stamp, _):
+      lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves).event("value_written", stamp)]
     case .confirmed(let stamp, _):
-      lines = [LogLine(.info, "Written here: \(stamp.value) of generation \(stamp.generation)")]
+      lines = [
+        LogLine(.info, "Written here: \(stamp.value) of generation \(stamp.generation)").event("write_confirmed", stamp)
+      ]
     }
     if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
     return lines
@@ -33,14 +36,14 @@ package struct LogText: Sendable {
   /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.
   /// - Parameter unresolved: why each seed currently has no address, by seed number.
   package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
-    if case .noSeedAnswered(let attempts) = report { return [silenceLine(attempts, unresolved)] }
+    if case .noSeedAnswered(let attempts) = report { return [silenceLine(attempts, unresolved).describing(report)] }
     if case .summary(let members, let active, let stamp) = report {
       return [
         LogText.membersLine(members, active: active),
         LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)"),
-      ]
+      ].map { $0.describing(report) }
     }
-    return [line(for: report)]
+    return [line(for: report).describing(report)]
   }
 
   private func line(for report: Report) -> LogLine {
@@ -159,7 +162,7 @@ package struct LogText: Sendable {
   }
 
   private func remedy(_ why: RefusedAddress) -> String {
-    let usual = "set --advertise (ADVERTISE_ADDR) to one that leads here"
+    let usual = "set the setting `advertise` to one that leads here"
     guard let advertised, why == .unreachable else { return "; \(usual)" }
     guard advertised.source == .configured else {
       return " \(advertised.address) (\(advertised.source.words)); let UDP through to it, or \(usual)"
@@ -173,7 +176,7 @@ package struct LogText: Sendable {
     LogLine(
       .warning,
       "Not ready: this node has met \(met) of the \(needed) nodes that are a majority, and others may hold a later value; "
-        + "start more nodes, or check --join, UDP and --size (with a value on disk it goes on after a minute; --alone "
+        + "start more nodes, or check `seeds`, UDP and `size` (with a value on disk it goes on after a minute; `startsAlone` "
         + "starts without a majority)")
   }
 
@@ -182,13 +185,13 @@ package struct LogText: Sendable {
       .warning,
       "Possibly merged with another cluster: a node answers at \(address), where a member was lost, and has brought in "
         + "\(member), which this node has never known. If so, both now hold the value with the greater generation; give "
-        + "each cluster its own name (CLUSTER_NAME), and restart their nodes")
+        + "each cluster its own name (setting `cluster`), and restart their nodes")
   }
 
   private static func sizeLine(_ size: Int) -> LogLine {
     LogLine(
       .warning,
-      "The size is too small: more than \(size) members are active. Raise --size (CLUSTER_SIZE) on all nodes, or both "
+      "The size is too small: more than \(size) members are active. Raise the setting `size` on all nodes, or both "
         + "sides of a partition may confirm a majority")
   }
 
@@ -225,7 +228,7 @@ package struct LogText: Sendable {
     LogLine(
       .warning,
       "Initial values differ: member \(ForeignText.name(name)) \(address) started with \(theirs), and this node with "
-        + "\(ours). Each keeps its own until somebody writes; give all nodes the same --initial (INITIAL_VALUE)")
+        + "\(ours). Each keeps its own until somebody writes; give all nodes the same setting `initialValue`")
   }
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
@@ -267,7 +270,8 @@ extension LogText {
   static let replayDiffers = LogLine(
     .error,
     "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please report it, with "
-      + "what /trace says")
+      + "what /trace says"
+  ).event("replay_differs")
 
   private static func diskLine(_ reason: String) -> LogLine {
     LogLine(

@@ -22,12 +22,12 @@ extension ReadinessState {
     switch self {
     case .starting: "starting, and waiting to hear the cluster's value"
     case .unreachable(.unreachable, let member):
-      "member \(member) cannot reach this node at its advertised address (ADVERTISE_ADDR)"
+      "member \(member) cannot reach this node at its advertised address (setting `advertise`)"
     case .unreachable(.taken, let member):
-      "member \(member) finds another process at this node's advertised address (ADVERTISE_ADDR)"
+      "member \(member) finds another process at this node's advertised address (setting `advertise`)"
     case .heldBack(let obstacle): obstacle.inWords
     case .withoutMajority(let met, let needed):
-      "it has met \(met) of the \(needed) nodes that are a majority (CLUSTER_SIZE)"
+      "it has met \(met) of the \(needed) nodes that are a majority (setting `size`)"
     case .notStoring(let reason): "its disk failed (\(reason)), so it takes no writes"
     case .withoutSeat: "it is a voter with a new disk, and the other voters have not given it its seat yet"
     case .leaving: "leaving the cluster"
@@ -45,16 +45,16 @@ extension Obstacle {
     case .version(let version):
       "seed \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
     case .cluster:
-      "seed \(node) belongs to a cluster with another name (CLUSTER_NAME), other voters (VOTERS), or voters with "
-        + "another initial stamp (INITIAL_VALUE)"
-    case .otherKey: "seed \(node) seals its datagrams with a key that this node does not have (KEY_FILE)"
-    case .noKey: "seed \(node) does not seal its datagrams, and this node takes only sealed ones (SEAL)"
+      "seed \(node) belongs to a cluster with another name (setting `cluster`), other voters (setting `voters`), or voters with "
+        + "another initial stamp (setting `initialValue`)"
+    case .otherKey: "seed \(node) seals its datagrams with a key that this node does not have (setting `keys`)"
+    case .noKey: "seed \(node) does not seal its datagrams, and this node takes only sealed ones (setting `mode`)"
     case .heldBack: "member \(node) does not know the value either, and cannot understand one of its seeds"
     }
   }
 
   var whyNotReady: String {
-    "Not ready: \(inWords); this node waits for a member that knows the value (--alone starts without one)\(remedy)"
+    "Not ready: \(inWords); this node waits for a member that knows the value (`startsAlone` starts without one)\(remedy)"
   }
 
   /// A key that comes to a running cluster in one step would split it.

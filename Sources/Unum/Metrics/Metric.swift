@@ -1,17 +1,40 @@
-// A figure for `/metrics`. The core keeps its own counters; these come from the sockets, the disk and the application.
+// One figure about a node. `/metrics` and `MetricsReporter` both read lists of these.
 
 package import UnumCore
 
-/// One series in Prometheus' data model.
+/// One series in Prometheus' data model, as it was at one moment.
 public struct Metric: Sendable {
-  package var name: String
-  package var help: String
-  /// Pairs of label and value. The renderer escapes the values.
-  package var labels: [(String, String)]
-  package var isCounter: Bool
-  package var value: Double
-  /// Replaces the value, for figures whose percentiles matter.
-  package var histogram: TimeHistogram?
+  /// One number of a series. A counter or a gauge has one; a histogram has its buckets, its sum and its count.
+  public struct Sample: Sendable {
+    /// The name of the series. In a histogram, `_bucket`, `_sum` or `_count` follows.
+    public let name: String
+    /// The labels of the series. A bucket also has `le`, its upper bound in seconds.
+    public let labels: [(String, String)]
+    /// The number in decimal, as Prometheus reads it. It is exact even for an integer above 2^53.
+    public let text: String
+
+    /// The nearest double.
+    public var value: Double { Double(text) ?? .nan }
+  }
+
+  /// How a series changes.
+  public enum Kind: String, Sendable {
+    /// It only rises.
+    case counter
+    /// It rises and falls.
+    case gauge
+    /// It counts durations, in seconds, in cumulative buckets.
+    case histogram
+  }
+
+  /// Its name, such as `unum_members`.
+  public let name: String
+  /// One sentence about it.
+  public let help: String
+  /// How it changes.
+  public let kind: Kind
+  /// Its numbers.
+  public let samples: [Sample]
 
   /// Makes a counter or a gauge.
   /// - Parameters:
@@ -21,15 +44,42 @@ public struct Metric: Sendable {
   ///   - isCounter: whether it only rises; otherwise it is a gauge.
   ///   - value: its value now.
   public init(name: String, help: String, labels: [(String, String)] = [], isCounter: Bool = true, value: Double) {
-    self.name = name
-    self.help = help
-    self.labels = labels
-    self.isCounter = isCounter
-    self.value = value
+    self.init(name, help, isCounter ? .counter : .gauge, [Sample(name: name, labels: labels, text: Metric.text(value))])
   }
 
   package init(name: String, help: String, labels: [(String, String)] = [], _ histogram: TimeHistogram) {
-    self.init(name: name, help: help, labels: labels, value: 0)
-    self.histogram = histogram
+    let bounds = TimeHistogram.bounds.map { Duration.microseconds($0).inSeconds } + [.infinity]
+    let buckets = bounds.enumerated().map { index, bound in
+      let count = histogram.counts.prefix(index + 1).reduce(0, +)
+      return Sample(name: name + "_bucket", labels: labels + [("le", Metric.text(bound))], text: String(count))
+    }
+    let sum = Sample(name: name + "_sum", labels: labels, text: Metric.text(histogram.sum.inSeconds))
+    let count = Sample(name: name + "_count", labels: labels, text: String(histogram.count))
+    self.init(name, help, .histogram, buckets + [sum, count])
+  }
+
+  private init(_ name: String, _ help: String, _ kind: Kind, _ samples: [Sample]) {
+    self.name = name
+    self.help = help
+    self.kind = kind
+    self.samples = samples
+  }
+
+  package static func gauge(
+    _ name: String, _ help: String, _ value: some BinaryInteger, labels: [(String, String)] = []
+  ) -> Metric {
+    Metric(name, help, .gauge, [Sample(name: name, labels: labels, text: String(value))])
+  }
+
+  package static func counter(
+    _ name: String, _ help: String, _ value: some BinaryInteger, labels: [(String, String)] = []
+  ) -> Metric {
+    Metric(name, help, .counter, [Sample(name: name, labels: labels, text: String(value))])
+  }
+
+  /// Whole numbers have no decimal point, as long as a double holds them exactly.
+  private static func text(_ value: Double) -> String {
+    guard value.isFinite else { return value.isNaN ? "NaN" : value < 0 ? "-Inf" : "+Inf" }
+    return value == value.rounded() && value.magnitude < 0x1p53 ? "\(Int64(value))" : "\(value)"
   }
 }

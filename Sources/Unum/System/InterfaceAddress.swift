@@ -4,6 +4,7 @@
 
 package import SystemPackage
 package import UnumCore
+import UnumFiles
 
 #if canImport(Glibc)
   import Glibc

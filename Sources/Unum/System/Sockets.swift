@@ -4,6 +4,7 @@
 package import NIOCore
 import SystemPackage
 import UnumCore
+import UnumFiles
 
 #if canImport(Glibc)
   import Glibc

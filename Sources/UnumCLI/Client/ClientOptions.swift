@@ -8,8 +8,8 @@ import AsyncHTTPClient
 import NIOPosix
 import Unum
 import UnumClient
-import UnumCore
 import UnumHTTP
+import UnumText
 
 /// The options of `get`, `set`, `add`, `watch` and `members`.
 struct ClientOptions: ParsableArguments {
@@ -143,7 +143,7 @@ extension Quantity {
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
     guard let time = time(text) ?? time(text + "s"), time <= longest else {
       throw ConfigurationError(
-        given: "\(flag) \(text)", problem: "not a time of at most \(longest.inWords)",
+        given: "\(flag) \(text)", problem: "not a time of at most \(Quantity.seconds(longest))",
         remedy: "give one such as 500ms or 30s")
     }
     return time
@@ -151,7 +151,7 @@ extension Quantity {
 
   /// The `--timeout` of an operation that waits only for the voters.
   static func timeForVoters(_ text: String) throws(ConfigurationError) -> Duration {
-    let time = try time("--timeout", text, atMost: Settings.longestAgreementTimeout)
+    let time = try time("--timeout", text, atMost: WaitTime.longestForVoters)
     guard time >= .milliseconds(1) else {
       throw ConfigurationError(
         given: "--timeout \(text)", problem: "no voter can answer in that time", remedy: "give one such as 500ms or 30s"

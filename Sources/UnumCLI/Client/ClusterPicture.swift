@@ -6,7 +6,7 @@
 
 import Unum
 import UnumClient
-import UnumCore
+import UnumText
 
 /// What `unum top` shows.
 struct ClusterPicture: Sendable {
@@ -183,7 +183,7 @@ extension MemberList.Agreement {
     }
     let troubles = [
       problem.map { "WRITES FAIL: \($0.replacing("_", with: " "))" },
-      duplicated.isEmpty ? nil : "Several members are named \(LogText.list(duplicated))",
+      duplicated.isEmpty ? nil : "Several members are named \(ForeignText.list(duplicated))",
     ].compactMap(\.self)
     return ["Voters: \(states.joined(separator: ", "))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
   }

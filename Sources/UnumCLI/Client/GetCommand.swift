@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import UnumClient
-import UnumCore
 
 /// Prints the value.
 struct GetCommand: AsyncParsableCommand {

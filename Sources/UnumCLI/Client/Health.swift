@@ -9,8 +9,8 @@ import AsyncHTTPClient
 import NIOPosix
 import Unum
 import UnumClient
-import UnumCore
 import UnumHTTP
+import UnumText
 
 /// Asks the local node's `/readyz`, or runs a `SeatCheck`.
 struct Health: AsyncParsableCommand {

@@ -5,6 +5,7 @@
 import ArgumentParser
 import Unum
 import UnumClient
+import UnumText
 
 /// Prints the members' histories as one list.
 struct HistoryCommand: AsyncParsableCommand {

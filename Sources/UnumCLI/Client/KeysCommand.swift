@@ -3,6 +3,7 @@
 import ArgumentParser
 import Unum
 import UnumClient
+import UnumText
 
 /// Prints the key with which each member seals.
 struct KeysCommand: AsyncParsableCommand {

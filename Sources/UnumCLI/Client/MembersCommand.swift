@@ -3,6 +3,7 @@
 import ArgumentParser
 import Unum
 import UnumClient
+import UnumText
 
 /// Prints the members.
 struct MembersCommand: AsyncParsableCommand {

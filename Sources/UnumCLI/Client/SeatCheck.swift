@@ -6,6 +6,7 @@
 
 import Unum
 import UnumClient
+import UnumText
 
 /// One check of one voter.
 struct SeatCheck {
@@ -73,7 +74,7 @@ struct SeatCheck {
     guard let agreement = list.agreement else { throw Obstacle(words: "the cluster has no voters (VOTERS)") }
     guard let voter = agreement.voters.first(where: { $0.name == name }) else {
       throw Obstacle(
-        words: "\(shownName) is not among the voters, which are \(LogText.list(agreement.voters.map(\.name)))")
+        words: "\(shownName) is not among the voters, which are \(ForeignText.list(agreement.voters.map(\.name)))")
     }
     guard !agreement.duplicated.contains(name) else {
       throw Obstacle(words: "several live members are named \(shownName); stop all but one")

@@ -6,7 +6,8 @@
 import SystemPackage
 import Unum
 import UnumClient
-import UnumCore
+import UnumFiles
+import UnumText
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import UnumClient
-import UnumCore
 import UnumHTTP
 
 /// Writes a value.

@@ -2,8 +2,8 @@
 // value that is wrong.
 
 import Unum
-import UnumCore
 import UnumHTTP
+import UnumText
 
 /// A value and where it came from, so that an error can name the place to change.
 struct Given {
@@ -28,7 +28,7 @@ struct Given {
     self.text = text
     self.source = source
     let looksLikePath = text.hasPrefix("/") && Base64.bytes(Array(text.utf8)) == nil
-    isHidden = mayBeSecret && text.utf8.count >= AccessToken.shortest && !looksLikePath
+    isHidden = mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath
   }
 
   /// `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.
@@ -75,7 +75,7 @@ struct Given {
   /// Names that browsers may use, without ports, because a browser may come through any port.
   func hostNames() throws(ConfigurationError) -> [String] {
     let names = try hosts()
-    for name in names where name.contains(":") || !HostPort.isPlausible(name, defaultPort: DefaultPort.http) {
+    for name in names where !UnumRoutes.Configuration.isValid(host: name) {
       throw error(
         "'\(name)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
     }
@@ -85,7 +85,7 @@ struct Given {
   /// Sites as browsers name them. A path or a wildcard would match nothing, and nobody would learn why.
   func origins() throws(ConfigurationError) -> [String] {
     let origins = try hosts()
-    for origin in origins where Origin(origin) == nil {
+    for origin in origins where !UnumRoutes.Configuration.isValid(origin: origin) {
       throw error(
         "'\(origin)' is not the origin of a site",
         remedy: "name each site by its scheme, host and perhaps port, such as https://shop.example.com")

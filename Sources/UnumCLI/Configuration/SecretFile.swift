@@ -2,7 +2,7 @@
 
 import SystemPackage
 import Unum
-import UnumCore
+import UnumFiles
 import UnumHTTP
 
 /// A file of secrets, and where its name came from.

@@ -5,7 +5,6 @@
 
 import Logging
 import Unum
-import UnumCore
 import UnumHTTP
 
 extension Setting {

@@ -128,5 +128,8 @@ struct GivenOptions {
 
 extension StartError {
   /// The error in one line that names options.
-  var namingOptions: String { description { "\(UnumCLI.Setting.of($0).flag) (\(UnumCLI.Setting.of($0).variable))" } }
+  var namingOptions: String {
+    UnumCLI.Setting.namingOptions(
+      in: description { "\(UnumCLI.Setting.of($0).flag) (\(UnumCLI.Setting.of($0).variable))" })
+  }
 }

@@ -10,7 +10,7 @@
 import Logging
 import SystemPackage
 import Unum
-import UnumCore
+import UnumText
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials
@@ -31,7 +31,7 @@ struct LogSink: LogHandler {
   ///   - now: the wall clock, microseconds since 1970.
   init(
     format: LogFormat, writer: LogWriter = .standardError,
-    now: @escaping @Sendable () -> UInt64 = { Now.timeOfDay }
+    now: @escaping @Sendable () -> UInt64 = { UInt64(max(Date().timeIntervalSince1970, 0) * 1_000_000) }
   ) {
     self.format = format
     self.writer = writer
@@ -46,10 +46,15 @@ struct LogSink: LogHandler {
   func log(event: LogEvent) {
     var all = metadata
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
-    if let given = event.metadata { all.merge(given) { $1 } }
+    all.merge(shown(event.metadata ?? [:])) { $1 }
     let pairs = all.map { ($0.key, $0.value.description) }.sorted { $0.0 < $1.0 }
     for loss in writer.takeUntold() { write(.warning, LogSink.words(for: loss), [], telling: loss) }
     write(event.level, event.message.description, pairs)
+  }
+
+  /// The message of a library's event says all that its fields do, except who wrote. People need not read it twice.
+  private func shown(_ fields: Logger.Metadata) -> Logger.Metadata {
+    format == .text && fields["event"] != nil ? fields.filter { $0.key == "client" || $0.key == "token_name" } : fields
   }
 
   private static func words(for loss: LogWriter.Loss) -> String {

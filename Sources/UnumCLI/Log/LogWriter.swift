@@ -8,7 +8,6 @@ import NIOConcurrencyHelpers
 import NIOPosix
 import SystemPackage
 import Unum
-import UnumCore
 
 /// Writes lines to a descriptor in order, from its own thread, and drops what does not fit.
 final class LogWriter: Sendable {
@@ -134,7 +133,7 @@ final class LogWriter: Sendable {
       isOut.lock()
       isOut.unlock(withValue: true)
     }
-    guard isOut.lock(whenValue: true, timeoutSeconds: limit.inSeconds) else { return false }
+    guard isOut.lock(whenValue: true, timeoutSeconds: limit / .seconds(1)) else { return false }
     isOut.unlock()
     return true
   }

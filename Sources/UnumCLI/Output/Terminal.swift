@@ -3,6 +3,7 @@
 import Logging
 import SystemPackage
 import Unum
+import UnumText
 
 /// An output that cannot be written, and the reason.
 struct OutputFailure: Error, CustomStringConvertible {

@@ -5,6 +5,7 @@
 import Subprocess
 import SystemPackage
 import Unum
+import UnumFiles
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

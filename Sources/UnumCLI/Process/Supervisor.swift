@@ -108,7 +108,7 @@ final class Supervisor: Sendable {
     if await empties(group, within: Self.grace) { return }
     let killed = group.description
     group.send(.kill)
-    Terminal.complain("killed \(killed), still running \(Self.grace.inWords) after SIGTERM")
+    Terminal.complain("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
   }
 
   private func empties(_ group: ProcessGroup, within time: Duration) async -> Bool {

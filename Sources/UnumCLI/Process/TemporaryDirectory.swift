@@ -2,6 +2,7 @@
 
 import SystemPackage
 import Unum
+import UnumFiles
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -7,6 +7,7 @@
 import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
+import UnumFiles
 
 #if canImport(Glibc)
   import Glibc

@@ -5,7 +5,7 @@
 // suggestion.
 
 import ArgumentParser
-import UnumCore
+import Unum
 
 enum UnknownOption {
   /// Refuses options among words that ArgumentParser has passed on unchecked. A negative number is none.

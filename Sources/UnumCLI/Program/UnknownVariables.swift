@@ -6,6 +6,7 @@
 import ArgumentParser
 import Logging
 import Unum
+import UnumText
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -9,7 +9,6 @@ import Logging
 import ServiceLifecycle
 import SystemPackage
 import Unum
-import UnumCore
 import UnumHTTP
 
 /// Runs several nodes in this process.
@@ -69,7 +68,7 @@ struct Local: AsyncParsableCommand {
   private func voterCount() throws(ConfigurationError) -> Int {
     guard let voters else { return 0 }
     let given = Given(voters, from: .flag("--voters"), mayBeSecret: false)
-    guard let count = Int(given.text), Electorate.sizes.contains(count) else {
+    guard let count = Int(given.text), UnumNode.Configuration.voterCounts.contains(count) else {
       throw given.error("not a possible number of voters", remedy: "give 1, 3 or 5; unum local names the nodes itself")
     }
     guard count <= nodes else {

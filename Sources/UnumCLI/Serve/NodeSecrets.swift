@@ -2,7 +2,6 @@
 
 import Logging
 import Unum
-import UnumCore
 import UnumHTTP
 
 /// What a node's files of secrets held at its start.

@@ -4,7 +4,6 @@ import ArgumentParser
 import Logging
 import ServiceLifecycle
 import Unum
-import UnumCore
 import UnumHTTP
 
 /// Runs one node.

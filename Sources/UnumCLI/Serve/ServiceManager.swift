@@ -10,8 +10,8 @@
 import Logging
 import SystemPackage
 import Unum
-import UnumCore
 import UnumHTTP
+import UnumText
 
 /// The service manager that started this process and wants to hear from it.
 struct ServiceManager: Equatable, Sendable {

@@ -27,7 +27,9 @@ struct Threads: Sendable {
       let help = "Log lines that nobody read in time or that could not be written."
       return [Metric(name: "unum_log_lines_dropped_total", help: help, value: Double(LogWriter.standardError.dropped))]
     }
-    let node = UnumNode(configuration: node, eventLoopGroup: protocols, threadPool: lookUps, logger: logger)
+    var configuration = node
+    configuration.renameSettings = Setting.namingOptions
+    let node = UnumNode(configuration: configuration, eventLoopGroup: protocols, threadPool: lookUps, logger: logger)
     return UnumServer(node: node, configuration: server, eventLoopGroup: http)
   }
 }

@@ -7,7 +7,7 @@ import NIOConcurrencyHelpers
 import Subprocess
 import SystemPackage
 import Unum
-import UnumCore
+import UnumFiles
 
 /// Runs a program whenever the value changes, one run at a time.
 final class ChangeCommand: Sendable {
@@ -62,7 +62,8 @@ final class ChangeCommand: Sendable {
         let doubled = failure.flatMap { $0.value == stamp.value ? $0.pause * 2 : nil }
         let pause = min(doubled ?? Self.pauses.lowerBound, Self.pauses.upperBound)
         failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
-        Terminal.complain("\(program) \(problem), for the value \(stamp.value); trying again within \(pause.inWords)")
+        Terminal.complain(
+          "\(program) \(problem), for the value \(stamp.value); trying again within \(Quantity.seconds(pause))")
         timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.news.continuation.yield() } }
       }
     }
@@ -79,7 +80,7 @@ final class ChangeCommand: Sendable {
       case .exited(0): nil
       case .exited(let status): "failed with status \(status)"
       case .signaled(let number): "was ended by signal \(number)"
-      case nil: "took longer than \(timeout.inWords) (--timeout)"
+      case nil: "took longer than \(Quantity.seconds(timeout)) (--timeout)"
       }
     } catch let error as SubprocessError {
       let (cause, remedy) = explanation(of: error.underlyingError)

@@ -3,7 +3,6 @@
 import ArgumentParser
 import UnixSignals
 import UnumClient
-import UnumCore
 
 /// Follows the value.
 struct WatchCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
 // What a node says about the voters, when it is asked and when something changes.
 
 /// Whether a voter can vote now, and if not, why. The raw value is the byte on the wire.
-package enum VoterState: UInt8, CaseIterable, Sendable {
+public enum VoterState: UInt8, CaseIterable, Sendable {
   /// It has lately answered a poll, with a working disk that holds its seat.
   case voting
   /// No active member has its name.
@@ -16,10 +16,12 @@ package enum VoterState: UInt8, CaseIterable, Sendable {
   case noSeat
 }
 
-/// One of the names in `--voters`, and its state.
-package struct VoterStatus: Equatable, Sendable {
-  package var name: String
-  package var state: VoterState
+/// One of the voters, and its state.
+public struct VoterStatus: Equatable, Sendable {
+  /// The name of the voter.
+  public var name: String
+  /// Whether it can vote now.
+  public var state: VoterState
 
   package init(name: String, state: VoterState) {
     self.name = name
@@ -28,15 +30,15 @@ package struct VoterStatus: Equatable, Sendable {
 }
 
 /// The voters, as this voter has measured them, or as a voter has told this node.
-package struct AgreementStatus: Equatable, Sendable {
+public struct AgreementStatus: Equatable, Sendable {
   /// Sorted by name.
-  package var voters: [VoterStatus]
+  public var voters: [VoterStatus]
   /// The names that several active members have.
-  package var duplicated: [String]
+  public var duplicated: [String]
   /// Who proposes; nil without a quorum, and from the proposer's end until the next write.
-  package var proposer: String?
+  public var proposer: String?
   /// Why this node's operations would fail now; nil if it sees no reason.
-  package var problem: AgreementProblem?
+  public var problem: AgreementProblem?
   /// The counter of the highest term that this voter has seen: it rises when the proposer changes.
   package var term: UInt64
   /// The last round that this voter knows to be decided.

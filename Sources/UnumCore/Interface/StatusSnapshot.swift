@@ -3,32 +3,33 @@
 //
 // They are copies. Rejected: opening the member list itself to other modules, which would then depend on its layout.
 
-/// A node's whole public state, copied out at one moment.
-package struct StatusSnapshot: Equatable, Sendable {
-  package var stamp: Stamp
+/// A node's state, copied out at one moment.
+public struct StatusSnapshot: Equatable, Sendable {
+  /// The value and its generation.
+  public var stamp: Stamp
   /// Nil until the node is ready.
   package var readiness: Readiness?
   /// What members say is wrong with our advertised address; nil when they say nothing.
   package var addressProblem: RefusedAddress?
   package var isLeaving: Bool
   /// In address order, ourselves among them.
-  package var members: [Member]
+  public var members: [Member]
   package var convergence: ConvergenceCount
   /// Writes accepted by this node.
-  package var sets: UInt64
+  public var sets: UInt64
   /// How many of them gave way to a stamp that was not written on top of them.
-  package var overwrittenWrites: UInt64
+  public var overwrittenWrites: UInt64
   /// How many of them gave way to a stamp of which we cannot tell.
-  package var unknownWrites: UInt64
+  public var unknownWrites: UInt64
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
-  package var clocksAhead: Int
+  public var clocksAhead: Int
   /// How many stamps we gave up because no clock allows them.
   package var retractions: UInt64
   /// 0 is healthy; each point slows our own accusations (Lifeguard, section IV.A).
-  package var localHealth: Int
+  public var localHealth: Int
   package var counters: Counters
   /// Nil without voters.
-  package var agreement: AgreementStatus?
+  public var agreement: AgreementStatus?
 }
 
 /// A node's record of one address, reduced to what merging compares.

@@ -20,12 +20,18 @@ public struct Address: Comparable, Hashable, Sendable {
   }
 
   /// An IPv4 address, most significant byte first in `ipv4`.
-  package init(ipv4: UInt32, port: UInt16) {
+  public init(ipv4: UInt32, port: UInt16) {
     self.init(high: 0, low: Address.mapped | UInt64(ipv4), port: port)
   }
 
   /// Whether it is an IPv4 address, which we keep in its mapped form (RFC 4291, section 2.5.5.2).
   public var isIPv4: Bool { high == 0 && low & ~0xFFFF_FFFF == Address.mapped }
+
+  /// Whether it means all addresses of the machine: `0.0.0.0` or `::`.
+  public var isUnspecified: Bool { self == Address(ipv4: 0, port: port) || isDualStack }
+
+  /// Whether a socket bound to it takes both families: `::`.
+  package var isDualStack: Bool { high == 0 && low == 0 }
 
   /// The same address with another port.
   package func with(port: UInt16) -> Address { Address(high: high, low: low, port: port) }

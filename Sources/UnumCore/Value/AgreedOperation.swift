@@ -59,7 +59,7 @@ package enum AgreedOutcome: Equatable, Sendable {
 }
 
 /// Why the voters did not decide. The raw value is the byte on the wire.
-package enum AgreementProblem: UInt8, CaseIterable, Sendable {
+public enum AgreementProblem: UInt8, CaseIterable, Sendable {
   /// Fewer than a majority of the seats have lately answered with a working disk.
   case noMajority = 1
   /// The voters have never all met. They must, once.

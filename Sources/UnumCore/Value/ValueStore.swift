@@ -50,7 +50,7 @@ extension ValueStore {
 public struct StampSequence: AsyncSequence, Sendable {
   private let begin: @Sendable () -> Iterator
 
-  /// Wraps any sequence of stamps. If that throws another error than a ``StoreError``, the code is `unavailable`.
+  /// Wraps any sequence of stamps. If that throws another error than a `StoreError`, the code is `unavailable`.
   public init<Base: AsyncSequence & Sendable>(_ base: Base)
   where Base.Element == Stamp, Base.AsyncIterator: SendableMetatype {
     begin = { Iterator(base: base.makeAsyncIterator()) }

@@ -75,7 +75,7 @@ struct AccessRules: Equatable, Sendable {
     var refusal = Refusal(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
       refusal.sentence =
-        "No member signed this with a key of this node; write with /set, or see --open-notify. " + refusal.sentence
+        "No member signed this with a key of this node; write with /set, or see `opensNotify`. " + refusal.sentence
     }
     var challenge = "Bearer realm=\"unum\""
     if !rightsOfToken(in: fields).isEmpty {

@@ -35,6 +35,9 @@ extension AccessToken: CustomReflectable {
 public struct AccessTokens: Sendable {
   package let all: [AccessToken]
 
+  /// The length of the shortest token. A shorter text is no secret of this kind, so an error may quote it.
+  public static let minimumLength = AccessToken.shortest
+
   /// Reads the text of a token file.
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
   ///   A name of up to 21 characters may follow, which `/history` shows. Each scope includes those before it. Unless
@@ -43,7 +46,7 @@ public struct AccessTokens: Sendable {
   public init(text: String) throws(SecretProblem) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
 
   /// The token with the widest scope, for a client that shares the nodes' file.
-  package var strongest: String {
+  public var strongest: String {
     let best = AccessScope.allCases.reversed().lazy.compactMap { scope in all.first { $0.scope == scope } }.first
     return String(decoding: best?.bytes ?? [], as: UTF8.self)
   }

@@ -2,6 +2,7 @@
 // never change one.
 
 import Unum
+import UnumText
 
 extension JSON {
   /// Writes `null` for what is unknown, where `Codable` would leave out the key.

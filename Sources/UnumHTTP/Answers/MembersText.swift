@@ -1,6 +1,8 @@
 // `/members`: who is in the cluster, and who holds which value. A table for people; `JSON` has the same for programs.
 
 import Unum
+import UnumCore
+import UnumText
 
 /// A node's view of the cluster, written out.
 enum MembersText {
@@ -64,7 +66,7 @@ enum MembersText {
   private static func initialValues(_ status: StatusSnapshot) -> String {
     let differ = status.members.contains { $0.convergence == .behind && $0.stamp?.generation == 0 }
     guard differ, status.stamp.generation == 0 else { return "" }
-    return "Initial values differ until somebody writes; give all nodes the same --initial (INITIAL_VALUE).\n"
+    return "Initial values differ until somebody writes; give all nodes the same setting `initialValue`.\n"
   }
 
   private static func collisions(_ status: StatusSnapshot) -> String {
@@ -101,32 +103,15 @@ extension StatusSnapshot {
 }
 
 extension AgreementStatus {
-  /// The names of the voters that can vote now.
-  var voting: [String] { voters.filter { $0.state == .voting }.map(\.name) }
-
   /// One sentence: who can vote, why the others cannot, who proposes, and whether writes fail.
   var summary: String {
-    let able = voting.count == voters.count ? "all" : voting.isEmpty ? "none" : LogText.list(voting)
-    var clauses = ["The voters are \(LogText.list(voters.map(\.name)))", "\(able) can vote"]
+    let able = voting.count == voters.count ? "all" : voting.isEmpty ? "none" : ForeignText.list(voting)
+    var clauses = ["The voters are \(ForeignText.list(voters.map(\.name)))", "\(able) can vote"]
     clauses += voters.compactMap(\.obstacle)
     if let proposer { clauses.append("\(ForeignText.name(proposer)) proposes") }
-    if !duplicated.isEmpty { clauses.append("several live members are named \(LogText.list(duplicated))") }
+    if !duplicated.isEmpty { clauses.append("several live members are named \(ForeignText.list(duplicated))") }
     if let problem { clauses.append("writes fail, because \(problem.inWords)") }
     return clauses.joined(separator: "; ") + "."
-  }
-}
-
-extension VoterState {
-  /// Its name in `/members` and in metrics.
-  var word: String {
-    switch self {
-    case .voting: "voting"
-    case .away: "away"
-    case .cutOff: "cut_off"
-    case .diskFailed: "disk_failed"
-    case .diskHung: "disk_hung"
-    case .noSeat: "no_seat"
-    }
   }
 }
 

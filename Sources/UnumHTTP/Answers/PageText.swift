@@ -8,6 +8,7 @@
 
 import Logging
 import Unum
+import UnumText
 
 /// The page and the summary.
 enum PageText {

@@ -4,6 +4,7 @@
 
 import NIOConcurrencyHelpers
 import Unum
+import UnumCore
 
 /// The counters of one node's HTTP interface.
 final class RequestCounts: Sendable {
@@ -36,17 +37,14 @@ final class RequestCounts: Sendable {
   /// The counters for `/metrics`. A series appears with its first answer, because a hundred series of zeros would tell
   /// nobody anything.
   func metrics(watchers: Int, of limit: Int) -> [Metric] {
-    func gauge(_ name: String, _ help: String, _ value: Int) -> Metric {
-      Metric(name: name, help: help, isCounter: false, value: Double(value))
-    }
     var metrics = [
-      gauge("unum_http_watchers", "Open HTTP connections that wait for a change.", watchers),
-      gauge("unum_http_watchers_limit", "The most of them that may wait.", limit),
+      Metric.gauge("unum_http_watchers", "Open HTTP connections that wait for a change.", watchers),
+      Metric.gauge("unum_http_watchers_limit", "The most of them that may wait.", limit),
     ]
     if let now = connections.withLockedValue({ $0 }) {
       metrics += [
-        gauge("unum_http_connections", "Other open HTTP connections.", max(now.open - watchers, 0)),
-        gauge("unum_http_connections_limit", "The most of them that may be open.", now.limit),
+        Metric.gauge("unum_http_connections", "Other open HTTP connections.", max(now.open - watchers, 0)),
+        Metric.gauge("unum_http_connections_limit", "The most of them that may be open.", now.limit),
         Metric(
           name: "unum_http_connections_refused_total",
           help: "HTTP connections closed or refused because too many were open.",

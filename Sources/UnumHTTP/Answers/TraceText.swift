@@ -2,6 +2,7 @@
 
 import Hummingbird
 import Unum
+import UnumText
 
 /// Writes traces out.
 enum TraceText {

@@ -3,6 +3,7 @@
 import Crypto
 import NIOCore
 import Unum
+import UnumText
 
 /// A feature flag.
 enum Flag: Hashable, Sendable {

@@ -6,6 +6,7 @@
 import HTTPTypes
 import NIOCore
 import Unum
+import UnumText
 
 extension UnumRoutes {
   /// The answer about all flags.
@@ -32,7 +33,9 @@ extension UnumRoutes {
       return failure(.notFound, "FLAG_NOT_FOUND", "The flags are value, text, on, rollout, and bit-0 to bit-63.")
     }
     guard node.knowsValue else {
-      return failure(.serviceUnavailable, "GENERAL", "This node is not ready: \(node.readiness.inWords).")
+      return failure(
+        .serviceUnavailable, "GENERAL",
+        node.configuration.renameSettings("This node is not ready: \(node.readiness.inWords)."))
     }
     let stamp = node.current
     let metadata = FlagMetadata(state: node.servingState, generation: stamp.generation)

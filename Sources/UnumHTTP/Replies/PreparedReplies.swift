@@ -3,6 +3,8 @@
 
 import NIOConcurrencyHelpers
 import Unum
+import UnumCore
+import UnumText
 
 /// The answers for the present stamp and state.
 final class PreparedReplies: Sendable {

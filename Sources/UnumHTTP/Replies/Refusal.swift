@@ -5,6 +5,7 @@
 
 import HTTPTypes
 import Unum
+import UnumText
 
 /// A refused request, and why.
 struct Refusal: Error, Sendable {
@@ -49,11 +50,11 @@ struct Refusal: Error, Sendable {
     let sentence =
       switch error.code {
       case .noSize:
-        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with --size (CLUSTER_SIZE), or say "
+        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with the setting `size`, or say "
           + "how many copies you want, as in wait=2 or wait=all."
       case .noVoters:
         "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
-          + "any time. Start the nodes with --voters (VOTERS), or use plain /set and /get."
+          + "any time. Start the nodes with the setting `voters`, or use plain /set and /get."
       default: error.description
       }
     let reason = error.code.rawValue

@@ -4,6 +4,7 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 import Unum
+import UnumText
 
 /// An answer that is not yet tied to a connection.
 struct Reply: Sendable {

@@ -18,6 +18,7 @@
 import HTTPTypes
 import NIOHTTP1
 import Unum
+import UnumText
 
 /// What a browser says about where a request comes from (Fetch Metadata and RFC 6454).
 private struct BrowserFields {
@@ -98,7 +99,7 @@ struct BrowserRules: Sendable {
       throw Refusal(
         .misdirectedRequest, "other_host",
         "This node does not answer browsers under the name \"\(ForeignText.visible(host?.host ?? ""))\": ask for its IP address "
-          + "or localhost, or allow the name with --allowed-host (ALLOWED_HOSTS).")
+          + "or localhost, or allow the name with the setting `allowedHosts`.")
     }
     let writes = call.route.isWrite || call.route == .notify || call["seen"] != nil
     // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.

@@ -4,6 +4,8 @@
 import HTTPTypes
 import NIOCore
 import Unum
+import UnumCore
+import UnumText
 
 extension Call {
   /// What a member, or anybody else, tells this node.
@@ -107,7 +109,7 @@ extension Call {
     }
     guard !route.isWrite || hasVoters || self["wait"] != nil else {
       throw .badRequest(
-        "Nothing was written: without --voters (VOTERS), timeout= is only for copies; say how many too, as in wait=majority."
+        "Nothing was written: without the setting `voters`, timeout= is only for copies; say how many too, as in wait=majority."
       )
     }
     return time

@@ -4,6 +4,8 @@ import HTTPTypes
 import NIOCore
 import NIOHTTP1
 import Unum
+import UnumCore
+import UnumText
 
 /// A complete request for a route.
 final class Call: Sendable {

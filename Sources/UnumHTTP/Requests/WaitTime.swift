@@ -1,11 +1,15 @@
 // How long a client is willing to wait for an answer.
 
-/// Reads the times of `?wait=`, `?timeout=` and `Prefer: wait=`.
-package enum WaitTime {
+import UnumCore
+
+/// The times that the routes take in `?wait=`, `?timeout=`, `?last=` and `Prefer: wait=`.
+public enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but not so long that nobody remembers who asked.
-  package static let longest: Duration = .seconds(300)
+  public static let longest: Duration = .seconds(300)
+  /// The longest `?timeout=` in a cluster with voters.
+  public static let longestForVoters = Settings.longestAgreementTimeout
   /// How far back a trace may reach: a node remembers ten minutes.
-  package static let longestTrace: Duration = .seconds(600)
+  public static let longestTrace: Duration = .seconds(600)
 
   private static let units: [(name: String, milliseconds: Int64)] = [("ms", 1), ("s", 1000), ("m", 60_000)]
 

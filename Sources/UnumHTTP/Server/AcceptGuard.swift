@@ -9,6 +9,7 @@
 import NIOCore
 import NIOPosix
 import Unum
+import UnumCore
 
 /// Belongs to the listener's channel, on the same loop as the connections.
 final class AcceptGuard: ChannelInboundHandler {

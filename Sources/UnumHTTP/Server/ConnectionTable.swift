@@ -9,6 +9,7 @@
 import NIOConcurrencyHelpers
 import NIOCore
 import Unum
+import UnumCore
 
 /// The connections of one server, and what they share. Used only on their loop.
 final class ConnectionTable {

@@ -6,6 +6,8 @@
 import NIOCore
 import NIOSSL
 import Unum
+import UnumCore
+import UnumText
 
 /// A certificate with its chain and its private key, for ``UnumServer/Configuration/certificate``.
 public struct ServerCertificate: Sendable {
@@ -23,7 +25,7 @@ public struct ServerCertificate: Sendable {
   }
 
   /// The end of its validity, in UTC, as in RFC 3339.
-  package let expiry: String
+  public let expiry: String
   let context: NIOSSLContext
   /// Both ends of its validity. An alert needs the start too, because some certificates last hours and others years.
   let metrics: [Metric]

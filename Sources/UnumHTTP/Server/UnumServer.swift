@@ -179,9 +179,11 @@ public final class UnumServer: Service {
     routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }
     node.begin(http: address, isOpen: isOpen)
     guard let secureAddress, let expiry = configuration.certificate?.expiry else { return }
-    node.logger.info("HTTPS \(secureAddress), with a certificate that is valid until \(expiry)")
+    node.logger.info(
+      "HTTPS \(secureAddress), with a certificate that is valid until \(expiry)",
+      metadata: ["event": "https_started", "address": "\(secureAddress)"])
     guard isOpen, !secureAddress.isLoopback else { return }
-    node.logger.warning(
-      "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token (--token-file)")
+    let warning = "Anyone who can reach HTTPS at \(secureAddress) can replace the value: require a token (`tokens`)"
+    node.logger.warning("\(node.configuration.renameSettings(warning))", metadata: ["event": "unauthenticated"])
   }
 }

@@ -10,6 +10,8 @@ import Hummingbird
 import Logging
 import NIOConcurrencyHelpers
 import Unum
+import UnumCore
+import UnumText
 
 /// The events of one client.
 struct EventStream: Sendable {

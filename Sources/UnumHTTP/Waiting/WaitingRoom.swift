@@ -6,6 +6,7 @@
 import NIOConcurrencyHelpers
 import ServiceLifecycle
 import Unum
+import UnumCore
 
 /// The seats of one node.
 final class WaitingRoom: Sendable {

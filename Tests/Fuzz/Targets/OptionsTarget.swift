@@ -4,6 +4,7 @@
 import Unum
 import UnumCore
 import UnumHTTP
+import UnumText
 
 @testable import UnumCLI
 

@@ -1,6 +1,6 @@
 // What swift-system's error numbers lack: the last one, and their names for metrics.
 
-package import SystemPackage
+public import SystemPackage
 
 #if canImport(Glibc)
   import Glibc
@@ -12,10 +12,10 @@ package import SystemPackage
 
 extension Errno {
   /// Why the last call on this thread failed.
-  package static var last: Errno { Errno(rawValue: errno) }
+  public static var last: Errno { Errno(rawValue: errno) }
 
   /// The symbol, as in manuals; the bare number for an error that no socket call is known to give.
-  var symbol: String { symbols[rawValue] ?? String(rawValue) }
+  public var symbol: String { symbols[rawValue] ?? String(rawValue) }
 }
 
 private let symbols = [

@@ -7,16 +7,16 @@
 #endif
 
 /// Times in UTC, from microseconds since 1970.
-package enum Timestamp {
+public enum Timestamp {
   /// RFC 3339 with milliseconds, which sorts as text and means the same on every machine: `2026-11-21T04:37:52.123Z`.
-  package static func text(microseconds: UInt64) -> String {
+  public static func text(microseconds: UInt64) -> String {
     // A little into the millisecond, because a double may fall just short of its beginning.
     let date = Date(timeIntervalSince1970: (Double(microseconds / 1000) + 0.25) / 1000)
     return Date.ISO8601FormatStyle(includingFractionalSeconds: true, timeZone: .gmt).format(date)
   }
 
   /// As HTTP writes it (RFC 9110, section 5.6.7): `Sat, 21 Nov 2026 04:37:52 GMT`.
-  package static func http(microseconds: UInt64) -> String {
+  public static func http(microseconds: UInt64) -> String {
     // FoundationEssentials has no such format, but the numbers are in the other one.
     let iso = Array(text(microseconds: microseconds))
     let (year, month, day, time) = (

@@ -6,17 +6,17 @@
 // people can trace what they see.
 
 /// Ways to show untrusted text.
-package enum ForeignText {
+public enum ForeignText {
   /// The most bytes of a foreign text that a message quotes. The message only has to identify the mistake, so it need
   /// not quote everything.
-  package static let shown = 64
+  public static let shown = 64
 
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
   private static let hostName = 253
 
   /// Escapes a text for a plain line. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of
   /// more than `limit` bytes ends in `…`.
-  package static func visible(_ text: String, limit: Int = shown) -> String {
+  public static func visible(_ text: String, limit: Int = shown) -> String {
     let cut = prefix(text, bytes: limit)
     var result = ""
     for scalar in cut.unicodeScalars {
@@ -32,17 +32,20 @@ package enum ForeignText {
   }
 
   /// Like `visible`, for what may be as long as a host name: a seed, a member's name, a resolver's error.
-  package static func host(_ text: String) -> String { visible(text, limit: hostName) }
+  public static func host(_ text: String) -> String { visible(text, limit: hostName) }
 
   /// A name among other words. A plain one stays as it is; others are quoted, so that no name reads like two entries of
   /// a list.
-  package static func name(_ name: String) -> String {
+  public static func name(_ name: String) -> String {
     let isPlain = !name.isEmpty && name.unicodeScalars.allSatisfy { isWord($0) }
     return isPlain ? host(name) : quoted(name)
   }
 
+  /// Names, with commas between them.
+  public static func list(_ names: [String]) -> String { names.map(name).joined(separator: ", ") }
+
   /// A name in quotes, with any quotes inside it escaped.
-  static func quoted(_ name: String) -> String {
+  public static func quoted(_ name: String) -> String {
     var result = "\""
     // Iterate over scalars: a quote followed by an invisible mark is one character, which does not equal a quote.
     for scalar in host(name).unicodeScalars {
@@ -53,10 +56,10 @@ package enum ForeignText {
   }
 
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
-  package static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
+  public static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
 
   /// The text as the value of a label in Prometheus' text format, without its quotes.
-  package static func label(_ text: String) -> String {
+  public static func label(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {
       switch scalar {
@@ -70,7 +73,7 @@ package enum ForeignText {
   }
 
   /// The longest prefix of the text that has at most this many bytes of UTF-8 and ends between two scalars.
-  package static func prefix(_ text: String, bytes limit: Int) -> String {
+  public static func prefix(_ text: String, bytes limit: Int) -> String {
     guard text.utf8.count > limit else { return text }
     var result = ""
     var size = 0

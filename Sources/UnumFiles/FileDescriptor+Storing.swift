@@ -1,7 +1,7 @@
 // What a small file needs to survive a power cut, and swift-system does not have: syncs, locks and directories. Nothing
 // here retries a failed write or sync.
 
-package import SystemPackage
+public import SystemPackage
 
 #if canImport(Glibc)
   import Glibc
@@ -14,18 +14,18 @@ package import SystemPackage
 extension FileDescriptor {
   /// Opens a file that only this user may see, for reading and writing.
   /// - Parameter isNew: whether to create it, or to empty it if it exists; otherwise it must exist.
-  static func own(_ path: String, isNew: Bool) throws -> FileDescriptor {
+  public static func own(_ path: String, isNew: Bool) throws -> FileDescriptor {
     let options: OpenOptions = isNew ? [.closeOnExec, .create, .truncate] : [.closeOnExec]
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
   /// Opens a file read-only. It never waits, not even for somebody to write into a pipe.
-  package static func reading(_ path: String) throws -> FileDescriptor {
+  public static func reading(_ path: String) throws -> FileDescriptor {
     try open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
   }
 
   /// Whether this path leads to this very file, and not to another one that has taken its name.
-  func isAt(_ path: String) throws -> Bool {
+  public func isAt(_ path: String) throws -> Bool {
     let (ours, named) = (try stat(), try FilePath(path).stat())
     return ours.deviceID == named.deviceID && ours.inode == named.inode
   }
@@ -33,7 +33,7 @@ extension FileDescriptor {
   /// The whole content, up to this many bytes.
   /// - Parameter page: the size of a page; if given, a page that the disk cannot read counts as zeros, and otherwise it
   ///   is an error.
-  package func content(limit: Int, page: Int? = nil) throws -> [UInt8] {
+  public func content(limit: Int, page: Int? = nil) throws -> [UInt8] {
     var bytes = [UInt8](repeating: 0, count: limit)
     var count = 0
     while count < limit {
@@ -53,13 +53,13 @@ extension FileDescriptor {
   }
 
   /// Writes all of this. A disk that takes only a part is full.
-  func overwrite(_ bytes: [UInt8], at offset: Int) throws {
+  public func overwrite(_ bytes: [UInt8], at offset: Int) throws {
     let written = try unsafe bytes.withUnsafeBytes { try unsafe write(toAbsoluteOffset: Int64(offset), $0) }
     guard written == bytes.count else { throw Errno.noSpace }
   }
 
   /// Returns when everything written is on the disk.
-  func sync() throws(Errno) {
+  public func sync() throws(Errno) {
     #if canImport(Darwin)
       // On Darwin, `fsync` leaves the data in the disk's cache.
       guard fcntl(rawValue, F_FULLFSYNC) >= 0 else { throw .last }
@@ -69,20 +69,20 @@ extension FileDescriptor {
   }
 
   /// Keeps others from locking the file until this descriptor is closed.
-  func lock() throws(Errno) {
+  public func lock() throws(Errno) {
     guard flock(rawValue, LOCK_EX | LOCK_NB) == 0 else { throw .last }
   }
 }
 
 extension [UInt8] {
   /// The same as `==`, which compares bytes one by one, and is slow for whole pages.
-  func hasSameBytes(as other: [UInt8]) -> Bool { unsafe count == other.count && memcmp(self, other, count) == 0 }
+  public func hasSameBytes(as other: [UInt8]) -> Bool { unsafe count == other.count && memcmp(self, other, count) == 0 }
 }
 
 /// Operations on directories and the names in them.
-package enum Directory {
+public enum Directory {
   /// Creates the directories that lead to this path, like `mkdir -p`. Their names are on the disk afterwards.
-  package static func createParents(of path: FilePath) throws {
+  public static func createParents(of path: FilePath) throws {
     let parent = path.removingLastComponent()
     guard parent.lastComponent != nil, (try? parent.stat(followTargetSymlink: false)) == nil else { return }
     try createParents(of: parent)
@@ -92,23 +92,24 @@ package enum Directory {
 
   /// Creates a directory, if there is none.
   /// - Returns: whether it was created.
-  static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
+  public static func create(_ path: String, mode: CModeT = 0o700) throws(Errno) -> Bool {
     guard unsafe mkdir(path, mode) != 0 else { return true }
     guard Errno.last == .fileExists else { throw .last }
     return false
   }
 
   /// Renames a file, replacing any file that has the new name.
-  package static func move(_ path: String, to other: String) throws(Errno) {
+  public static func move(_ path: String, to other: String) throws(Errno) {
     guard unsafe rename(path, other) == 0 else { throw .last }
   }
 
-  package static func remove(_ path: String) throws(Errno) {
+  /// Removes a file.
+  public static func remove(_ path: String) throws(Errno) {
     guard unsafe unlink(path) == 0 else { throw .last }
   }
 
   /// Returns when the names in a directory are on the disk.
-  static func sync(_ path: String) throws {
+  public static func sync(_ path: String) throws {
     let directory = try FileDescriptor.reading(path)
     try directory.closeAfter { guard fsync(directory.rawValue) == 0 else { throw Errno.last } }
   }

@@ -1,7 +1,7 @@
 // Says which part of a path is wrong. The system's "No such file or directory" or "Permission denied" may be about any
 // of them.
 
-package import SystemPackage
+public import SystemPackage
 
 #if canImport(Glibc)
   import Glibc
@@ -13,7 +13,7 @@ package import SystemPackage
 
 extension FilePath {
   /// Why this path could not be used: the directory that is to blame, or else the error's own words.
-  package func explanation(of error: any Error) -> String {
+  public func explanation(of error: any Error) -> String {
     guard let error = error as? Errno else { return "\(error)" }
     var part = FilePath(root: root)
     for component in components {

@@ -1,8 +1,9 @@
 // Columns of text, for people at a terminal.
 
-package enum Table {
+/// Lays out rows of cells.
+public enum Table {
   /// Columns as wide as their widest cell, two spaces apart.
-  package static func aligned(_ rows: [[String]]) -> String {
+  public static func aligned(_ rows: [[String]]) -> String {
     let widths = widths(rows)
     return rows.map { row in
       zip(row, widths).enumerated().map { column, cell in
@@ -13,7 +14,7 @@ package enum Table {
   }
 
   /// The widest cell of each column, in characters.
-  package static func widths(_ rows: [[String]]) -> [Int] {
+  public static func widths(_ rows: [[String]]) -> [Int] {
     (rows.first ?? []).indices.map { column in rows.reduce(0) { max($0, $1[column].count) } }
   }
 }

@@ -7,10 +7,10 @@
 #endif
 
 /// JSON (RFC 8259).
-package enum JSON {
+public enum JSON {
   /// One line, with sorted keys in snake_case, so that the same answer is always the same bytes.
   /// - Parameter keepsNames: whether to leave the keys as they are, for other people's protocols.
-  package static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
+  public static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     encoder.keyEncodingStrategy = keepsNames ? .useDefaultKeys : .convertToSnakeCase
@@ -19,7 +19,7 @@ package enum JSON {
   }
 
   /// Reads keys in snake_case or as they are; nil if the text is not JSON of this shape.
-  package static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
+  public static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
   {
     let decoder = JSONDecoder()
     decoder.keyDecodingStrategy = keepsNames ? .useDefaultKeys : .convertFromSnakeCase

@@ -1,0 +1,145 @@
+// The metrics of the protocol, from one snapshot of a node. The sockets, the notifier and the disk add their own.
+
+package import UnumCore
+
+extension Metric {
+  package static func all(of status: StatusSnapshot, _ readiness: ReadinessState) -> [Metric] {
+    let parts: [[Metric]] = [
+      value(status), members(status), detection(status.counters),
+      datagrams(status.counters, hasVoters: status.agreement != nil),
+      status.agreement.map { voters($0, own: status.members.first(where: \.isSelf)) } ?? [], health(status, readiness),
+    ]
+    return parts.flatMap(\.self)
+  }
+
+  private static func value(_ status: StatusSnapshot) -> [Metric] {
+    [
+      gauge("unum_value", "The value.", status.stamp.value),
+      gauge("unum_generation", "The generation of the value.", status.stamp.generation),
+      counter("unum_sets_total", "Writes that this node accepted from clients.", status.sets),
+      counter(
+        "unum_overwritten_writes_total", "Writes accepted here that gave way to a write not made on top of them.",
+        status.overwrittenWrites),
+      counter(
+        "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
+        status.unknownWrites),
+      counter(
+        "unum_given_up_total", "Values given up because this node's clock had been wrong by years.", status.retractions),
+    ]
+  }
+
+  private static func members(_ status: StatusSnapshot) -> [Metric] {
+    let clocks = gauge(
+      "unum_clocks_ahead",
+      "Active members whose clock is more than two days ahead of this node's, or was when they started.",
+      status.clocksAhead)
+    let states = MemberStatus.allCases.map { state in
+      gauge(
+        "unum_members", "Members known, this node included, by status.", status.members.count { $0.status == state },
+        labels: [("status", state.rawValue)])
+    }
+    let used = status.members.compactMap(\.sealKey?.description)
+    let keys = Set(used).sorted().map { key in
+      gauge(
+        "unum_members_keys", "Members, by the key of their last datagram.", used.count { $0 == key },
+        labels: [("key", key)])
+    }
+    let counts = status.convergence
+    let copies = [(Convergence.current, counts.current), (.behind, counts.behind), (.unheard, counts.unheard)].map {
+      gauge(
+        "unum_members_convergence", "Other active members, by how their copy compares with ours.", $1,
+        labels: [("copy", $0.rawValue)])
+    }
+    return [clocks] + states + keys + copies
+  }
+
+  private static func detection(_ counters: Counters) -> [Metric] {
+    [
+      counter("unum_probe_failures_total", "Probes that ended without any answer.", counters.failedProbes),
+      counter("unum_suspicions_total", "Suspicions raised or passed on.", counters.suspicions),
+      counter("unum_deaths_total", "Deaths declared.", counters.deaths),
+      counter("unum_refutations_total", "Accusations of this node that it refuted.", counters.refutations),
+      counter(
+        "unum_advertised_address_refusals_total", "Times that another process said that it cannot reach this node.",
+        counters.addressNotices),
+      counter("unum_stalls_total", "Times that this process did not run for a while.", counters.stalls),
+      counter("unum_pulls_total", "Member lists requested because digests differed.", counters.pulls),
+      Metric(name: "unum_round_trip_seconds", help: "From a request over UDP to its answer.", counters.roundTrips),
+      Metric(
+        name: "unum_write_spread_seconds",
+        help:
+          "From a write here until pings happened to show most active members with it; ?wait=majority has the real time.",
+        counters.spreads),
+    ]
+  }
+
+  private static func datagrams(_ counters: Counters, hasVoters: Bool) -> [Metric] {
+    let kinds = Message.Kind.allCases.filter { hasVoters || $0 != .agreement }.flatMap { kind in
+      Direction.allCases.map {
+        counter(
+          "unum_datagrams_total", "Datagrams, by kind and direction.", counters.datagrams(kind, $0),
+          labels: [("kind", kind.name), ("direction", $0.rawValue)])
+      }
+    }
+    let bytes = [(Direction.sent, counters.bytesSent), (.received, counters.bytesReceived)].map {
+      counter(
+        "unum_datagram_bytes_total", "Bytes of datagrams without headers, by direction.", $1,
+        labels: [("direction", $0.rawValue)])
+    }
+    let drops = DropReason.allCases.map {
+      counter(
+        "unum_refused_total", "Input from the network that was dropped, by reason.", counters.dropped($0),
+        labels: [("reason", $0.rawValue)])
+    }
+    return kinds + bytes + drops
+  }
+
+  private static func voters(_ status: AgreementStatus, own: Member?) -> [Metric] {
+    let counts = [
+      gauge("unum_voters", "How many voters the cluster has.", status.voters.count),
+      gauge("unum_voters_active", "Voters that can vote now.", status.voting.count),
+    ]
+    let states = status.voters.flatMap { voter in
+      VoterState.allCases.map {
+        gauge(
+          "unum_voter_state", "1 for the state that each voter is in: it votes, or why it cannot.",
+          voter.state == $0 ? 1 : 0, labels: [("voter", voter.name), ("state", $0.word)])
+      }
+    }
+    let progress = [
+      gauge(
+        "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
+        status.problem == nil ? 0 : 1),
+      gauge("unum_proposer", "Whether this node proposes.", own?.role == .proposer ? 1 : 0),
+      gauge("unum_agreement_term", "The highest term seen; it rises when the proposer changes.", status.term),
+      gauge("unum_agreement_round", "The last round that this voter knows to be decided.", status.round),
+    ]
+    return counts + states + progress + outcomes(status.outcomes)
+  }
+
+  private static func outcomes(_ counts: OutcomeCounts) -> [Metric] {
+    [
+      ("done", counts.done), ("condition_failed", counts.conditionFailed), ("overflow", counts.overflow),
+      ("not_applied", counts.notApplied), ("unknown", counts.unknown),
+    ].map {
+      counter(
+        "unum_agreed_operations_total", "Writes and linearizable reads at this node, by outcome.", $1,
+        labels: [("outcome", $0)])
+    }
+  }
+
+  private static func health(_ status: StatusSnapshot, _ readiness: ReadinessState) -> [Metric] {
+    let isHeldBack = if case .heldBack = readiness { true } else { false }
+    return [
+      gauge("unum_local_health", "Slowness that this node noticed in itself; 0 is healthy.", status.localHealth),
+      gauge(
+        "unum_advertised_address_refused",
+        "Whether members say that they cannot reach this node at its advertised address.",
+        status.addressProblem == nil ? 0 : 1),
+      gauge(
+        "unum_held_back", "Whether this node is not ready because it cannot understand a seed that may hold the value.",
+        isHeldBack ? 1 : 0),
+      gauge("unum_ready", "Whether /readyz says yes.", readiness.isReady ? 1 : 0),
+    ]
+  }
+}

@@ -1,0 +1,73 @@
+// Copies a node's metrics to swift-metrics.
+//
+// A node keeps plain counters, and swift-metrics has no way to ask for them when a backend is scraped. So they are
+// copied at an interval, and the protocol never waits for a backend.
+
+public import CoreMetrics
+public import ServiceLifecycle
+
+/// A service that reports ``UnumNode/metrics`` to a backend of swift-metrics, under the names that `/metrics` has.
+///
+/// A histogram becomes counters that end in `_bucket`, `_sum` and `_count`, as Prometheus stores one, because the node
+/// does not keep single durations. List the reporter after its node in a service group.
+public struct MetricsReporter: Service {
+  private let read: @Sendable () -> [Metric]
+  private let factory: any MetricsFactory
+  private let interval: Duration
+
+  /// Makes a reporter, without any I/O.
+  /// - Parameters:
+  ///   - node: whose metrics to report.
+  ///   - factory: the backend, such as `MetricsSystem.factory` after its bootstrap.
+  ///   - interval: the time between two reports. Each takes time in proportion to the members.
+  public init(node: UnumNode, factory: any MetricsFactory, interval: Duration = .seconds(5)) {
+    read = { node.metrics }
+    self.factory = factory
+    self.interval = interval
+  }
+
+  /// Reports until a graceful shutdown or the task's cancellation.
+  public func run() async {
+    var series = ReportedSeries(factory: factory)
+    repeat {
+      series.update(read())
+    } while (try? await cancelWhenGracefulShutdown { [interval] in try await Task.sleep(for: interval) }) != nil
+  }
+}
+
+/// The series that a backend has been given.
+struct ReportedSeries {
+  private let factory: any MetricsFactory
+  /// Both by the name, followed by the labels and their values.
+  private var gauges: [[String]: Gauge] = [:]
+  private var counters: [[String]: (counter: FloatingPointCounter, total: Double)] = [:]
+
+  init(factory: any MetricsFactory) { self.factory = factory }
+
+  mutating func update(_ metrics: [Metric]) {
+    var gone = Set(gauges.keys)
+    for metric in metrics {
+      for sample in metric.samples {
+        let key = [sample.name] + sample.labels.flatMap { [$0.0, $0.1] }
+        gone.remove(key)
+        if metric.kind == .gauge { record(sample, as: key) } else { count(sample, as: key) }
+      }
+    }
+    // Such as the gauge of a key that no member uses any more.
+    for key in gone { gauges.removeValue(forKey: key)?.destroy() }
+  }
+
+  private mutating func record(_ sample: Metric.Sample, as key: [String]) {
+    let gauge = gauges[key] ?? Gauge(label: sample.name, dimensions: sample.labels, factory: factory)
+    gauge.record(sample.value)
+    gauges[key] = gauge
+  }
+
+  private mutating func count(_ sample: Metric.Sample, as key: [String]) {
+    let (counter, total) =
+      counters[key] ?? (FloatingPointCounter(label: sample.name, dimensions: sample.labels, factory: factory), 0)
+    // A total that has fallen has started again from zero, as when a node moves to another address.
+    counter.increment(by: sample.value < total ? sample.value : sample.value - total)
+    counters[key] = (counter, sample.value)
+  }
+}

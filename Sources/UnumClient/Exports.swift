@@ -1,0 +1,17 @@
+// The core is no product. These are its types that appear in this library's API.
+
+@_exported public import struct UnumCore.Address
+@_exported public import enum UnumCore.Convergence
+@_exported public import enum UnumCore.CopyGoal
+@_exported public import struct UnumCore.KeyID
+@_exported public import struct UnumCore.Member
+@_exported public import enum UnumCore.MemberEvent
+@_exported public import enum UnumCore.MemberStatus
+@_exported public import enum UnumCore.NodeState
+@_exported public import struct UnumCore.Receipt
+@_exported public import struct UnumCore.Stamp
+@_exported public import struct UnumCore.StampSequence
+@_exported public import struct UnumCore.StoreError
+@_exported public import protocol UnumCore.ValueStore
+@_exported public import struct UnumCore.Write
+@_exported public import struct UnumCore.WriteResult

@@ -1,0 +1,84 @@
+import CoreMetrics
+import Logging
+import NIOConcurrencyHelpers
+import TestHelpers
+import Testing
+import UnumCore
+
+@testable import Unum
+
+/// A backend that keeps one number for each series, by its name and the values of its labels.
+private final class Backend: MetricsFactory {
+  final class Series: CounterHandler, FloatingPointCounterHandler, RecorderHandler, TimerHandler {
+    let number = NIOLockedValueBox(0.0)
+
+    func increment(by amount: Int64) { increment(by: Double(amount)) }
+    func increment(by amount: Double) { number.withLockedValue { $0 += amount } }
+    func reset() { record(0.0) }
+    func record(_ value: Int64) { record(Double(value)) }
+    func record(_ value: Double) { number.withLockedValue { $0 = value } }
+    func recordNanoseconds(_ duration: Int64) { record(duration) }
+  }
+
+  private let all = NIOLockedValueBox([String: Series]())
+
+  subscript(name: String) -> Double? { all.withLockedValue { $0[name] }?.number.withLockedValue { $0 } }
+
+  private func make(_ label: String, _ dimensions: [(String, String)]) -> Series {
+    let series = Series()
+    all.withLockedValue { $0[([label] + dimensions.map(\.1)).joined(separator: " ")] = series }
+    return series
+  }
+
+  func makeCounter(label: String, dimensions: [(String, String)]) -> any CounterHandler { make(label, dimensions) }
+  func makeFloatingPointCounter(label: String, dimensions: [(String, String)]) -> any FloatingPointCounterHandler {
+    make(label, dimensions)
+  }
+  func makeRecorder(label: String, dimensions: [(String, String)], aggregate: Bool) -> any RecorderHandler {
+    make(label, dimensions)
+  }
+  func makeTimer(label: String, dimensions: [(String, String)]) -> any TimerHandler { make(label, dimensions) }
+  func destroyRecorder(_ handler: any RecorderHandler) { all.withLockedValue { $0 = $0.filter { $1 !== handler } } }
+  func destroyCounter(_ handler: any CounterHandler) {}
+  func destroyTimer(_ handler: any TimerHandler) {}
+}
+
+@Suite(.ownThreads) struct MetricsReporterTests {
+  private let backend = Backend()
+
+  @Test func aCounterRisesByTheDifferenceAndSurvivesARestart() {
+    var series = ReportedSeries(factory: backend)
+    for (total, expected) in [(3, 3.0), (3, 3), (5, 5), (1, 6)] {
+      series.update([.counter("sets", "", total)])
+      #expect(backend["sets"] == expected)
+    }
+  }
+
+  @Test func aGaugeThatIsGoneIsDestroyed() {
+    var series = ReportedSeries(factory: backend)
+    for key in ["old", "new"] { series.update([.gauge("keys", "", 2, labels: [("key", key)])]) }
+    #expect([backend["keys old"], backend["keys new"]] == [nil, 2])
+  }
+
+  @Test func aHistogramBecomesCumulativeCounters() {
+    var times = TimeHistogram()
+    for time in [Duration.milliseconds(500), .seconds(20)] { times.add(time) }
+    var series = ReportedSeries(factory: backend)
+    series.update([Metric(name: "t", help: "", times)])
+    let names = ["t_bucket 0.25", "t_bucket 0.5", "t_bucket 10", "t_bucket +Inf", "t_sum", "t_count"]
+    #expect(names.map { backend[$0] } == [0, 1, 1, 2, 20.5, 2])
+  }
+
+  @Test func theServiceReportsItsNodeAndEndsWhenCancelled() async throws {
+    var configuration = UnumNode.Configuration(bind: "127.0.0.1:0")
+    configuration.initialValue = 7
+    let node = UnumNode(configuration: configuration, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { try await node.run() }
+      try await node.waitUntilStarted()
+      tasks.addTask { [backend] in await MetricsReporter(node: node, factory: backend, interval: .seconds(3600)).run() }
+      tasks.cancelAll()
+    }
+    #expect(backend["unum_value"] == 7)
+  }
+}
