@@ -105,16 +105,14 @@ package struct Trace: Sendable {
     case .storeVotes(let votes, let stamp):
       add(stamp)
       add(votes.state.stamp)
-    case .readiness(let state): hash ^= Hash.of(String(describing: state))
+    case .readiness(let state): hash = Hash.mix(hash ^ (state.isReady ? 6 : 7))
     case .resolve(let seed): hash = Hash.mix(hash ^ UInt64(seed))
     case .left(let confirmed): hash = Hash.mix(hash ^ UInt64(confirmed))
-    case .report(.summary): hash = Hash.mix(hash ^ 1)
-    // By far the most common report. A thousand nodes that meet make a million of them, and their text alone would take
-    // half the time.
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
       hash = Hash.mix(hash ^ address.high ^ Hash.mix(address.low ^ UInt64(address.port) << 48))
       hash = Hash.mix(hash ^ Trace.code(of: from) << 8 ^ Trace.code(of: to) ^ Trace.code(of: reason) << 16)
-    case .report(let report): hash ^= Hash.of(String(describing: report))
+    // Other reports follow from the effects above. Their text stays out, so that a renaming keeps the hash.
+    case .report: hash = Hash.mix(hash ^ 1)
     }
   }
 
