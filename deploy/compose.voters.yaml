@@ -2,7 +2,7 @@
 #
 #   docker compose -f deploy/compose.yaml -f deploy/compose.voters.yaml up --build --wait
 #
-# Add `-f deploy/compose.sealed.yaml` for a key. Without one, any member can claim the seat of a voter that is away.
+# Add `-f deploy/compose.encrypted.yaml` for a key. Without one, any member can claim the seat of a voter that is away.
 
 # A cluster with voters is another cluster, so it gets volumes of its own.
 name: unum-voters

@@ -6,13 +6,13 @@
 @_exported public import enum UnumCore.Convergence
 @_exported public import enum UnumCore.CopyGoal
 @_exported public import enum UnumCore.DefaultPort
+@_exported public import enum UnumCore.EncryptionMode
 @_exported public import struct UnumCore.KeyID
 @_exported public import struct UnumCore.Member
 @_exported public import enum UnumCore.MemberEvent
 @_exported public import enum UnumCore.MemberStatus
 @_exported public import enum UnumCore.NodeState
 @_exported public import struct UnumCore.Receipt
-@_exported public import enum UnumCore.SealMode
 @_exported public import struct UnumCore.Stamp
 @_exported public import struct UnumCore.StampSequence
 @_exported public import struct UnumCore.StatusSnapshot

@@ -41,7 +41,7 @@ extension UnumNode {
     public var dataDirectory: String?
     /// Whether to remove the list of members from that directory, because it is a copy from another cluster.
     public var forgetsMembers = false
-    /// The keys that seal datagrams. Without any, whoever reaches the UDP port can join and write.
+    /// The keys that encrypt datagrams. Without any, whoever reaches the UDP port can join and write.
     public var keys: ClusterKeys?
     /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
     public var notifyPeers: [String] = []
@@ -57,7 +57,7 @@ extension UnumNode {
     public var renameSettings: @Sendable (String) -> String = { $0 }
 
     /// The numbers of ``voters`` that a cluster can have.
-    public static var voterCounts: [Int] { Array(Electorate.sizes) }
+    public static var voterCounts: [Int] { Array(VoterSet.sizes) }
 
     /// The protocol's constants, which only tests change.
     package var tuning = Settings()

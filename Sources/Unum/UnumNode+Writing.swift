@@ -19,7 +19,7 @@ extension UnumNode: ValueStore {
   ///
   /// While the node is starting, a write waits for it, four seconds at most. Cancellation ends a wait for copies early.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    try await self.write(write, by: .application, until: Withdrawal()).get()
+    try await self.write(write, by: .application, until: Cancellation()).get()
   }
 
   /// The same stamps as ``updates``. It never throws.
@@ -102,8 +102,8 @@ extension UnumNode {
 // MARK: Waiting
 
 extension UnumNode {
-  /// Makes a write, and waits for the copies that it wants. That wait ends early if it is withdrawn.
-  package func write(_ write: Write, by writer: History.Source, until withdrawal: Withdrawal) async
+  /// Makes a write, and waits for the copies that it wants. That wait ends early if it is cancelled.
+  package func write(_ write: Write, by writer: History.Source, until cancellation: Cancellation) async
     -> Result<WriteResult, StoreError>
   {
     guard write.copies != .majority || knowsMajority else { return .failure(.noSize) }
@@ -118,9 +118,9 @@ extension UnumNode {
     }
     let left = min(max(hasVoters ? timeout - waited : timeout, .zero), .seconds(3600))
     return await withTaskCancellationHandler {
-      await result { agent.waitForCopies(of: new.stamp, goal, within: left, until: withdrawal, completion: $0) }
+      await result { agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation, completion: $0) }
     } onCancel: {
-      withdrawal.withdraw()
+      cancellation.cancel()
     }
   }
 
@@ -140,7 +140,7 @@ extension UnumNode {
 
 extension Receipt {
   /// What is known of every agreed write: a majority of the voters has it on disk.
-  fileprivate init(agreed stamp: Stamp, by voters: Electorate, after time: Duration) {
+  fileprivate init(agreed stamp: Stamp, by voters: VoterSet, after time: Duration) {
     self.init(
       stamp: stamp, copies: voters.majority, onDisk: voters.majority, needed: voters.majority,
       members: voters.names.count, behind: [], waited: time, isSuperseded: false)

@@ -238,7 +238,7 @@ extension UnumNode {
   package func changes(of topics: Topics) -> Changes { shown.changes(of: topics) }
 
   /// Starts a replay of the last stretch of time, about one member or all.
-  package func trace(last: Duration, about member: String?) throws(Trace.Refusal) -> Trace {
+  package func trace(last: Duration, about member: String?) throws(Trace.Unavailable) -> Trace {
     guard let agent else { throw .off }
     return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }
   }

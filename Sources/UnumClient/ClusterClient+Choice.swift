@@ -83,7 +83,7 @@ extension ClusterClient {
   /// What a node says about itself. Its status does not matter: one that drains says 503, and serves as before.
   private func probe(_ node: Endpoint) async throws(NodeFailure) -> NodeState {
     do {
-      return try await ask(node, Call("readyz")).head.state
+      return try await ask(node, ClientRequest("readyz")).head.state
     } catch {
       guard let state = error.state else { throw error }
       return state
@@ -93,9 +93,9 @@ extension ClusterClient {
   /// Asks without waiting, and calls back if a node in touch with its cluster answers. It leaves no connection open, so
   /// that a load balancer chooses anew each time.
   func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
-    var call = Call("readyz")
-    call.closesConnection = true
-    _ = start(node, call, within: timeout) { part in
+    var request = ClientRequest("readyz")
+    request.closesConnection = true
+    _ = start(node, request, within: timeout) { part in
       if case .head(let head) = part, head.state == .ready { ifReady() }
     } end: { failure in
       if failure?.state == .ready { ifReady() }

@@ -22,7 +22,7 @@ extension ClusterClient {
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func members() async throws(StoreError) -> MemberList {
     try await best { node throws(NodeFailure) in
-      let answer = try await ask(node, Call("members"))
+      let answer = try await ask(node, ClientRequest("members"))
       return (try answer.decoded(), answer.head.state)
     }
   }
@@ -42,10 +42,10 @@ extension ClusterClient {
   public func readiness() async throws(StoreError) -> String { try await page("readyz", as: .text) }
 
   private func page(_ path: String, as format: Format) async throws(StoreError) -> String {
-    var call = Call(path)
-    call.accept = format.mediaType
+    var request = ClientRequest(path)
+    request.accept = format.mediaType
     return try await best { node throws(NodeFailure) in
-      let answer = try await ask(node, call)
+      let answer = try await ask(node, request)
       return (answer.text, answer.head.state)
     }
   }
@@ -61,12 +61,12 @@ extension ClusterClient {
   public func trace(
     last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
-    var call = Call("trace", query: ["last": last.asParameter])
-    call.query["about"] = member
-    (call.accept, call.isStream, call.limit) = (format.mediaType, true, .max)
+    var request = ClientRequest("trace", query: ["last": last.asParameter])
+    request.query["about"] = member
+    (request.accept, request.isStream, request.limit) = (format.mediaType, true, .max)
     // A busy node may replay for a long time before it finds a line about that member, so a probe finds a hung one.
     let parts = try await bestAfterProbing { node throws(NodeFailure) in
-      let (head, parts) = try await open(node, call, within: .seconds(60))
+      let (head, parts) = try await open(node, request, within: .seconds(60))
       return (parts, head.state)
     } verdict: { failure in
       failure.refusal?.isFinal == true ? .refused(failure) : nil
@@ -95,9 +95,9 @@ extension ClusterClient {
   public func eventsOfBestNode(
     includesLog: Bool, onCutOff: @escaping @Sendable (String) -> Void
   ) async throws(StoreError) -> (node: ClusterClient, events: AsyncThrowingStream<NodeEvent, any Error>) {
-    let call = Call.events(["members", "state"] + (includesLog ? ["log"] : []))
+    let request = ClientRequest.events(["members", "state"] + (includesLog ? ["log"] : []))
     let (node, state, parts) = try await best(onCutOff: onCutOff) { node throws(NodeFailure) in
-      let (head, parts) = try await open(node, call, within: Call.longestSilence)
+      let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
       return ((node, head.state, parts), head.state)
     }
     let standing = NIOLockedValueBox(Standing(state: state))
@@ -131,7 +131,8 @@ extension ClusterClient {
   /// Whether a probe has found a better node than that of a stream. It begins the next probes if they are due.
   private func hasBetterNode(_ standing: NIOLockedValueBox<Standing>) -> Bool {
     let isDue = standing.withLockedValue { standing in
-      guard standing.state != .ready, standing.lastProbe.map({ .now - $0 >= Call.probeInterval }) ?? true else {
+      guard standing.state != .ready, standing.lastProbe.map({ .now - $0 >= ClientRequest.probeInterval }) ?? true
+      else {
         return false
       }
       standing.lastProbe = .now
@@ -153,16 +154,16 @@ extension ClusterClient {
   }
 }
 
-extension Call {
+extension ClientRequest {
   /// A node sends a sign of life every 4 s. A stream that has missed two is dead.
   static let longestSilence: Duration = .seconds(9)
   /// How often a stream from a node that is cut off or not ready looks for a better one. Nodes notice a fault no sooner.
   static let probeInterval: Duration = .seconds(2)
 
-  static func events(_ kinds: [String]) -> Call {
-    var call = Call("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
-    (call.accept, call.isStream) = ("text/event-stream, application/json", true)
-    return call
+  static func events(_ kinds: [String]) -> ClientRequest {
+    var request = ClientRequest("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
+    (request.accept, request.isStream) = ("text/event-stream, application/json", true)
+    return request
   }
 }
 

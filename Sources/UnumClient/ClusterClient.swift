@@ -151,7 +151,7 @@ public final class ClusterClient: ValueStore {
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func read() async throws(StoreError) -> Stamp {
     let (stamp, head): (Stamp, Head) = try await best { node throws(NodeFailure) in
-      let answer = try await ask(node, Call("get", query: sessionQuery))
+      let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
       return ((try answer.decoded(), answer.head), answer.head.state)
     }
@@ -165,10 +165,10 @@ public final class ClusterClient: ValueStore {
   ///   Nil for two seconds.
   /// - Throws: as ``read()`` does, and `noVoters`.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
-    var call = Call("get", query: ["linearizable": ""])
-    call.query["timeout"] = timeout?.asParameter
+    var request = ClientRequest("get", query: ["linearizable": ""])
+    request.query["timeout"] = timeout?.asParameter
     return try await best { node throws(NodeFailure) in
-      let answer = try await ask(node, call, within: self.timeout + (timeout ?? .zero))
+      let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
       let stamp: Stamp = try answer.decoded()
       keep(answer.head.session(at: stamp))
       // The voters vouch for it, whichever node has asked them.
@@ -186,11 +186,11 @@ public final class ClusterClient: ValueStore {
       case .add(let amount): "add/\(amount)"
       }
     return try await bestAfterProbing { node throws(NodeFailure) in
-      var call = Call(path, query: sessionQuery, isWrite: true)
-      call.condition = write.condition
-      call.query["wait"] = write.copies?.text
-      call.query["timeout"] = write.timeLimit?.asParameter
-      let answer = try await ask(node, call, within: timeout + (write.timeLimit ?? .zero))
+      var request = ClientRequest(path, query: sessionQuery, isWrite: true)
+      request.condition = write.condition
+      request.query["wait"] = write.copies?.text
+      request.query["timeout"] = write.timeLimit?.asParameter
+      let answer = try await ask(node, request, within: timeout + (write.timeLimit ?? .zero))
       let receipt = write.copies == nil ? nil : try answer.decoded() as Receipt
       let result = WriteResult(stamp: try answer.decoded(), receipt: receipt)
       keep(answer.head.session(at: result.stamp))
@@ -222,11 +222,13 @@ public final class ClusterClient: ValueStore {
   // MARK: Requests
 
   /// A node's whole answer.
-  func ask(_ node: Endpoint, _ call: Call, within time: Duration? = nil) async throws(NodeFailure) -> Answer {
+  func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeFailure)
+    -> ClientResponse
+  {
     let collected = NIOLockedValueBox<(head: Head?, lines: [String])>((nil, []))
     // The caller's task wakes once, when all has come.
     let (end, sink) = AsyncStream.makeStream(of: NodeFailure?.self)
-    let cancel = start(node, call, within: time ?? timeout) { part in
+    let cancel = start(node, request, within: time ?? timeout) { part in
       switch part {
       case .head(let head): collected.withLockedValue { $0.head = head }
       case .line(let line): collected.withLockedValue { $0.lines.append(line) }
@@ -241,15 +243,15 @@ public final class ClusterClient: ValueStore {
     if let head { note(head.state, of: node) }
     if let failure = outcome ?? nil { throw failure }
     guard outcome != nil, let head else { throw NodeFailure(node, CancellationError()) }
-    return Answer(node: node, head: head, text: lines.joined(separator: "\n"))
+    return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
   }
 
   /// The head of a node's answer, and its lines as they come. Dropping them closes the connection.
   func open(
-    _ node: Endpoint, _ call: Call, within time: Duration
+    _ node: Endpoint, _ request: ClientRequest, within time: Duration
   ) async throws(NodeFailure) -> (Head, AsyncThrowingStream<Exchange.Part, any Error>) {
     let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
-    let cancel = start(node, call, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
+    let cancel = start(node, request, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
     sink.onTermination = { if case .cancelled = $0 { cancel() } }
     do {
       for try await case .head(let head) in parts {
@@ -264,20 +266,21 @@ public final class ClusterClient: ValueStore {
 
   /// Begins an exchange, and returns a function that cancels it.
   func start(
-    _ node: Endpoint, _ call: Call, within time: Duration, take: @escaping @Sendable (Exchange.Part) throws -> Void,
+    _ node: Endpoint, _ request: ClientRequest, within time: Duration,
+    take: @escaping @Sendable (Exchange.Part) throws -> Void,
     end: @escaping @Sendable (NodeFailure?) -> Void
   ) -> @Sendable () -> Void {
-    var call = call
-    call.query["cluster"] = call.query["cluster"] ?? cluster
+    var request = request
+    request.query["cluster"] = request.query["cluster"] ?? cluster
     let (token, tls) = credentials.withLockedValue { $0 }
     let exchange = Exchange(
-      node, call, connectTime: Self.connectTime(within: timeout), time: time, take: take, end: end)
+      node, request, connectTime: Self.connectTime(within: timeout), time: time, take: take, end: end)
     return exchange.start(token: token, tls: tls, with: node.pin?.connections ?? connections, on: loop)
   }
 }
 
 /// A complete answer of a node, with status 200.
-struct Answer {
+struct ClientResponse {
   var node: Endpoint
   var head: Head
   var text: String

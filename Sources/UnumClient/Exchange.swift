@@ -69,9 +69,9 @@ struct Endpoint: Sendable {
     return base.port == nil ? "without a port that means \(meant), and nodes usually have \(usual)" : nil
   }
 
-  func url(of call: Call) -> String {
-    let query = call.query.sorted { $0.key < $1.key }.map { $0.key + "=" + Self.percentEncoded($0.value) }
-    return baseText + "/" + call.path + (query.isEmpty ? "" : "?") + query.joined(separator: "&")
+  func url(of request: ClientRequest) -> String {
+    let query = request.query.sorted { $0.key < $1.key }.map { $0.key + "=" + Self.percentEncoded($0.value) }
+    return baseText + "/" + request.path + (query.isEmpty ? "" : "?") + query.joined(separator: "&")
   }
 
   /// Stamps, and nearly all names, need no encoding, and `URLComponents` takes as long as a node needs to answer.
@@ -85,7 +85,7 @@ struct Endpoint: Sendable {
 }
 
 /// What to ask of a node.
-struct Call: Sendable {
+struct ClientRequest: Sendable {
   var path: String
   var query: [String: String]
   var isWrite: Bool
@@ -149,7 +149,7 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   private let node: Endpoint
-  private let call: Call
+  private let request: ClientRequest
   private let connectTime: Duration
   private let time: Duration
   private let take: @Sendable (Part) throws -> Void
@@ -160,11 +160,11 @@ final class Exchange: HTTPClientResponseDelegate {
   ///   - take: may throw to end the exchange.
   ///   - end: is called once, with nil if the answer was complete.
   init(
-    _ node: Endpoint, _ call: Call, connectTime: Duration, time: Duration,
+    _ node: Endpoint, _ request: ClientRequest, connectTime: Duration, time: Duration,
     take: @escaping @Sendable (Part) throws -> Void,
     end: @escaping @Sendable (NodeFailure?) -> Void
   ) {
-    (self.node, self.call, self.take, self.end) = (node, call, take, end)
+    (self.node, self.request, self.take, self.end) = (node, request, take, end)
     (self.connectTime, self.time) = (connectTime, time)
   }
 
@@ -172,14 +172,15 @@ final class Exchange: HTTPClientResponseDelegate {
   func start(token: String?, tls: TLSConfiguration?, with connections: Connections, on loop: any EventLoop)
     -> @Sendable () -> Void
   {
-    var fields: HTTPHeaders = ["Accept": call.accept]
+    var fields: HTTPHeaders = ["Accept": request.accept]
     if let token { fields.add(name: "Authorization", value: "Bearer \(token)") }
-    if call.closesConnection { fields.add(name: "Connection", value: "close") }
-    if let condition = call.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
+    if request.closesConnection { fields.add(name: "Connection", value: "close") }
+    if let condition = request.condition { fields.add(name: "If-Match", value: "\"\(condition.text)\"") }
     do {
       // Writes use POST, because proxies repeat GET and PUT.
       let request = try HTTPClient.Request(
-        url: node.url(of: call), method: call.isWrite ? .POST : .GET, headers: fields, body: nil, tlsConfiguration: tls)
+        url: node.url(of: request), method: request.isWrite ? .POST : .GET, headers: fields, body: nil,
+        tlsConfiguration: tls)
       // The connection shares the timer's loop, so a request cannot leave while we give it up as not sent.
       let task = connections.client.execute(request: request, delegate: self, eventLoop: .delegateAndChannel(on: loop))
       task.futureResult.whenFailure { self.finish($0) }
@@ -256,10 +257,10 @@ final class Exchange: HTTPClientResponseDelegate {
       }
       lines.append(String(decoding: state.rest, as: UTF8.self))
       state.rest.removeAll(keepingCapacity: true)
-      if call.isStream { state.size = 0 }
+      if request.isStream { state.size = 0 }
     }
-    guard state.size <= call.limit else { throw NodeFailure(node, .broken("the answer is too long")) }
-    if call.isStream, state.refusal == nil { state.since = .now() }
+    guard state.size <= request.limit else { throw NodeFailure(node, .broken("the answer is too long")) }
+    if request.isStream, state.refusal == nil { state.since = .now() }
     return lines
   }
 
@@ -267,7 +268,7 @@ final class Exchange: HTTPClientResponseDelegate {
     let (rest, refusal) = state.withLockedValue { (String(decoding: $0.rest, as: UTF8.self), $0.refusal) }
     if let (status, head) = refusal {
       let body = rest.hasSuffix("\n") ? String(rest.dropLast()) : rest
-      throw NodeFailure(node, .refused(NodeRefusal(status: status, body: body, head: head)))
+      throw NodeFailure(node, .refused(NodeProblem(status: status, body: body, head: head)))
     }
     if !rest.isEmpty { try take(.line(rest)) }
     finish(nil)

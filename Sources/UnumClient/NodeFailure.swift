@@ -11,7 +11,7 @@ extension StoreError {
   /// What each address did, if the error comes from a ``ClusterClient``.
   public var failures: [NodeFailure] { causes.compactMap { $0 as? NodeFailure } }
   /// The last error that a node sent to a ``ClusterClient``.
-  public var refusal: NodeRefusal? { failures.compactMap(\.refusal).last }
+  public var refusal: NodeProblem? { failures.compactMap(\.refusal).last }
 
   static let cancelled = StoreError(.cancelled, "the request was cancelled")
 
@@ -52,7 +52,7 @@ extension StoreError {
 }
 
 /// A node's own error: its problem details (RFC 9457).
-public struct NodeRefusal: Equatable, Sendable {
+public struct NodeProblem: Equatable, Sendable {
   /// The HTTP status.
   public let status: Int
   /// A fixed word for programs, such as `token_needed`; nil if the request asked for text.
@@ -96,7 +96,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     /// The node does not know yet what the cluster holds.
     case unready
     /// The node answered with an error.
-    case refused(NodeRefusal)
+    case refused(NodeProblem)
     /// Anything else, such as a cut answer or a certificate that is not trusted, in words.
     case broken(String)
   }
@@ -148,7 +148,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   ]
 
   /// The node's own error, if that is the cause.
-  public var refusal: NodeRefusal? { if case .refused(let refusal) = cause { refusal } else { nil } }
+  public var refusal: NodeProblem? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// What a node of our cluster said about itself when it refused.
   var state: NodeState? { refusal?.reason == "other_cluster" ? nil : refusal?.state }
   /// Whether a node answered at this address, though not as wanted.

@@ -123,7 +123,7 @@ private final class Streams: Sendable {
   }
 
   func open() {
-    let interval = TimeAmount(Call.probeInterval)
+    let interval = TimeAmount(ClientRequest.probeInterval)
     let timers = [
       client.loop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { _ in self.wake.yield() },
       client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
@@ -180,7 +180,7 @@ private final class Streams: Sendable {
     }
     guard isWanted else { return }
     guard !isSpare else { return end(node, with: nil) }
-    let cancel = client.start(node, .events(["state"]), within: Call.longestSilence) { part in
+    let cancel = client.start(node, .events(["state"]), within: ClientRequest.longestSilence) { part in
       try self.state.withLockedValue { try $0.view.take(part, from: node) }
       // Only an empty line completes an event, and to wake the reader for each of the others costs more than the rest.
       if case .line(let line) = part, !line.isEmpty { return }

@@ -170,7 +170,7 @@ struct WatchView {
 
   /// The worst that is wrong now.
   private func warning(ours: [Source], best: Stamp?) -> ValueWatch.Warning? {
-    let stranger = sources.first { source in
+    let unverifiedPeer = sources.first { source in
       source.head.map { $0.cluster != cluster } ?? (source.failure?.refusal?.reason == "other_cluster")
     }
     if ours.isEmpty {
@@ -180,7 +180,7 @@ struct WatchView {
     }
     if let best, let last, best < last { return .behind(best) }
     if !ours.contains(where: { $0.head?.state == .ready }) { return .cutOff }
-    return stranger.map { .otherCluster(address: $0.node.name) }
+    return unverifiedPeer.map { .otherCluster(address: $0.node.name) }
   }
 
   private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {

@@ -1,5 +1,5 @@
 // The way of every request, in `UnumServer` and in an application's router: who may ask what, and what every answer has.
-// `UnumRoutes+Answers` has the answer of each route.
+// `UnumRoutes+Handlers` has the answer of each route.
 
 import HTTPTypes
 public import Hummingbird
@@ -52,9 +52,9 @@ public final class UnumRoutes: Sendable {
   let node: UnumNode
   let configuration: Configuration
   let counts = RequestCounts()
-  let room: WaitingRoom
+  let watchers: WatcherRegistry
   let members = SharedMembers()
-  let prepared = PreparedReplies()
+  let prepared = PreparedResponses()
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
   private let clusterField: ResponseFields
@@ -65,7 +65,7 @@ public final class UnumRoutes: Sendable {
   public init(node: UnumNode, configuration: Configuration = Configuration()) {
     self.node = node
     self.configuration = configuration
-    room = WaitingRoom(
+    watchers = WatcherRegistry(
       limit: configuration.watchers, share: configuration.connectionsPerClient ?? configuration.watchers / 16)
     browsers = BrowserRules(
       names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
@@ -102,7 +102,7 @@ public final class UnumRoutes: Sendable {
       return rules
     }
     guard new != old else { return }
-    room.dismissReaders()
+    watchers.dismissReaders()
     let opened = new.rights().subtracting(old.rights())
     guard !opened.isEmpty else { return }
     node.logger.warning(
@@ -118,11 +118,11 @@ public final class UnumRoutes: Sendable {
     if let host = request.head.authority { headers.replaceOrAdd(name: "host", value: host) }
     var body: ByteBuffer?
     do { body = try await request.body.collect(upTo: HTTPLimits.body(for: route)) } catch is NIOTooManyBytesError {}
-    let call = Call(
+    let request = RouteRequest(
       route, HTTPMethod(rawValue: request.method.rawValue), RequestTarget(request.uri.string),
       argumentCount: context.parameters.getCatchAll().count, fields: RequestFields(headers), body: body,
       client: Client(address: address, inbound: InboundWatch(request)))
-    return await response(to: call, from: body == nil ? refuse(call, .bodyTooLong) : handle(call))
+    return await response(to: request, from: body == nil ? refuse(request, .bodyTooLong) : handle(request))
   }
 }
 
@@ -130,75 +130,75 @@ public final class UnumRoutes: Sendable {
 
 extension UnumRoutes {
   /// Checks what is the same for all routes, and then lets the route answer.
-  func handle(_ call: Call) -> RouteResult {
-    resume(call) { () throws(Refusal) in
-      try call.checkCluster(node.configuration.cluster)
-      try call.checkEncryption()
-      try call.checkMethod()
-      try browsers.check(call)
-      if case .OPTIONS = call.method {
-        var reply = Reply()
-        reply.fields.add("Allow", call.allowedMethods)
-        return .ready(reply)
+  func handle(_ request: RouteRequest) -> RouteResult {
+    resume(request) { () throws(HTTPProblem) in
+      try request.checkCluster(node.configuration.cluster)
+      try request.checkEncryption()
+      try request.checkMethod()
+      try browsers.check(request)
+      if case .OPTIONS = request.method {
+        var response = RouteResponse()
+        response.fields.add("Allow", request.allowedMethods)
+        return .ready(response)
       }
       // The page asks for the token.
-      if call.wantsPage, !allows(.read, in: call) { return .ready(PageText.lockedPage) }
-      try authorize(call)
-      try call.checkParameters()
-      return try answer(call)
+      if request.wantsPage, !allows(.read, in: request) { return .ready(PageText.lockedPage) }
+      try authorize(request)
+      try request.checkParameters()
+      return try answer(request)
     }
   }
 
   /// Takes the next step with a request. An error becomes its answer.
-  func resume(_ call: Call, with step: () throws(Refusal) -> RouteResult) -> RouteResult {
-    do { return try step() } catch { return refuse(call, error) }
+  func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> RouteResult) -> RouteResult {
+    do { return try step() } catch { return refuse(request, error) }
   }
 
   /// An error, with the ETag of the present stamp if that is the reason, or of a write that was taken all the same.
-  func refuse(_ call: Call, _ refusal: Refusal) -> RouteResult {
-    var refusal = refusal
-    refusal.sentence = node.configuration.renameSettings(refusal.sentence)
-    let reply = Reply(refusal, call.format)
-    guard let stamp = refusal.current ?? refusal.receipt?.stamp else { return .ready(reply) }
-    return .ready(tagged(reply, with: stamp))
+  func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
+    var problem = problem
+    problem.sentence = node.configuration.renameSettings(problem.sentence)
+    let response = RouteResponse(problem, request.format)
+    guard let stamp = problem.current ?? problem.receipt?.stamp else { return .ready(response) }
+    return .ready(tagged(response, with: stamp))
   }
 
   /// Waits for whatever a route waits for, in a task of Hummingbird's.
-  func response(to call: Call, from first: RouteResult) async -> Response {
+  func response(to request: RouteRequest, from first: RouteResult) async -> Response {
     var result = first
     while true {
       switch result {
-      case .ready(let reply): return finished(reply, to: call).response(isHead: call.isHead)
+      case .ready(let response): return finished(response, to: request).response(isHead: request.isHead)
       case .callback(let start):
         let step: RouteResult.Step = await withCheckedContinuation { next in start { next.resume(returning: $0) } }
-        result = resume(call, with: step)
+        result = resume(request, with: step)
       case .task(let work):
-        do { result = try await work() } catch { result = refuse(call, error) }
+        do { result = try await work() } catch { result = refuse(request, error) }
       }
     }
   }
 
   /// Adds the fields that do not come from the route, and counts the answer.
-  func finished(_ reply: consuming Reply, to call: Call) -> Reply {
-    reply.fields.add(browsers.grants(for: call))
-    if let inbound = call.client.inbound { reply.fields.add(inbound.fields(for: reply)) }
-    let hasWaited = reply.stream != nil || call["wait"] != nil || call.fields["prefer"] != nil
-    return finished(reply, of: call.route, after: hasWaited ? nil : .sinceBoot - call.began)
+  func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
+    response.fields.add(browsers.grants(for: request))
+    if let inbound = request.client.inbound { response.fields.add(inbound.fields(for: response)) }
+    let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
+    return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
   }
 
   /// The same for any answer, also one that no route has made.
   /// - Parameter time: since the request was complete; nil if the client asked to wait.
-  func finished(_ reply: consuming Reply, of route: Route?, after time: Duration?) -> Reply {
-    reply.commonFields = prepared.commonFields(in: node.servingState)
-    counts.count(route, status: reply.status.code, after: time)
-    return reply
+  func finished(_ response: consuming RouteResponse, of route: Route?, after time: Duration?) -> RouteResponse {
+    response.commonFields = prepared.commonFields(in: node.servingState)
+    counts.count(route, status: response.status.code, after: time)
+    return response
   }
 
   /// Names the stamp that an answer is about, if there is one, and its cluster.
-  func tagged(_ reply: consuming Reply, with stamp: Stamp?) -> Reply {
-    if let stamp { reply.fields.add("ETag", "\"" + stamp.text + "\"") }
-    reply.fields.add(clusterField)
-    return reply
+  func tagged(_ response: consuming RouteResponse, with stamp: Stamp?) -> RouteResponse {
+    if let stamp { response.fields.add("ETag", "\"" + stamp.text + "\"") }
+    response.fields.add(clusterField)
+    return response
   }
 }
 
@@ -207,30 +207,30 @@ extension UnumRoutes {
 extension UnumRoutes {
   /// Whether a client with these Authorization fields has these rights.
   func allows(_ needed: AccessRights, with authorization: [String] = []) -> Bool {
-    let isSealed = needed.contains(.notify) && node.signatures?.areRequired == true
-    return access.withLockedValue { $0.rights(authorization, isSealed: isSealed) }.contains(needed)
+    let isEncrypted = needed.contains(.notify) && node.signatures?.areRequired == true
+    return access.withLockedValue { $0.rights(authorization, isEncrypted: isEncrypted) }.contains(needed)
   }
 
-  func allows(_ needed: AccessRights, in call: Call) -> Bool {
-    allows(needed, with: call.fields.values("authorization"))
+  func allows(_ needed: AccessRights, in request: RouteRequest) -> Bool {
+    allows(needed, with: request.fields.values("authorization"))
   }
 
   /// Refuses a client that lacks the route's rights. A notify that a member has signed needs no token.
-  func authorize(_ call: Call) throws(Refusal) {
-    guard !allows(call.route.needed, in: call) else { return }
-    if call.route == .notify, let signature = call.fields["unum-signature"], let notify = try? call.notify(),
+  func authorize(_ request: RouteRequest) throws(HTTPProblem) {
+    guard !allows(request.route.needed, in: request) else { return }
+    if request.route == .notify, let signature = request.fields["unum-signature"], let notify = try? request.notify(),
       node.signatures?.accept(signature, for: notify.stamp, notify.lineage, by: notify.notifier) == true
     {
       return
     }
     throw access.withLockedValue { $0 }
-      .refusal(for: call.route.needed, call.fields.values("authorization"), hasKeys: node.signatures != nil)
+      .problem(for: request.route.needed, request.fields.values("authorization"), hasKeys: node.signatures != nil)
   }
 
   /// Who writes, for the history.
-  func writer(of call: Call) -> History.Client {
-    let authorization = call.fields.values("authorization")
+  func writer(of request: RouteRequest) -> History.Client {
+    let authorization = request.fields.values("authorization")
     let name = authorization.isEmpty ? nil : access.withLockedValue { $0.nameOfToken(in: authorization) }
-    return (call.client.address, name)
+    return (request.client.address, name)
   }
 }

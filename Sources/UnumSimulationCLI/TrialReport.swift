@@ -62,7 +62,8 @@ struct TrialReport {
       row(
         "Operations",
         "\(tally.done) done, \(tally.refused) refused, \(tally.notApplied) not applied, \(tally.unknown) unknown"),
-      row("Voters", "\(tally.takeovers) takeovers, \(tally.reseatings) seat changes, \(tally.lost) majorities lost"),
+      row(
+        "Voters", "\(tally.takeovers) takeovers, \(tally.reconfigurations) seat changes, \(tally.lost) majorities lost"),
     ]
   }
 
@@ -70,7 +71,7 @@ struct TrialReport {
     let tally = sweep.tally
     return [
       "done": tally.done, "refused": tally.refused, "not_applied": tally.notApplied, "unknown": tally.unknown,
-      "takeovers": tally.takeovers, "seat_changes": tally.reseatings, "majorities_lost": tally.lost,
+      "takeovers": tally.takeovers, "seat_changes": tally.reconfigurations, "majorities_lost": tally.lost,
     ]
   }
 

@@ -206,7 +206,7 @@ class Node(Host):
         return int(found.group(1))
 
 
-class SealedNode(Node):
+class EncryptedNode(Node):
     """The same, with a key that all such nodes share, and a token for writers."""
 
     token = secrets.token_urlsafe(32)
@@ -214,9 +214,9 @@ class SealedNode(Node):
 
     def __init__(self, index):
         super().__init__(index)
-        if not SealedNode.settings:
+        if not EncryptedNode.settings:
             key = subprocess.run([os.environ["UNUM_BIN"], "keygen"], capture_output=True, text=True, check=True).stdout
-            SealedNode.settings = {"KEY_FILE": secret(key), "TOKEN_FILE": secret(f"write {self.token}\n")}
+            EncryptedNode.settings = {"KEY_FILE": secret(key), "TOKEN_FILE": secret(f"write {self.token}\n")}
 
 
 def secret(text):

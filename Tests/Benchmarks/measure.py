@@ -13,7 +13,7 @@ import time
 import faults
 import peer
 import streams
-from cluster import Cluster, Failed, Node, SealedNode, prepare, until
+from cluster import Cluster, Failed, Node, EncryptedNode, prepare, until
 
 SETS = 100            # Enough for a 99th percentile that is not just the worst.
 KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.
@@ -207,7 +207,7 @@ def arguments():
     parser.add_argument("sizes", metavar="SIZE", nargs="*", type=int, help="cluster sizes; default 5 and 20")
     parser.add_argument("--faults", action="store_true", help="also with loss, pauses, a partition and a busy machine")
     parser.add_argument("--minutes", type=float, default=5, help="how long false alarms are waited for; default 5")
-    parser.add_argument("--sealed", action="store_true", help="also with keys and a token")
+    parser.add_argument("--encrypted", action="store_true", help="also with keys and a token")
     parser.add_argument("--serf", action="store_true", help="also Serf's agent (Debian: serf), on the same hosts")
     parser.add_argument("--json", metavar="FILE", help="where to keep all numbers, for plot.py")
     return parser.parse_args()
@@ -216,15 +216,15 @@ def arguments():
 def sources(options, first_host):
     """What to measure: the title of each column, and the source of its figures."""
     yield "one node", one_node(first_host)
-    if options.sealed:
+    if options.encrypted:
         first_host += 1
-        yield "one node, sealed", one_node(first_host, SealedNode)
+        yield "one node, encrypted", one_node(first_host, EncryptedNode)
     for size in options.sizes or [5, 20]:
         first_host += 1 + size
         yield f"{size} nodes", unum_figures(size, first_host)
-        if options.sealed:
+        if options.encrypted:
             first_host += size
-            yield f"{size} nodes, sealed", unum_figures(size, first_host, SealedNode)
+            yield f"{size} nodes, encrypted", unum_figures(size, first_host, EncryptedNode)
         if options.faults:
             first_host += size
             yield f"{size} nodes, faults", fault_figures(size, first_host, options.minutes)

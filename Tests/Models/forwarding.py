@@ -1,7 +1,7 @@
 """How a node that does not vote passes operations to a voter, so that they take effect at most once.
 
 A datagram may come twice, or much later. So the voter remembers what it has taken. It cannot remember for ever, or across a
-restart, so each batch carries a ticket: it names one process of one voter, and a time on that voter's own clock.
+restart, so each batch carries a forwarding token: it names one process of one voter, and a time on that voter's own clock.
 """
 
 from collections import namedtuple
@@ -9,9 +9,9 @@ from collections import namedtuple
 from polling import Poller
 from voter import INITIAL, Request
 
-Ticket = namedtuple("Ticket", "process expires")
+ForwardingToken = namedtuple("ForwardingToken", "process expires")
 # The follower's process numbers its batches upwards. timeout: how long the most patient of the operations can still wait.
-Forward = namedtuple("Forward", "process number ticket timeout ops")
+Forward = namedtuple("Forward", "process number forwarding token timeout ops")
 Memory = namedtuple("Memory", "number verdict until")  # a follower's last batch; the verdict is None while it is open
 
 
@@ -22,16 +22,16 @@ class Host(Poller):
         super().__init__(world, name, disk)
         self.process, self.memories = world.unique(), {}
 
-    def ticket(self):
-        return Ticket(self.process, self.world.now + self.world.ticket_life)
+    def forwarding_token(self):
+        return ForwardingToken(self.process, self.world.now + self.world.forwarding_token_life)
 
-    def on_ticket_wanted(self, sender):
-        self.send(sender, "ticket", self.ticket())
+    def on_forwarding_token_wanted(self, sender):
+        self.send(sender, "forwarding_token", self.forwarding_token())
 
     def on_forward(self, sender, forward):
         last = self.memories.get(forward.process, Memory(0, None, 0))
-        is_ours = forward.ticket.process == self.process or self.bug == "any_process"
-        is_valid = self.world.now < forward.ticket.expires or self.bug == "expired_ticket"
+        is_ours = forward.forwarding_token.process == self.process or self.bug == "any_process"
+        is_valid = self.world.now < forward.forwarding_token.expires or self.bug == "expired_forwarding_token"
         if forward.number == last.number and last.verdict:
             self.tell(sender, forward, last.verdict)
         elif forward.number <= last.number:
@@ -48,17 +48,17 @@ class Host(Poller):
                 self.memories[forward.process] = memory._replace(verdict=verdict)
             self.tell(sender, forward, verdict)
 
-        # Tickets overtake each other too, so an earlier batch may have had a ticket that lasts longer.
-        until = max(forward.ticket.expires, 0 if self.bug == "last_ticket_only" else last.until)
+        # Forwarding tokens overtake each other too, so an earlier batch may have had a forwarding token that lasts longer.
+        until = max(forward.forwarding_token.expires, 0 if self.bug == "last_forwarding_token_only" else last.until)
         if self.bug == "forget_early":
-            until -= self.world.ticket_life / 2
+            until -= self.world.forwarding_token_life / 2
         elif self.bug != "forget_while_awaited":
             until = max(until, self.world.now + forward.timeout)
         self.memories[forward.process] = Memory(forward.number, None, until)
         self.enqueue(Request(forward.ops, self.world.now + forward.timeout, reply))
 
     def tell(self, follower, forward, verdict):
-        self.send(follower, "verdict", forward.process, forward.number, verdict, self.ticket())
+        self.send(follower, "verdict", forward.process, forward.number, verdict, self.forwarding_token())
 
     def tick(self):
         self.memories = {process: memory for process, memory in self.memories.items() if self.world.now < memory.until}
@@ -72,7 +72,7 @@ class Follower:
         self.world, self.bug, self.name, self.address = world, world.bug, name, name
         self.process, self.number = 1 if self.bug == "follower_without_random" else world.unique(), 0
         self.waiting, self.forward, self.forwarded_to = [], None, None
-        self.voter, self.ticket, self.fresh_until = world.random.choice(world.names), None, 0
+        self.voter, self.forwarding_token, self.fresh_until = world.random.choice(world.names), None, 0
         self.shown = INITIAL
 
     def show(self, stamp):
@@ -87,28 +87,28 @@ class Follower:
             return
         if self.world.now >= self.fresh_until:
             self.voter = (self.voter + 1) % len(self.world.names)
-            self.world.send(self, self.voter, ("ticket_wanted",))
+            self.world.send(self, self.voter, ("forwarding_token_wanted",))
             return
         ops, self.waiting = self.waiting[: self.world.batch_limit], self.waiting[self.world.batch_limit :]
         self.number += 1
         timeout = max(op.deadline for op in ops) - self.world.now
-        self.forward, self.forwarded_to = Forward(self.process, self.number, self.ticket, timeout, ops), self.voter
+        self.forward, self.forwarded_to = Forward(self.process, self.number, self.forwarding_token, timeout, ops), self.voter
         self.send_batch()
 
     def send_batch(self):
         self.world.send(self, self.forwarded_to, ("forward", self.forward))
 
-    def on_ticket(self, sender, ticket):
+    def on_forwarding_token(self, sender, forwarding_token):
         # Our clock says nothing about the voter's. A wrong guess here costs a 504, and no more.
-        self.voter, self.ticket, self.fresh_until = sender, ticket, self.world.now + self.world.ticket_life / 2
-        if self.forward and self.bug == ("newer_ticket" if sender == self.forwarded_to else "second_voter"):
-            self.forward, self.forwarded_to = self.forward._replace(ticket=ticket), sender
+        self.voter, self.forwarding_token, self.fresh_until = sender, forwarding_token, self.world.now + self.world.forwarding_token_life / 2
+        if self.forward and self.bug == ("newer_forwarding_token" if sender == self.forwarded_to else "second_voter"):
+            self.forward, self.forwarded_to = self.forward._replace(forwarding_token=forwarding_token), sender
         self.next_batch()
 
-    def on_verdict(self, sender, process, number, verdict, ticket):
+    def on_verdict(self, sender, process, number, verdict, forwarding_token):
         if self.forward and (process, number) == (self.process, self.number):
             self.finish(verdict)
-        self.on_ticket(sender, ticket)
+        self.on_forwarding_token(sender, forwarding_token)
 
     def finish(self, verdict):
         self.world.decide(self.forward.ops, verdict)

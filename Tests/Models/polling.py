@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from voter import Request, Voter, holds_seat
 
-# accepted: the term and round on the disk; proposes: in the term `highest`; hears: the names that have lately answered it.
+# accepted: the ballot and round on the disk; proposes: in the ballot `highest`; hears: the names that have lately answered it.
 Answer = namedtuple("Answer", "identity disk_works accepted is_seated highest proposes hears")
 
 
@@ -58,7 +58,7 @@ class Poller(Voter):
         record = self.record if self.bug == "answer_before_sync" else self.disk
         accepted = (record.accepted, record.state.round)
         is_seated = holds_seat(record.identity, record.state)
-        answer = Answer(record.identity, self.disk_works(), accepted, is_seated, self.highest, bool(self.term), set(self.recent()))
+        answer = Answer(record.identity, self.disk_works(), accepted, is_seated, self.highest, bool(self.ballot), set(self.recent()))
         self.send(sender, "answer", nonce, answer)
 
     def on_answer(self, sender, nonce, answer):
@@ -93,7 +93,7 @@ class Poller(Voter):
     # Seats.
 
     def claim_seat(self):
-        """An empty batch founds the cluster, or claims the seat. A read would not: the others' answers can confirm it."""
+        """An empty batch bootstraps the cluster, or claims the seat. A read would not: the others' answers can confirm it."""
         if not holds_seat(self.disk.identity, self.known) and not self.batch and self.may_prepare():
             super().enqueue(Request([], self.world.now + self.world.timeout, lambda verdict: None))
 
@@ -120,8 +120,8 @@ class Poller(Voter):
         return sum(answer.disk_works and answer.is_seated for answer in self.recent().values()) >= self.world.majority
 
     def may_prepare(self):
-        """Names are enough, because before the founding nobody has a seat."""
-        if self.bug == "terms_need_quorum":
+        """Names are enough, because before the bootstrap nobody has a seat."""
+        if self.bug == "ballots_need_quorum":
             return self.measures_quorum()
         return sum(answer.disk_works for answer in self.recent().values()) >= self.world.majority
 

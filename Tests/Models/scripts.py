@@ -12,7 +12,7 @@ def nothing(sender, name, kind):
 
 
 class Stage(World):
-    """A founded cluster, on a network that loses what the script says."""
+    """A bootstrapped cluster, on a network that loses what the script says."""
 
     def __init__(self, bug):
         self.lose = nothing
@@ -38,7 +38,7 @@ class Stage(World):
         return bool(condition())
 
     def proposer_first(self):
-        return sorted(self.voters, key=lambda voter: not voter.term)
+        return sorted(self.voters, key=lambda voter: not voter.ballot)
 
     def restart(self, voter, disk):
         self.voters.remove(voter)
@@ -70,8 +70,8 @@ def read_from_prepare(stage):
     stage.play()
 
 
-def retry_after_reseating(stage):
-    a = next(voter for voter in stage.voters if not voter.term)
+def retry_after_reconfiguration(stage):
+    a = next(voter for voter in stage.voters if not voter.ballot)
     stage.patience = stage.brief_patience = 10_000  # Nobody takes over.
     stage.lose = lambda sender, name, kind: kind in ("commit", "answer") and name == a.name
     stage.ask(a, "add")  # It is applied, but a does not hear of that.
@@ -84,29 +84,29 @@ def retry_after_reseating(stage):
     stage.play()
 
 
-def last_ticket_only(stage):
+def last_forwarding_token_only(stage):
     voter, follower = stage.voters[0], stage.followers[0]
-    early = voter.ticket()
-    stage.run(stage.now + stage.ticket_life / 2)
+    early = voter.forwarding_token()
+    stage.run(stage.now + stage.forwarding_token_life / 2)
     batches = []
-    for ticket in voter.ticket(), early:  # The later ticket has overtaken the early one.
-        follower.on_ticket(voter.name, ticket)
+    for forwarding_token in voter.forwarding_token(), early:  # The later forwarding token has overtaken the early one.
+        follower.on_forwarding_token(voter.name, forwarding_token)
         stage.ask(follower, "add", timeout=100)
         batches.append(follower.forward)
         stage.play(stage.lose)
     stage.run(early.expires + 100)
-    voter.on_forward(follower.name, batches[0])  # A late copy, whose ticket is still valid.
+    voter.on_forward(follower.name, batches[0])  # A late copy, whose forwarding token is still valid.
     stage.play(stage.lose)
 
 
-def newer_ticket(stage):
+def newer_forwarding_token(stage):
     follower = stage.followers[0]
     stage.ask(follower, "add")
     stage.play(lambda sender, name, kind: kind == "verdict", duration=1000)
     voter, first = stage.voters[follower.forwarded_to], follower.forward
-    follower.on_ticket(voter.name, voter.ticket())
+    follower.on_forwarding_token(voter.name, voter.forwarding_token())
     late = follower.forward
-    stage.run(first.ticket.expires + 100)
+    stage.run(first.forwarding_token.expires + 100)
     voter.on_forward(follower.name, late)
     stage.play()
 
@@ -133,7 +133,7 @@ def below_known(stage):
     stage.voters.remove(a)
     b = stage.restart(b, backup)
     stage.play()
-    stage.ask(b, "add")  # b begins a term.
+    stage.ask(b, "add")  # b begins a ballot.
     stage.play()
     stage.ask(c, "add")
     stage.ask(c, "read")
@@ -214,8 +214,8 @@ def quorum_not_measured(stage):
     return all(op.status == 503 for op in ops)
 
 
-def terms_need_quorum(stage):
-    return stage.adds(*stage.voters)  # It was never founded.
+def ballots_need_quorum(stage):
+    return stage.adds(*stage.voters)  # It was never bootstrapped.
 
 
 def forget_while_awaited(stage):
@@ -227,8 +227,8 @@ def forget_while_awaited(stage):
 SCRIPTS = {
     script.__name__: script
     for script in (
-        *(read_from_prepare, retry_after_reseating, last_ticket_only, answer_before_sync, below_known, vacate_at_once),
-        *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, terms_need_quorum),
-        *(newer_ticket, round_below_known, forget_claim, forget_while_awaited),
+        *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, answer_before_sync, below_known, vacate_at_once),
+        *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
+        *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited),
     )
 } | {"datagram_without_stamp": below_known, "any_commit_resets_timeout": fixed_cap}

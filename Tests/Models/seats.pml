@@ -1,26 +1,26 @@
-/* Founding and reseating, exhaustively: three names, three terms, and DISKS disks. Disk d has the name d % 3, so disks
+/* Bootstrap and reconfiguration, exhaustively: three names, three ballots, and DISKS disks. Disk d has the name d % 3, so disks
    3 and 4 are second disks of the names 0 and 1. They may run at the same time as the first, which includes a wipe.
    Any message may be lost, late or repeated. A proposer that crashes or is refused just takes no more steps.
 
-   Proposal p is step (p - 1) % STEPS of term (p - 1) / STEPS, so proposals are in the order of (term, round).
+   Proposal p is step (p - 1) % STEPS of ballot (p - 1) / STEPS, so proposals are in the order of (ballot, round).
    Each stands for some writes; `history` is the set of proposals that it was built on, itself included.
    The property: of two committed proposals, the later one was built on the earlier one. `run` has the definitions. */
 
-#define TERMS 3
-#define LAST (TERMS * STEPS)
+#define BALLOTS 3
+#define LAST (BALLOTS * STEPS)
 #define VACANT 7
 #define has(set, i) (((set) >> (i)) & 1)
 #define holder(p, name) seat[3 * (p) + (name)]
 #define count(p, set) (has(set, holder(p, 0)) + has(set, holder(p, 1)) + has(set, holder(p, 2)))
 #define names(set) ((has(set, 0) | has(set, 3)) + (has(set, 1) | has(set, 4)) + has(set, 2))
 
-/* A founding holds no writes, so its history is empty. It needs all its seats, in both phases. */
-#if defined(FOUNDING_STORED_BY_MAJORITY) || defined(FOUNDED_BY_MAJORITY)
+/* A bootstrap holds no writes, so its history is empty. It needs all its seats, in both phases. */
+#if defined(BOOTSTRAP_STORED_BY_MAJORITY) || defined(BOOTSTRAPPED_BY_MAJORITY)
 #define needed(p) 2
 #else
 #define needed(p) (history[p] -> 2 : 3)
 #endif
-#ifdef FOUNDED_BY_MAJORITY
+#ifdef BOOTSTRAPPED_BY_MAJORITY
 #define FOUNDERS 2
 #else
 #define FOUNDERS 3
@@ -45,10 +45,10 @@ inline propose(base, name, disk) {
 #else
 #define mayGo(base, name, disk) ((disk == VACANT) != (holder(base, name) == VACANT))
 #endif
-#define reseat(when, base, name, disk) :: d_step { when && (disk < DISKS || disk == VACANT) && mayGo(base, name, disk) -> \
+#define reconfigure(when, base, name, disk) :: d_step { when && (disk < DISKS || disk == VACANT) && mayGo(base, name, disk) -> \
   from = base; propose(from, name, disk); from = 0 }
-#define reseats(when, base) reseat(when, base, 0, VACANT) reseat(when, base, 1, VACANT) reseat(when, base, 2, VACANT) \
-  reseat(when, base, 0, 0) reseat(when, base, 1, 1) reseat(when, base, 2, 2) reseat(when, base, 0, 3) reseat(when, base, 1, 4)
+#define reconfigures(when, base) reconfigure(when, base, 0, VACANT) reconfigure(when, base, 1, VACANT) reconfigure(when, base, 2, VACANT) \
+  reconfigure(when, base, 0, 0) reconfigure(when, base, 1, 1) reconfigure(when, base, 2, 2) reconfigure(when, base, 0, 3) reconfigure(when, base, 1, 4)
 
 #define promise(d) :: d_step { d < DISKS && !p && promised[d % DISKS] <= _pid && !has(votes, d) -> promised[d % DISKS] = _pid; \
   votes = votes | 1 << d; newest = (accepted[d % DISKS] > newest -> accepted[d % DISKS] : newest) }
@@ -80,25 +80,25 @@ inline checkCommit() {
 #define isPrepared (!p && (newest || history[0]) && count(newest, votes) >= needed(newest))
 #define isCommitted (p && p < (_pid + 1) * STEPS && count(p, votes) >= needed(p))
 
-active [TERMS] proctype proposer() {
+active [BALLOTS] proctype proposer() {
   byte p, votes, newest, from;
-#ifdef FOUNDED
+#ifdef BOOTSTRAPPED
   d_step { holder(0, 1) = 1; holder(0, 2) = 2; history[0] = 1 } /* Proposal 0 is committed, on every disk. */
 #endif
 end:
   do
   disk(0) disk(1) disk(2) disk(3) disk(4)
-#ifndef FOUNDED
+#ifndef BOOTSTRAPPED
   found(0, 1) found(3, 1) found(0, 4) found(3, 4)
 #endif
   :: d_step { isPrepared -> from = newest; propose(from, 3, 0);
-    history[p] = (needed(from) == 3 -> 0 : history[p]); from = 0 } /* A founding is proposed again as it is. */
-  /* To save states: after its first round a term only changes seats, and the last term, which only has to show what
+    history[p] = (needed(from) == 3 -> 0 : history[p]); from = 0 } /* A bootstrap is proposed again as it is. */
+  /* To save states: after its first round a ballot only changes seats, and the last ballot, which only has to show what
      the others left behind, does not even do that. */
   :: d_step { isCommitted && !history[p] -> from = p; propose(from, 3, 0); from = 0 }
-  reseats(isCommitted && history[p] && _pid < TERMS - 1, p)
-#ifdef RESEAT_IN_FIRST_ROUND
-  reseats(isPrepared, newest)
+  reconfigures(isCommitted && history[p] && _pid < BALLOTS - 1, p)
+#ifdef RECONFIGURE_IN_FIRST_ROUND
+  reconfigures(isPrepared, newest)
 #endif
   od
 }

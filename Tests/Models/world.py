@@ -12,7 +12,7 @@ from voter import INITIAL, blank, run
 class World:
     """A quiet network, and disks. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
 
-    batch_limit, period, timeout, ticket_life = 100, 5, 2000, 4000
+    batch_limit, period, timeout, forwarding_token_life = 100, 5, 2000, 4000
     patience, brief_patience, most_patience = 20, 1000, 120_000  # a takeover's least timeout, its cap if the proposer is down, and if not
     poll_period, silence, longest_sync = 1000, 4000, 8000  # An answer counts for `silence`; after `longest_sync` a disk is hung.
 
@@ -114,7 +114,7 @@ class Storm(World):
         self.most_patience = self.brief_patience * pick([1, 8])
         self.poll_period = pick([10, 40])
         self.silence = 4 * self.poll_period
-        self.echoes, self.ticket_life = pick([0.1, 0.5]), pick([8, 30, 150])
+        self.echoes, self.forwarding_token_life = pick([0.1, 0.5]), pick([8, 30, 150])
         super().__init__(seed, bug, size=pick([3, 3, 3, 5]), followers=pick([0, 1, 2]))
         self.later(0, None, self.client)
         self.later(pick([0, 60]), None, self.fault)
@@ -131,7 +131,7 @@ class Storm(World):
         copies = 1 + (self.random.random() < 0.1)
         delays = [self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)]
         if min(sender.name, receiver.name) < 0 and self.random.random() < self.echoes:
-            delays.append(self.random.random() * 2 * self.ticket_life)  # Half of these come after their ticket has expired.
+            delays.append(self.random.random() * 2 * self.forwarding_token_life)  # Half of these come after their forwarding token has expired.
         return delays
 
     def client(self):
@@ -171,9 +171,9 @@ class Storm(World):
         heapq.heapify(self.queue)
         self.voters = list({voter.name: voter for voter in self.voters}.values())
         self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
-        del self.patience, self.brief_patience, self.most_patience, self.timeout, self.ticket_life  # Those of a quiet network hold again.
+        del self.patience, self.brief_patience, self.most_patience, self.timeout, self.forwarding_token_life  # Those of a quiet network hold again.
         self.run(self.now + 300)  # The last echo has come by then.
-        until = self.now + 2 * self.brief_patience  # An unfinished founding waits for a takeover, and clients get 503 meanwhile.
+        until = self.now + 2 * self.brief_patience  # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
         while self.now < until and not all(voter.measures_quorum() for voter in self.voters):
             self.run(self.now + 50)
         for _ in range(2):  # The first may get a 504, from a voter that lost its seat without hearing of it.
@@ -187,5 +187,5 @@ class Storm(World):
         newest = max(disks.values(), key=lambda disk: (disk.accepted, disk.state.round)).state
         present = sum(seat.holder in disks for seat in newest.seats)
         if newest.round == 1 and present < len(self.names):
-            return "lost a disk while founding"
+            return "lost a disk while bootstrap"
         return "lost a majority of disks" if newest.round > 1 and present < self.majority else "stuck"

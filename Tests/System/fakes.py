@@ -352,8 +352,8 @@ class Server(http.server.ThreadingHTTPServer):
 class FakeEngine(Engine):
     """Runs honest nodes and one that may lie: the first."""
 
-    def __init__(self, kind, directory, count=3, keeps=False, seals=False):
-        super().__init__(count, directory, keeps, seals)
+    def __init__(self, kind, directory, count=3, keeps=False, encrypts=False):
+        super().__init__(count, directory, keeps, encrypts)
         self.nodes = [(kind if number == 0 else Node)(self, number) for number in range(count)]
         self.sides = [0] * count
         self.servers = []
@@ -427,9 +427,9 @@ class FakeEngine(Engine):
         self.files[node] = keys
 
     def hang_up(self, node):
-        if self.seals:
+        if self.encrypts:
             first, *others = self.nodes[node].read_keys(self.files[node])
-            self.taken[node] = f"Keys: {keys.name(first)} seals all datagrams, and others are dropped" + (
+            self.taken[node] = f"Keys: {keys.name(first)} encrypts all datagrams, and others are dropped" + (
                 f"; {len(others)} more key is accepted" if others else "")
 
     def logs(self, node):

@@ -36,7 +36,7 @@ def test_containers_with_disks_and_keys_hold(image, chaos):
     # As a run that was killed leaves it behind. If such a network is there already, this fails, and that is as good.
     run("docker network create --internal --subnet 10.77.0.0/24 unum-in-the-way || true")
     try:
-        assert chaos("--data", "--sealed").startswith("OK ")
+        assert chaos("--data", "--encrypted").startswith("OK ")
     finally:
         run("docker network rm unum-in-the-way || true")
 

@@ -172,23 +172,23 @@ def test_the_prometheus_of_compose_sees_five_ready_nodes(compose):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give keys to the containers' user")
-def test_sealed_containers_change_their_key_and_are_still_restarted_after_a_crash(compose, tmp_path):
+def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_crash(compose, tmp_path):
     # Copies, because somebody may have keys beside the originals.
-    files = " ".join(f"--file {shutil.copy(ROOT / 'deploy' / name, tmp_path)}" for name in ("compose.yaml", "compose.sealed.yaml"))
+    files = " ".join(f"--file {shutil.copy(ROOT / 'deploy' / name, tmp_path)}" for name in ("compose.yaml", "compose.encrypted.yaml"))
     run("docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin keys/keys", cwd=tmp_path)
     compose("up --detach --no-build --wait --wait-timeout 60 node1 node2 node3", files, CLUSTER_SIZE="3")
     share(PORTS[:3], 18)
     node = inspect("unum-test-node1-1")
     (network,) = node["NetworkSettings"]["Networks"].values()
-    with socket.socket(type=socket.SOCK_DGRAM) as stranger:
-        stranger.sendto(b"a plain datagram", (network["IPAddress"], 7946))
-    until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_refused_total{reason="unsealed"}'] == 1)
+    with socket.socket(type=socket.SOCK_DGRAM) as unverified_peer:
+        unverified_peer.sendto(b"a plain datagram", (network["IPAddress"], 7946))
+    until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_refused_total{reason="unencrypted"}'] == 1)
 
     old, new = (tmp_path / "keys/keys").read_text().strip(), run("docker run --rm unum keygen")
     for step, keys in enumerate([(old, new), (new, old), (new,)], 2):
         write_secret(tmp_path / "keys/keys", "\n".join(keys))
         compose("kill --signal HUP", files)
-        until(lambda: compose("logs --no-color").count(" seals all datagrams") == 3 * step)
+        until(lambda: compose("logs --no-color").count(" encrypts all datagrams") == 3 * step)
     until(lambda: re.search("(?m)^3 active members use ", compose("exec -T node2 unum keys || true")))
     share(PORTS[:3], 19)
     os.kill(node["State"]["Pid"], signal.SIGKILL)

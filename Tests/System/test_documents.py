@@ -34,7 +34,7 @@ ELSEWHERE = {
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
     r"Tests/Benchmarks/": "people, on a quiet machine; CI runs `counters`",
     r"docker (build|network|run|compose)": "test_containers.py",
-    r"kubectl|unum keygen .* deploy/kubernetes-sealed": "test_manifests.py, which validates what they would apply",
+    r"kubectl|unum keygen .* deploy/kubernetes-encrypted": "test_manifests.py, which validates what they would apply",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r"deploy/chaos": "test_chaos.py",
     r".*(deploy/examples/nginx-maintenance|\bweb[12]\b)": "test_watch_recipes.py",

@@ -1,4 +1,4 @@
-"""The application of deploy/examples, which depends on the library as a stranger's would."""
+"""The application of deploy/examples, which depends on the library as an unverified peer's would."""
 
 import re
 import subprocess

@@ -102,7 +102,7 @@ def test_a_node_that_restarts_with_a_key_that_the_others_lack_stays_unready_and_
     keys.write_text(subprocess.run([PROGRAM, "keygen"], capture_output=True, text=True, check=True).stdout)
     nodes[2].start(KEY_FILE=str(keys))
     until(lambda: "three steps" in nodes[2].log() and "'accept'" in nodes[2].log())
-    assert "does not seal" in nodes[2].ask("/readyz").text and nodes[2].ask("/set/9", "POST").status == 503
+    assert "does not encrypt" in nodes[2].ask("/readyz").text and nodes[2].ask("/set/9", "POST").status == 503
 
 
 def test_a_node_warns_when_a_lost_members_address_brings_in_another_cluster(network):

@@ -89,7 +89,7 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         return len(uses) == 1 and len(use := uses.pop()) == 1 and use[0].startswith("2 ") and use[0]
 
     keys = [until(common_key)]
-    assert keys == ["2 active members use no key"] and "does not seal ours yet" in one.log()
+    assert keys == ["2 active members use no key"] and "does not encrypt ours yet" in one.log()
     for step, lines in enumerate([(first, "prefer"), (first,), (first, second), (second, first), (second,)], 1):
         for node in nodes:
             node.reload("keys", "\n".join(lines) + "\n")
@@ -99,7 +99,7 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].stamp() == f"{step}.{step}"
     for node in nodes:
         metrics = node.metrics()
-        assert not any(metrics[f'unum_refused_total{{reason="{reason}"}}'] for reason in ("sealed", "unsealed", "forged", "replayed"))
+        assert not any(metrics[f'unum_refused_total{{reason="{reason}"}}'] for reason in ("encrypted", "unencrypted", "forged", "replayed"))
         assert [count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)] == [2]
         assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
 

@@ -326,10 +326,10 @@ class TestJudge:
 
 
 class FilesEngine(Engine):
-    """Nodes that only read their files of keys. After each change it checks that all open what all others seal."""
+    """Nodes that only read their files of keys. After each change it checks that all open what all others encrypt."""
 
     def __init__(self, directory):
-        super().__init__(3, directory, seals=True)
+        super().__init__(3, directory, encrypts=True)
         self.rings, self.told, self.apart = {}, [], []
 
     def file(self, node):
@@ -346,7 +346,7 @@ class FilesEngine(Engine):
 
     def logs(self, node):
         first, *others = self.rings[node]
-        return f"Keys: {name(first)} seals all datagrams, and others are dropped" + (
+        return f"Keys: {name(first)} encrypts all datagrams, and others are dropped" + (
             f"; {len(others)} more key is accepted" if others else "")
 
 
@@ -367,7 +367,7 @@ class TestKeys:
     def test_a_key_has_the_name_that_the_program_gives_it(self):
         assert name("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=") == "eed088f731ee6970"
 
-    def test_the_key_changes_in_three_steps_and_all_nodes_open_what_all_others_seal(self):
+    def test_the_key_changes_in_three_steps_and_all_nodes_open_what_all_others_encryption(self):
         self.keys.rotate()
         assert self.keys.key != self.first
         assert self.engine.rings == dict.fromkeys(range(3), [self.keys.key])

@@ -54,7 +54,7 @@ def chaos(tmp_path, monkeypatch):
 
 
 def test_an_honest_cluster_holds_through_every_fault_and_two_changes_of_its_key(chaos):
-    run, events = chaos(steps=sorted([*FAULTS, Step(0.5, (), "rotate"), Step(1.05, (), "rotate")]), seconds=2, seals=True)
+    run, events = chaos(steps=sorted([*FAULTS, Step(0.5, (), "rotate"), Step(1.05, (), "rotate")]), seconds=2, encrypts=True)
     status, line = verdict(run)
     assert (status, line[:3], verdict(run, "lost")[0]) == (HELD, "OK ", BROKEN)
     assert events.count(" is removed: after ") == 2
@@ -101,7 +101,7 @@ def lie(kind, violation, words="", **how):
     lie(fakes.Doubter, "unaware", steps=FAULTS[:2]),
     lie(fakes.Latecomer, "late"),
     lie(fakes.Ignorant, "late", r"VIOLATION late: not within \S+ s: all nodes know that all hold it"),
-    lie(fakes.Conservative, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], seals=True),
+    lie(fakes.Conservative, "late", "n1 uses its new keys", steps=[Step(0.3, (), "rotate")], encrypts=True),
     # Watchers that do not hop are with this node when the last value comes.
     lie(fakes.Dozer, "late", r"VIOLATION late: not within \S+ s: all watchers have the last value",
         bounds=replace(SMALL, watched_each=0), patch={"watch.STAY": 1000}),

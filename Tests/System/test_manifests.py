@@ -13,7 +13,7 @@ from conftest import is_whole
 from loopback import PROGRAM, ROOT, run, tool, until
 
 DEPLOY = ROOT / "deploy"
-SEALED = (DEPLOY / "kubernetes-sealed/kustomization.yaml").read_text()
+ENCRYPTED = (DEPLOY / "kubernetes-encrypted/kustomization.yaml").read_text()
 VOTERS = (DEPLOY / "kubernetes-voters/kustomization.yaml").read_text()
 # How long a node takes to leave once it has drained.
 LEAVING_SECONDS = 5
@@ -53,7 +53,7 @@ def base(build):
 
 @pytest.mark.parametrize("version", ["1.27", "1.32"])
 def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(build, tmp_path, version):
-    (tmp_path / "all.yaml").write_text("\n---\n".join([build().text, build(SEALED).text, build(VOTERS).text]))
+    (tmp_path / "all.yaml").write_text("\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text]))
     # Strict, because otherwise a misspelt field passes.
     run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
 
@@ -115,8 +115,8 @@ def test_the_policy_lets_pods_reach_any_name_server_and_monitoring_reach_pods(ba
     assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in [peer.get("namespaceSelector") for peer in peers]
 
 
-def test_sealed_pods_may_read_their_keys_and_restart_for_new_ones(build):
-    one, other = (build(SEALED, keys).pod["volumes"][0]["secret"] for keys in ("one\n", "one\nother\n"))
+def test_encrypted_pods_may_read_their_keys_and_restart_for_new_ones(build):
+    one, other = (build(ENCRYPTED, keys).pod["volumes"][0]["secret"] for keys in ("one\n", "one\nother\n"))
     assert one["secretName"] != other["secretName"]
     # The file belongs to root and the pod's group. The node refuses it if everybody may read it.
     assert one["defaultMode"] == 0o440
@@ -150,16 +150,16 @@ def start_pod(host, address, objects, name=None, size="2"):
     return host.start(**own | {"CLUSTER_SIZE": size})
 
 
-@pytest.mark.parametrize("prefix, sealed", [("10.0.0.{}/24", False), ("fd77::{}/64", True)], ids=["IPv4", "IPv6 and sealed"])
-def test_two_pods_meet_keep_their_value_and_drain(network, build, prefix, sealed):
-    objects = build(SEALED, run([PROGRAM, "keygen"])) if sealed else build()
+@pytest.mark.parametrize("prefix, encrypted", [("10.0.0.{}/24", False), ("fd77::{}/64", True)], ids=["IPv4", "IPv6 and encrypted"])
+def test_two_pods_meet_keep_their_value_and_drain(network, build, prefix, encrypted):
+    objects = build(ENCRYPTED, run([PROGRAM, "keygen"])) if encrypted else build()
     hosts = {prefix.format(number).partition("/")[0]: network.host(prefix.format(number)) for number in (1, 2)}
     for host in hosts.values():
         host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
     one, other = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
     until(lambda: is_whole(pods))
     assert one.ask("/set/5?wait=2", "POST").status == 200
-    assert [("key" in member) for member in one.members()] == [sealed] * 2
+    assert [("key" in member) for member in one.members()] == [encrypted] * 2
     assert "cluster a-namespace," in one.log()
     run([*one.host.enter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})
 
@@ -214,7 +214,7 @@ def test_each_node_of_compose_knows_the_size_gets_the_keys_and_has_a_volume_of_i
         assert [volume.split(":")[1] for volume in node.get("volumes", [])] == [directory] * bool(directory)
     volumes = [volume for node in nodes.values() for volume in node.get("volumes", [])]
     assert len(set(volumes)) == len(volumes)
-    assert yaml.safe_load((DEPLOY / "compose.sealed.yaml").read_text())["services"].keys() == nodes.keys()
+    assert yaml.safe_load((DEPLOY / "compose.encrypted.yaml").read_text())["services"].keys() == nodes.keys()
 
 
 def test_each_node_of_compose_gets_the_same_voters_and_those_have_volumes(services):
@@ -230,6 +230,6 @@ def test_only_this_machine_reaches_the_ports_of_compose_and_every_service_has_li
         assert all(service.get(limit) for limit in ("pids_limit", "mem_limit", "logging", "read_only", "cap_drop"))
 
 
-@pytest.mark.parametrize("path", ["deploy/keys", "deploy/kubernetes-sealed/keys"])
+@pytest.mark.parametrize("path", ["deploy/keys", "deploy/kubernetes-encrypted/keys"])
 def test_keys_are_neither_committed_nor_sent_to_the_builder_of_images(path):
     assert path in (ROOT / ".dockerignore").read_text().split() and f"/{path}" in (ROOT / ".gitignore").read_text().split()

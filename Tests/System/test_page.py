@@ -243,7 +243,7 @@ def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tm
     assert page["token"].is_displayed() and page.execute_script("return sessionStorage.length") == 0
 
 
-STRANGER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
+UNVERIFIED_PEER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
 <form id=f method=post action="NODE/set/668" target=frame></form><iframe name=frame></iframe>
 <script>
   const tries = [];
@@ -259,7 +259,7 @@ STRANGER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe 
 
 def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path):
     node = start().writable()
-    (tmp_path / "index.html").write_text(STRANGER.replace("NODE", node.url))
+    (tmp_path / "index.html").write_text(UNVERIFIED_PEER.replace("NODE", node.url))
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
         site.timeout = 0.1

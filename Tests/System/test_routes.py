@@ -192,7 +192,7 @@ def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(node):
     assert node.ask("GET /", JSON).json == node.ask("GET /openapi.json").json
 
 
-def test_a_strangers_text_never_becomes_markup_in_the_page(start):
+def test_a_unverified_peers_text_never_becomes_markup_in_the_page(start):
     node = start(name="<script>'&\"")
     node.ask("POST /notify/5/5?notifier=%3Cimg%20src=x%3E")
     page = until(lambda: "img src" in (text := node.ask("GET /", "Accept: text/html").text) and text)
@@ -220,8 +220,8 @@ SERIES = [
     *labelled("datagram_bytes_total", "direction", "sent received"),
     *labelled("notifies_sent_total", "outcome", "delivered rejected refused failed dropped"),
     *labelled("replays_total", "outcome", "exact different"),
-    *labelled("refused_total", "reason", """oversized malformed corrupted version unsupported cluster sealed address incarnation
-        stamp notify flood unsolicited not_member full unsealed forged replayed"""),
+    *labelled("refused_total", "reason", """oversized malformed corrupted version unsupported cluster encrypted address incarnation
+        stamp notify flood unsolicited not_member full unencrypted forged replayed"""),
     *(f'datagrams_total{{kind="{kind}",direction="{direction}"}}' for direction in ("sent", "received")
       for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()),
     *histogram("round_trip_seconds"), *histogram("write_spread_seconds"),

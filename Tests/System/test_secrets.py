@@ -17,7 +17,7 @@ from loopback import ENVIRONMENT, PROGRAM, until, write_secret
 CANARY = "canary-7d1fe0c2b9"
 WRITE, ADMIN = (f"{scope}-{CANARY}-{scope}" for scope in ("write", "admin"))
 TOKENS = f"write {WRITE}\nadmin {ADMIN}\n"
-# The first one seals, and both open.
+# The first one encrypts, and both open.
 RAW_KEYS = [secrets.token_bytes(32) for _ in range(2)]
 KEY, OTHER = (base64.b64encode(key).decode() for key in RAW_KEYS)
 FORMS = [form for key in RAW_KEYS for form in (key, base64.b64encode(key), key.hex().encode(), key.hex().upper().encode())]
@@ -123,7 +123,7 @@ def test_files_with_mistakes_for_a_node_that_runs_and_for_one_that_starts(nodes,
     assert_nodes_are_clean(nodes)
 
 
-@pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file"), ("SEAL", "--seal")])
+@pytest.mark.parametrize("variable, option", [("KEY_FILE", "--key-file"), ("TOKEN_FILE", "--token-file"), ("ENCRYPT", "--encrypt")])
 def test_a_secret_in_place_of_the_name_of_its_file(variable, option):
     for secret in (KEY, WRITE):
         assert unum(**{variable: secret}) == unum(option, secret) == unum(f"{option}={secret}") == 64

@@ -138,20 +138,20 @@ def test_the_documents_lines_for_tokens_and_keys_work_and_only_a_restart_brings_
     def accepted():
         return [token for token in (old, new) if machine.ask("/set/7", f"-H 'Authorization: Bearer {token}'") == "7 200"]
 
-    def sealing_keys(count):
-        return until(lambda: len(keys := re.findall(r"Keys: (\w{16}) seals", machine.journal())) == count and len(set(keys)))
+    def encrypting_keys(count):
+        return until(lambda: len(keys := re.findall(r"Keys: (\w{16}) encrypts", machine.journal())) == count and len(set(keys)))
 
     old, new = "the-first-token-of-this-test", "the-second-token-of-this-test"
     give(old)
     page = (ROOT / "deploy/README.md").read_text()
     machine.restart_with(*re.findall(r"\b(?:LoadCredential|Environment=(?:TOKEN|KEY)_FILE)=[^`\s]+", page))
-    assert (accepted(), sealing_keys(1)) == ([old], 1)
+    assert (accepted(), encrypting_keys(1)) == ([old], 1)
     give(new)
     machine.run("systemctl kill --signal HUP unum")
     until(lambda: "SIGHUP: checking the files" in machine.journal())
-    assert (sealing_keys(1), accepted()) == (1, [old])
+    assert (encrypting_keys(1), accepted()) == (1, [old])
     machine.run("systemctl restart unum")
-    assert (accepted(), sealing_keys(2)) == ([new], 2)
+    assert (accepted(), encrypting_keys(2)) == ([new], 2)
 
 
 def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):

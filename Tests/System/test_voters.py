@@ -18,10 +18,10 @@ import time
 import pytest
 
 from loopback import ENVIRONMENT, JSON, PROGRAM, meanwhile, run, until
-from test_seals import cluster_hash
+from test_encryption import cluster_hash
 
 LARGEST = 2**63 - 1
-# A term, round or generation far ahead of any real one, and still below the ceiling.
+# A ballot, round or generation far ahead of any real one, and still below the ceiling.
 FAR = 10**9
 # The program's exit statuses.
 NOT_APPLIED, UNKNOWN, REFUSED, WRONG_OPTION, WRONG_DISK = 1, 3, 4, 64, 65
@@ -242,7 +242,7 @@ def test_nothing_is_written_until_all_voters_have_met(start, tmp_path):
     cluster = Cluster(start, tmp_path, "abd")
     # Each refusal takes two seconds, so we ask all at once.
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        assert all("(c is away)" in answer.text for answer in pool.map(lambda node: await_problem(node, "not_founded"), cluster.values()))
+        assert all("(c is away)" in answer.text for answer in pool.map(lambda node: await_problem(node, "not_bootstrapped"), cluster.values()))
         assert {answer.status for answer in pool.map(add, cluster.values())} == {503}
     cluster.start("c")
     assert add(cluster.settle()["d"]).stamp == "1.43"
@@ -369,7 +369,7 @@ def test_after_a_lost_majority_of_disks_only_the_procedure_helps_and_it_can_chan
     assert add(cluster.settle()["a"]).stamp == "2.44"
 
 
-# Strangers.
+# Unverified peers.
 
 
 def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_is_away(start, tmp_path):
@@ -403,24 +403,24 @@ def forged(cluster, address, incarnation, body):
     return data + struct.pack(">I", crc32c(data))
 
 
-def test_a_strangers_datagrams_change_nothing_even_in_a_voters_name(shared):
+def test_a_unverified_peers_datagrams_change_nothing_even_in_a_voters_name(shared):
     before = add(shared["a"], 0).stamp
-    term = struct.pack(">QB7x", FAR, 2)
+    ballot = struct.pack(">QB7x", FAR, 2)
     state = struct.pack(">BQQq", 3, FAR, FAR, 666) + b"".join(struct.pack(">QQ24x", holder, 1) for holder in (1, 2, 3))
     # Prepare, accept, vote and commit.
-    bodies = [b"\1" + term, b"\2" + term + state, b"\3" + struct.pack(">Q", 3) + 2 * term + state, b"\4" + state]
+    bodies = [b"\1" + ballot, b"\2" + ballot + state, b"\3" + struct.pack(">Q", 3) + 2 * ballot + state, b"\4" + state]
     (voter,) = (member for member in shared["c"].ask("GET /members", JSON).json["members"] if member["name"] == "c")
     for node in map(shared.get, "abd"):
         host, port = node.address.split(":")
-        with socket.socket(type=socket.SOCK_DGRAM) as stranger:
-            stranger.connect((host, int(port)))
+        with socket.socket(type=socket.SOCK_DGRAM) as unverified_peer:
+            unverified_peer.connect((host, int(port)))
             count = lambda reason: node.metrics()[f'unum_refused_total{{reason="{reason}"}}']
             malformed = count("malformed")
-            for address in voter["address"], f"127.0.0.1:{stranger.getsockname()[1]}":
+            for address in voter["address"], f"127.0.0.1:{unverified_peer.getsockname()[1]}":
                 for body in bodies:
-                    stranger.send(forged(shared, address, int(voter["incarnation"]), body))
+                    unverified_peer.send(forged(shared, address, int(voter["incarnation"]), body))
             # Only this one has a flaw. Once it is counted, the node has read the others, and understood them.
-            stranger.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
+            unverified_peer.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
             assert until(lambda: count("malformed") - malformed) == 1
-        assert read(node).stamp == node.stamp() == before and agreement(node)["term"] < FAR
+        assert read(node).stamp == node.stamp() == before and agreement(node)["ballot"] < FAR
     assert add(shared["d"], 0).status == 200

@@ -35,7 +35,8 @@ import UnumCore
   }
 
   @Test(arguments: [
-    FakeNode.Reply.problem(504, "unknown"), .problem(500, "internal"), .close(""), .stranger(503), .stranger(412),
+    FakeNode.Reply.problem(504, "unknown"), .problem(500, "internal"), .close(""), .unverifiedPeer(503),
+    .unverifiedPeer(412),
     .node(200, "6"), .close(FakeNode.Reply.head(503, "Content-Length: 99\r\n")),
   ])
   func `a write that may have been applied is sent once`(reply: FakeNode.Reply) async throws {
@@ -47,7 +48,7 @@ import UnumCore
     }
   }
 
-  @Test(arguments: ["no_majority", "not_founded", "no_seat", "disks_lost", "below_known", "timeout"])
+  @Test(arguments: ["no_majority", "not_bootstrapped", "no_seat", "disks_lost", "below_known", "timeout"])
   func `a write that was not applied goes to the next node, with its condition`(reason: String) async throws {
     let (first, second) = (try await FakeNode(.problem(503, reason)), try await FakeNode(.value(5)))
     #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).stamp.value == 5)

@@ -12,8 +12,8 @@ import UnumCore
     FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
 
   @Test(arguments: [
-    (cut, "ended before the answer was complete"), (.stranger(502), "status 502, but not from a Unum node"),
-    (.stranger(200), "status 200, but not"), (.value(42, state: "unready"), "not ready"),
+    (cut, "ended before the answer was complete"), (.unverifiedPeer(502), "status 502, but not from a Unum node"),
+    (.unverifiedPeer(200), "status 200, but not"), (.value(42, state: "unready"), "not ready"),
     (.node(200, "123"), "not the JSON"), (.problem(503, "behind"), "Because of behind."),
     (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"), (.close(""), "ended before"),
   ])
@@ -26,7 +26,9 @@ import UnumCore
     #expect(bad.requests.count == 2 && good.requests.count == 1)
   }
 
-  @Test(arguments: [cut, .close(""), .stranger(502), .stranger(503), .stranger(200), .problem(504, "unknown")])
+  @Test(arguments: [
+    cut, .close(""), .unverifiedPeer(502), .unverifiedPeer(503), .unverifiedPeer(200), .problem(504, "unknown"),
+  ])
   func `a write that may have been taken goes to no other node`(reply: FakeNode.Reply) async throws {
     let (first, second) = (try await FakeNode(reply), try await FakeNode(.value(5)))
     let error = await #expect(throws: StoreError.self) { try await client(first.address, second.address).set(5) }
@@ -35,7 +37,9 @@ import UnumCore
   }
 
   @Test func `a write that certainly was not taken goes to the next node`() async throws {
-    let (proxy, full) = (try await FakeNode { _ in .stranger(502) }, try await FakeNode(.problem(503, "overloaded")))
+    let (proxy, full) = (
+      try await FakeNode { _ in .unverifiedPeer(502) }, try await FakeNode(.problem(503, "overloaded"))
+    )
     let good = try await FakeNode(.value(5))
     #expect(try await client(FakeNode.nobody, proxy.address, full.address, good.address).set(5).stamp.value == 5)
     #expect([proxy, full, good].map(\.writes) == [0, 1, 1])
@@ -51,7 +55,7 @@ import UnumCore
   }
 
   @Test func `the address that answered last is asked first`() async throws {
-    let (bad, good) = (try await FakeNode(.stranger(502)), try await FakeNode(.value(5)))
+    let (bad, good) = (try await FakeNode(.unverifiedPeer(502)), try await FakeNode(.value(5)))
     let client = try client(bad.address, good.address)
     for _ in 1...3 { _ = try await client.read() }
     #expect(bad.requests.count == 1 && good.requests.count == 3)
@@ -152,7 +156,7 @@ import UnumCore
 
   @Test(arguments: [302, 307]) func `no redirect is followed`(status: Int) async throws {
     let target = try await FakeNode(.value(5))
-    let proxy = try await FakeNode(.stranger(status, fields: "Location: http://\(target.address)/set/5\r\n"))
+    let proxy = try await FakeNode(.unverifiedPeer(status, fields: "Location: http://\(target.address)/set/5\r\n"))
     await #expect(throws: StoreError.self) { try await client(proxy.address).set(5) }
     await #expect(throws: StoreError.self) { try await client(proxy.address).read() }
     // A redirected request would be there before this one.

@@ -117,7 +117,7 @@ import UnumCore
     var watcher = try Watcher()
     try watcher.open(0, 1)
     #expect(try watcher.events() == [.value(stamp(1))])
-    let refusal = NodeRefusal(status: 401, body: "", head: Head(state: .ready, cluster: "one"))
+    let refusal = NodeProblem(status: 401, body: "", head: Head(state: .ready, cluster: "one"))
     _ = watcher.end(0, with: NodeFailure(try Endpoint("a"), .refused(refusal)))
     _ = watcher.end(1, with: nil)
     #expect(try watcher.events() == [], "the other node may come back, and take the token")

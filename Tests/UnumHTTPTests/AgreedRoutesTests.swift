@@ -123,7 +123,7 @@ private struct TestServer {
       #expect(
         answer.has(503, "(b is away, c is away)") && answer.head.contains(/Retry-After: 1/.ignoresCase()), "\(answer)")
     }
-    #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_founded""#))
+    #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_bootstrapped""#))
     #expect(try await one.ask("GET /get").has(200, "42", tag: "0.42"))
     #expect(try await one.ask("GET /metrics").has(200, "\nunum_agreement_failing 1\n"))
     try await one.stop()

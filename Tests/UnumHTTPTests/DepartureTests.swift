@@ -74,10 +74,10 @@ import UnumCore
   func `a client that has gone gives up its place`(line: String, bodyLength: Int) async throws {
     try await connected { channel, _, routes in
       try await channel.writeAndFlush(request(line, body: String(repeating: "5", count: bodyLength)))
-      try await eventually("it waits") { routes.room.count == 1 }
+      try await eventually("it waits") { routes.watchers.count == 1 }
       // A stream's signs of life still get through, so they cannot be what ends it.
       try await channel.close(mode: .output)
-      try await eventually("its place is free", within: .seconds(20)) { routes.room.count == 0 }
+      try await eventually("its place is free", within: .seconds(20)) { routes.watchers.count == 0 }
     }
   }
 

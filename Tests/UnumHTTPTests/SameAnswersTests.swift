@@ -107,16 +107,16 @@ import UnumText
 
   @Test(arguments: [Stamp.initial, Stamp(generation: .max, value: .min)])
   func `the JSON of a stamp is what Codable makes`(stamp: Stamp) {
-    #expect(Reply(stamp, .json).body == JSON.text(stamp) + "\n")
+    #expect(RouteResponse(stamp, .json).body == JSON.text(stamp) + "\n")
   }
 
   @Test func `a prepared answer is made again for another stamp, state or kind, and only then`() {
-    let prepared = PreparedReplies()
+    let prepared = PreparedResponses()
     var made = 0
     func ask(_ format: Format, _ generation: UInt64, _ state: NodeState) -> String {
       prepared.reply(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
         made += 1
-        return Reply("\(made)")
+        return RouteResponse("\(made)")
       }.body
     }
     let bodies = [

@@ -100,14 +100,14 @@ import Unum
   }
 
   @Test func `an IPv6 network counts as one machine, whose oldest watcher makes way for another's`() throws {
-    let room = WaitingRoom(limit: 3, share: 1)
-    let greedy = try (1...3).map { try room.enter(Client(address: Address(high: 1, low: $0, port: 1))) }
+    let watchers = WatcherRegistry(limit: 3, share: 1)
+    let greedy = try (1...3).map { try watchers.enter(Client(address: Address(high: 1, low: $0, port: 1))) }
     let dismissed = NIOLockedValueBox([Int]())
-    for (index, seat) in greedy.enumerated() {
-      seat.dismissal.whenWithdrawn { dismissed.withLockedValue { $0.append(index) } }
+    for (index, slot) in greedy.enumerated() {
+      slot.cancellation.whenCancelled { dismissed.withLockedValue { $0.append(index) } }
     }
-    #expect(throws: Refusal.self) { try room.enter(Client(address: Address(high: 1, low: 9, port: 1))) }
-    let other = try room.enter(Client(address: Address(high: 2, low: 1, port: 1)))
-    withExtendedLifetime((greedy, other)) { #expect(dismissed.withLockedValue { $0 } == [0] && room.count == 3) }
+    #expect(throws: HTTPProblem.self) { try watchers.enter(Client(address: Address(high: 1, low: 9, port: 1))) }
+    let other = try watchers.enter(Client(address: Address(high: 2, low: 1, port: 1)))
+    withExtendedLifetime((greedy, other)) { #expect(dismissed.withLockedValue { $0 } == [0] && watchers.count == 3) }
   }
 }

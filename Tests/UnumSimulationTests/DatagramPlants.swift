@@ -1,4 +1,4 @@
-// Planted bugs of what is sent and when: sizes, answers to strangers, floods, deadlines.
+// Planted bugs of what is sent and when: sizes, answers to unverified peers, floods, deadlines.
 
 import UnumCore
 import UnumSimulation
@@ -13,7 +13,7 @@ enum DatagramPlants {
         return effects + [.send([UInt8](repeating: 0, count: 64), to: Host.address(inSlot: 0).with(port: 0))]
       }
     },
-    Plant("the room for the seal is used", .datagramSize) { bug in
+    Plant("the room for the encryption is used", .datagramSize) { bug in
       bug.plant { _, effects in
         effects.map { effect in
           guard case .send(let bytes, let to) = effect else { return effect }
@@ -22,19 +22,20 @@ enum DatagramPlants {
         }
       }
     },
-    Plant("a stranger is answered at full length", .noAmplification, under: [.lies], onlyIt: true) { bug in
+    Plant("an unverified peer is answered at full length", .noAmplification, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
-        guard let stranger = event.stranger else { return effects }
+        guard let unverifiedPeer = event.unverifiedPeer else { return effects }
         return effects.map { effect in
-          guard case .send(let bytes, to: stranger.address) = effect else { return effect }
+          guard case .send(let bytes, to: unverifiedPeer.address) = effect else { return effect }
           let room = max(0, Wire.safePlainSize - bytes.count)
-          return .send(bytes + [UInt8](repeating: 0, count: room), to: stranger.address)
+          return .send(bytes + [UInt8](repeating: 0, count: room), to: unverifiedPeer.address)
         }
       }
     },
     Plant(
-      "what a seal refuses is read all the same", .sealsHold, under: [.lies, .partition, .writes], for: .seconds(30),
-      isSealed: true, onlyIt: true
+      "what an encryption refuses is read all the same", .encryptionHolds, under: [.lies, .partition, .writes],
+      for: .seconds(30),
+      isEncrypted: true, onlyIt: true
     ) { bug in
       var cookies = SeenCookies()
       var newest: Message?
@@ -51,8 +52,8 @@ enum DatagramPlants {
         return .received(Wire.encode(told, cluster: Hash.of(Settings().cluster)), from: told.sender.address)
       }
     },
-    Plant("a stranger is answered twice", .noAmplification, under: [.lies]) { bug in
-      bug.plant { event, effects in event.stranger == nil ? effects : effects + effects.filter(\.isSend) }
+    Plant("an unverified peer is answered twice", .noAmplification, under: [.lies]) { bug in
+      bug.plant { event, effects in event.unverifiedPeer == nil ? effects : effects + effects.filter(\.isSend) }
     },
     Plant("any node that is mentioned gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true) {
       bug in
@@ -61,7 +62,8 @@ enum DatagramPlants {
         return effects + told.map { .notify(.member($0, http: $0), .initial, .unknown) }
       }
     },
-    Plant("the address that a stranger claims gets a ping each time", .reachedBeforeUsed, under: [.flood]) { bug in
+    Plant("the address that an unverified peer claims gets a ping each time", .reachedBeforeUsed, under: [.flood]) {
+      bug in
       bug.effects = { _, event, effects in
         guard let (message, from) = event.message, message.sender.address != from,
           Host.slot(of: message.sender.address) == nil
@@ -147,7 +149,7 @@ enum DatagramPlants {
         if host == Plant.place { (settings.joinTimeout, settings.lookUpTimeout) = (.seconds(3600), .seconds(3600)) }
         return settings
       }
-      bug.plant(hearing: { event in event.retold { $0.sender.vouches = false } })
+      bug.plant(hearing: { event in event.retold { $0.sender.isAuthoritative = false } })
     },
     Plant("a leave never ends", .leaveEnds, onlyIt: true) { bug in
       bug.effects = { _, _, effects in effects.filter { if case .left = $0 { false } else { true } } }

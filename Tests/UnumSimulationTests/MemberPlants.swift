@@ -31,8 +31,8 @@ enum MemberPlants {
     },
     Plant("a newcomer is announced before it has answered", .membersExist, under: [.lies], onlyIt: true) { bug in
       bug.plant { event, effects in
-        guard let stranger = event.stranger else { return effects }
-        let report = Report.memberChanged(name: "", stranger.address, from: nil, to: .alive, because: .joined)
+        guard let unverifiedPeer = event.unverifiedPeer else { return effects }
+        let report = Report.memberChanged(name: "", unverifiedPeer.address, from: nil, to: .alive, because: .joined)
         return effects + [.report(report)]
       }
     },
@@ -61,7 +61,7 @@ enum MemberPlants {
       bug.plant(hearing: { event in
         let seed = Host.address(inSlot: 0)
         let cookie = seen.cookie(of: seed, after: event)
-        guard event.stranger != nil else { return event }
+        guard event.unverifiedPeer != nil else { return event }
         return event.retold(from: seed) { message in
           message.sender.address = seed
           message.sender.cookie = cookie

@@ -21,8 +21,8 @@ struct Plant: Sendable {
   var disks: [Int]
   /// Whether nodes forget the dead within seconds, and the trial waits for that.
   var forgets: Bool
-  /// Whether the hosts take only sealed datagrams.
-  var isSealed: Bool
+  /// Whether the hosts take only encrypted datagrams.
+  var isEncrypted: Bool
   /// Whether the hosts know how many they are.
   var hasSize: Bool
   /// Who votes; nil without voters.
@@ -34,7 +34,7 @@ struct Plant: Sendable {
 
   init(
     _ name: String, _ rule: Violation.Rule, under kinds: [FaultKind] = [.writes, .notifies],
-    for faults: Duration = .seconds(8), forgets: Bool = false, onDisk: Bool = false, isSealed: Bool = false,
+    for faults: Duration = .seconds(8), forgets: Bool = false, onDisk: Bool = false, isEncrypted: Bool = false,
     hasSize: Bool = false, onlyIt: Bool = false,
     _ plant: @escaping @Sendable (inout Mutation) -> Void
   ) {
@@ -43,7 +43,7 @@ struct Plant: Sendable {
     self.kinds = kinds
     self.faults = faults
     self.forgets = forgets
-    self.isSealed = isSealed
+    self.isEncrypted = isEncrypted
     self.hasSize = hasSize
     disks = onDisk ? [Plant.place] : []
     isFoundByNoOther = onlyIt
@@ -63,7 +63,7 @@ struct Plant: Sendable {
     trial.settings.maximumLocalHealth = 2
     trial.disks = disks
     trial.roles = roles
-    if isSealed { trial.keys = KeyRing([.first]) }
+    if isEncrypted { trial.keys = KeyRing([.first]) }
     if hasSize { trial.settings.size = Plant.hosts }
     if forgets { trial.settings.tombstoneLifetime = .seconds(5) }
     return trial
@@ -79,7 +79,7 @@ struct Plant: Sendable {
 
 private let cluster = Hash.of(Settings().cluster)
 
-/// The cookies on members' datagrams to one host. A bug that trusts strangers uses them to pass one off as a member.
+/// The cookies on members' datagrams to one host. A bug that trusts unverified peers uses them to pass one off as a member.
 struct SeenCookies {
   private var ofMembers: [Address: UInt64] = [:]
 
@@ -106,7 +106,7 @@ extension Event {
     return (try? Wire.decode(bytes, cluster: cluster)).map { ($0, from) }
   }
   /// A datagram from outside the cluster.
-  var stranger: (bytes: [UInt8], address: Address)? {
+  var unverifiedPeer: (bytes: [UInt8], address: Address)? {
     guard case .received(let bytes, let from) = self, Host.slot(of: from) == nil else { return nil }
     return (bytes, from)
   }

@@ -93,8 +93,8 @@ private let fourth = third + [.oddNames, .falseNames]
   }
 
   /// Not a bug in the protocol: a node that slept for longer than others remember forgets everybody when it wakes up,
-  /// and then what a member says of itself is a stranger's word.
-  @Test func `a sleeper that has forgotten everybody hears strangers`() {
+  /// and then what a member says of itself is an unverified peer's word.
+  @Test func `a sleeper that has forgotten everybody hears unverified peers`() {
     var trial = Trial(seed: 4521, hosts: 4, kinds: fourth)
     trial.drawsRates = true
     trial.settings.tombstoneLifetime = .seconds(7)

@@ -1,4 +1,4 @@
-// Real hours, for what takes hours: nodes forget the dead, treat members that slept for longer as strangers, and
+// Real hours, for what takes hours: nodes forget the dead, treat members that slept for longer as unverified peers, and
 // contact lost members a tenth as often. And clusters that only address books hold together, because no node with seeds
 // is left.
 //

@@ -38,7 +38,7 @@ enum ValuePlants {
       bug.plant(hearing: { event in
         guard let claimed = event.message?.message.sender.address else { return event }
         let cookie = seen.cookie(of: claimed, after: event)
-        guard event.stranger != nil else { return event }
+        guard event.unverifiedPeer != nil else { return event }
         return event.retold(from: claimed) { message in
           message.sender.cookie = cookie
           message.body = .gossip
@@ -113,18 +113,18 @@ enum ValuePlants {
       bug.event = { _, event in event.retold { $0.lineage = .unknown } }
       bug.show { $0.unknownWrites = 0 }
     },
-    Plant("a node vouches from its first moment", .vouchesForWhatIsKnown, under: [.writes], onlyIt: true) { bug in
-      bug.plant { _, effects in effects.retold { message, _ in message.sender.vouches = true } }
+    Plant("a node is authoritative from its first moment", .authorityIsEarned, under: [.writes], onlyIt: true) { bug in
+      bug.plant { _, effects in effects.retold { message, _ in message.sender.isAuthoritative = true } }
     },
-    Plant("a restarted node writes at once", .vouchesForWhatIsKnown, under: [.crash, .writes]) { bug in
+    Plant("a restarted node writes at once", .authorityIsEarned, under: [.crash, .writes]) { bug in
       bug.plant(setting: { $0.joinTimeout = .zero })
     },
     Plant(
-      "a node stops waiting before its first look-up has ended", .vouchesForWhatIsKnown,
+      "a node stops waiting before its first look-up has ended", .authorityIsEarned,
       under: [.slowNames, .restartOfAll], for: .seconds(30)
     ) { $0.plant(setting: { $0.lookUpTimeout = $0.joinTimeout }) },
     Plant(
-      "a node that has met no majority goes on with 42", .vouchesForWhatIsKnown, under: [.outage, .crash],
+      "a node that has met no majority goes on with 42", .authorityIsEarned, under: [.outage, .crash],
       for: .seconds(30), hasSize: true
     ) { $0.plant(setting: { $0.startsAlone = true }) },
     Plant("of two writes in one generation each node keeps its own", .oneValue, under: [.writes], onlyIt: true) { bug in

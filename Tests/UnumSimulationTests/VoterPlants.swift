@@ -21,7 +21,8 @@ enum VoterPlants {
         effects.storing { votes in if votes.state.round == 5 { votes.state.seats.swapAt(0, 1) } }
       }
     },
-    plant("a voter makes promises without looking at the cookie", .strangersHaveNoVote, under: [.forgedVotes]) { bug in
+    plant("a voter makes promises without looking at the cookie", .unverifiedPeersHaveNoVote, under: [.forgedVotes]) {
+      bug in
       var cookies: [Address: UInt64] = [:]
       bug.plant(hearing: { event in
         guard case .received(let bytes, let source) = event, var message = try? Wire.decode(bytes, cluster: cluster)
@@ -102,7 +103,7 @@ enum VoterPlants {
 
   private static let cluster = {
     var settings = Settings()
-    settings.voters = roles.electorate
+    settings.voters = roles.voterSet
     return Hash.of(settings.clusterIdentity)
   }()
 

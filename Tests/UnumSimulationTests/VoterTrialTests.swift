@@ -21,7 +21,7 @@ import UnumSimulation
     for sweep in sweeps { all.add(sweep) }
     let tally = all.tally
     #expect(tally.done > 1000 && tally.refused > 100 && tally.notApplied > 100 && tally.unknown > 100, "\(tally)")
-    #expect(tally.takeovers > 50 && tally.reseatings > 20 && tally.lost < 8, "\(tally)")
+    #expect(tally.takeovers > 50 && tally.reconfigurations > 20 && tally.lost < 8, "\(tally)")
   }
 
   @Test func `seeds give one, three and five voters, other nodes beside them, and other first stamps`() {

@@ -10,7 +10,7 @@ import UnumText
 @Suite(.ownThreads) struct KeyFileTests {
   private static let texts = (1...3).map { number in Base64.text((0..<32).map { $0 &* 7 &+ UInt8(number) }) }
 
-  private func ring(_ text: String, mode: SealMode = .require) throws(SecretProblem) -> KeyRing<ClusterKey> {
+  private func ring(_ text: String, mode: EncryptionMode = .require) throws(SecretProblem) -> KeyRing<ClusterKey> {
     try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
@@ -61,9 +61,9 @@ import UnumText
   private static let lineage = Lineage(recent: 1, older: 2)
 
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
-    let ours = NotifySignatures(try Sealing.ring(1), cluster: "unum")
+    let ours = NotifySignatures(try Encrypting.ring(1), cluster: "unum")
     let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
-    let rotated = NotifySignatures(try Sealing.ring(2, 1), cluster: "unum")
+    let rotated = NotifySignatures(try Encrypting.ring(2, 1), cluster: "unum")
     #expect(ours.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     #expect(rotated.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     let others = [
@@ -75,7 +75,8 @@ import UnumText
       #expect(!ours.accept(strange, for: Self.stamp, Self.lineage, by: "n1"))
     }
     for other in [
-      NotifySignatures(try Sealing.ring(1), cluster: "other"), NotifySignatures(try Sealing.ring(2), cluster: "unum"),
+      NotifySignatures(try Encrypting.ring(1), cluster: "other"),
+      NotifySignatures(try Encrypting.ring(2), cluster: "unum"),
     ] {
       #expect(!other.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     }

@@ -116,9 +116,9 @@ import UnumCore
     let count: UInt64 = 20_000
     let start = ContinuousClock.now
     for generation in 1...count {
-      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "stranger")
+      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "unverifiedPeer")
     }
-    try await eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: stranger") }
+    try await eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: unverified peer") }
     let seconds = Int((ContinuousClock.now - start).inSeconds)
     let lines = log.all.filter { $0.contains("NewVal") }
     #expect(lines.count <= 6 + seconds)
@@ -131,10 +131,10 @@ import UnumCore
     let log = Log()
     let one = try await TestNode.start(log: log)
     for generation in 1...UInt64(100) {
-      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "stranger")
+      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "unverifiedPeer")
     }
     try await one.stop()
-    #expect(log.contains("NewVal: 5 Gen: 100 Notifier: stranger"))
+    #expect(log.contains("NewVal: 5 Gen: 100 Notifier: unverified peer"))
   }
 
   @Test(arguments: [false, true])

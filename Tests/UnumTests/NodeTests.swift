@@ -271,7 +271,7 @@ import UnumCore
 
   // MARK: Sockets
 
-  @Test func `what strangers send is counted, and summed up in the log`() async throws {
+  @Test func `what unverified peers send is counted, and summed up in the log`() async throws {
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.reportInterval = .milliseconds(200) }
     try await Loopback.send([], to: one.address)
@@ -340,7 +340,7 @@ import UnumCore
 
   private func lines(of node: UnumNode, about: String? = nil) throws -> [String] {
     let trace = try node.trace(last: .seconds(600), about: about)
-    #expect(throws: Trace.Refusal.busy) { try node.trace(last: .seconds(1), about: nil) }
+    #expect(throws: Trace.Unavailable.busy) { try node.trace(last: .seconds(1), about: nil) }
     let lines = sequence(state: trace) { $0.nextLines() }.joined().map { "\($0.mark) \($0.text)" }
     #expect(trace.finish().isExact)
     return lines

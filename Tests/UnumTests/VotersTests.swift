@@ -115,7 +115,7 @@ import UnumCore
 
   // MARK: Voters that are missing
 
-  @Test func `missing voters are named, before the founding and when the majority is lost`() async throws {
+  @Test func `missing voters are named, before the bootstrap and when the majority is lost`() async throws {
     let log = Log()
     let a = try await start("a", log: log)
     let b = try await start("b", joining: a)

@@ -18,8 +18,8 @@ class DockerEngine(Engine):
     # The user of the image's program.
     user = 10001
 
-    def __init__(self, count, image, directory, keeps=False, seals=False):
-        super().__init__(count, directory, keeps, seals)
+    def __init__(self, count, image, directory, keeps=False, encrypts=False):
+        super().__init__(count, directory, keeps, encrypts)
         self.image = image
         self.label = f"unum-chaos-{uuid.uuid4().hex[:8]}"
         self.ports = []
@@ -37,7 +37,7 @@ class DockerEngine(Engine):
             # A volume without a name lasts as long as its container, whose process may end and start again.
             volumes = ["--volume", self.data(node)] if self.keeps else []
             # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
-            volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.seals else []
+            volumes += ["--volume", f"{self.path(node, 'keys')}:/keys:ro"] if self.encrypts else []
             # Without the image's health check: if a pause freezes one that is just starting, Docker never ends that pause.
             command(
                 "docker", "create", "--no-healthcheck", "--name", self.name(node), "--label", self.label, "--hostname", f"n{node + 1}",

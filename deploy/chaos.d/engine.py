@@ -70,12 +70,12 @@ class Engine:
     # How many nodes vote: the first ones.
     voters = 0
 
-    def __init__(self, count, directory, keeps=False, seals=False):
+    def __init__(self, count, directory, keeps=False, encrypts=False):
         self.count, self.directory = count, directory
         # Whether each node has a directory that outlives its process, and keeps the value there.
         self.keeps = keeps
-        # Whether each node has a file of keys, with which it seals its datagrams.
-        self.seals = seals
+        # Whether each node has a file of keys, with which it encrypts its datagrams.
+        self.encrypts = encrypts
         self.gossip = ipaddress.ip_network("10.77.0.0/24")
         self.delays = {}
         self.broken = set()
@@ -94,7 +94,7 @@ class Engine:
         seeds = range(min(SEEDS, self.count))
         return {
             **({"DATA_DIR": str(self.data(node))} if self.keeps else {}),
-            **({"KEY_FILE": f"{self.key_directory(node)}/{KEYS}"} if self.seals else {}),
+            **({"KEY_FILE": f"{self.key_directory(node)}/{KEYS}"} if self.encrypts else {}),
             **({"VOTERS": ",".join(f"n{voter + 1}" for voter in range(self.voters))} if self.voters else {}),
             "NODE_NAME": f"n{node + 1}",
             "ADVERTISE_ADDR": self.gossip_address(node),

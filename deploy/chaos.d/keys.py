@@ -1,7 +1,7 @@
 """Changes the cluster's key while faults go on, as an operator does.
 
-First every node gets the new key beside the old one, then it seals with the new one, and then the old one is removed. Each
-step waits until all running nodes have applied the previous one. So the others can open whatever one of them seals.
+First every node gets the new key beside the old one, then it encrypts with the new one, and then the old one is removed. Each
+step waits until all running nodes have applied the previous one. So the others can open whatever one of them encrypts.
 """
 
 import base64
@@ -16,8 +16,8 @@ from truth import DOWN, PAUSED, UP
 
 # How often we check whether the nodes have loaded their keys.
 POLL_INTERVAL = 0.1
-# What a node logs at its start and after each change: the name of the key that seals, and how many others it opens with.
-TAKEN = re.compile(r"Keys: ([0-9a-f]{16}) seals all datagrams[^;\n]*(?:; (\d+) more)?")
+# What a node logs at its start and after each change: the name of the key that encrypts, and how many others it opens with.
+TAKEN = re.compile(r"Keys: ([0-9a-f]{16}) encrypts all datagrams[^;\n]*(?:; (\d+) more)?")
 
 
 def new():
@@ -46,7 +46,7 @@ class Keys:
         with self.turn:
             old, self.key = self.key, new()
             self._step(f"{name(self.key)} is added", [old, self.key])
-            self._step(f"{name(self.key)} seals", [self.key, old])
+            self._step(f"{name(self.key)} encrypts", [self.key, old])
             self._step(f"{name(old)} is removed", [self.key], is_last=True)
 
     def _step(self, what, keys, is_last=False):

@@ -27,8 +27,8 @@ def enter(arguments):
 
 
 class NetnsEngine(Engine):
-    def __init__(self, count, binary, directory, keeps=False, seals=False):
-        super().__init__(count, directory, keeps, seals)
+    def __init__(self, count, binary, directory, keeps=False, encrypts=False):
+        super().__init__(count, directory, keeps, encrypts)
         self.binary = os.path.abspath(binary)
         self.hosts = []
         self.processes = [None] * count

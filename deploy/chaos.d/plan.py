@@ -38,7 +38,7 @@ BEYOND, ALONE = (1.0, 3.0), 0.6
 REST = (1.0, 12.0)
 # If nodes have disks, the rough interval in seconds at which all of them are killed at once.
 BLACKOUT = 15
-# If nodes seal their datagrams, the rough interval in seconds at which the cluster gets a new key.
+# If nodes encrypt their datagrams, the rough interval in seconds at which the cluster gets a new key.
 ROTATION = 20
 # A wrong time zone or a suspended virtual machine puts a clock off by an hour. Nodes promise to tolerate a day.
 SKEW = 3600

@@ -37,7 +37,7 @@ class Run:
         make = plan.make_with_blackouts if engine.keeps else plan.make
         self.steps = make(random.Random(f"{seed} faults"), engine.count, seconds, bounds) if steps is None else steps
         self.pace = pace
-        if engine.seals and steps is None:
+        if engine.encrypts and steps is None:
             # Rotations have their own random numbers, so that all other faults of a seed stay the same.
             self.steps = plan.with_rotations(random.Random(f"{seed} rotations"), self.steps, seconds)
         self.keys = Keys(engine, self.truth, self.report, bounds.answer, pace)
@@ -65,7 +65,7 @@ class Run:
     def _start(self):
         voters = f"{self.engine.voters} vote, " if self.engine.voters else ""
         self.report.say(f"seed {self.seed}: {self.engine.count} nodes, {voters}{self.seconds} s of faults, events in {self.directory}")
-        if self.engine.seals:
+        if self.engine.encrypts:
             self.keys.hand_out()
         self.engine.up()
         # The engine may have had to take another subnet than the first.

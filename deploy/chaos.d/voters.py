@@ -158,7 +158,7 @@ class VotersRun(Run):
     def __init__(self, engine, seed, seconds, bounds, directory):
         steps = make_plan(random.Random(f"{seed} faults"), engine.count, seconds)
         seconds = math.ceil(steps[-1].time)
-        if engine.seals:
+        if engine.encrypts:
             steps = plan.with_rotations(random.Random(f"{seed} rotations"), steps, seconds)
         super().__init__(engine, seed, seconds, bounds, directory, steps)
         engine.voters = VOTERS

@@ -7,7 +7,7 @@
 # disk is not ready until the others have given it its seat, so a rollout cannot replace two disks at once. The pods of
 # a new cluster still meet, because they start in parallel, and the seeds' name includes those that are not ready.
 #
-# For a key, name ../kubernetes-sealed under `resources`. Without one, any member can claim the seat of a voter that is
+# For a key, name ../kubernetes-encrypted under `resources`. Without one, any member can claim the seat of a voter that is
 # away.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -46,7 +46,8 @@ extension AdvertisedAddress {
       // A host of containers has hundreds, and the error is one line.
       let others = machine.filter { !$0.address.isLoopback }.prefix(8)
       throw StartError.nothingToAdvertise(
-        in: scope.words, bound: bound, others: others.map { "\($0.address.host) on \(ForeignText.host($0.interface))" })
+        in: scope.words, bound: bound,
+        others: others.map { "\($0.address.host) on \(UntrustedText.host($0.interface))" })
     }
     switch configured {
     case .literal(let address): return try checked(address, bound: bound)

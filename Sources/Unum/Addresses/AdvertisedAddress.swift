@@ -20,7 +20,7 @@ package struct AdvertisedAddress: Equatable, Sendable {
 
     var words: String {
       switch self {
-      case .interface(let name): "interface \(ForeignText.host(name))"
+      case .interface(let name): "interface \(UntrustedText.host(name))"
       case .network(let network): "network \(network)"
       }
     }
@@ -49,10 +49,10 @@ package struct AdvertisedAddress: Equatable, Sendable {
       case .configured: "as configured"
       case .within(let scope): "as configured, from \(scope.words)"
       case .bound: "the bound address"
-      case .route(let seed): "the address used towards seed \(ForeignText.host(seed))"
+      case .route(let seed): "the address used towards seed \(UntrustedText.host(seed))"
       case .member(let member): "the address used towards member \(member)"
       case .defaultRoute: "the default route's address"
-      case .interface(let name): "the address of \(ForeignText.host(name))"
+      case .interface(let name): "the address of \(UntrustedText.host(name))"
       case .loopback: "loopback, as there is no other"
       }
     }

@@ -129,7 +129,7 @@ extension Agent {
     if let open = LogText.openToAll(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
       log.write(open)
     }
-    if let keys { log.write(LogText.sealing(with: keys)) }
+    if let keys { log.write(LogText.encrypting(with: keys)) }
     if let disk { for line in LogText.restored(disk) { log.write(line) } }
   }
 
@@ -140,9 +140,9 @@ extension Agent {
       defer { bindings.signatures = signatures }
       return (bindings.signatures, bindings.workers)
     }
-    seal.change(keys)
+    encryption.change(keys)
     workers?.notifier.sign(with: signatures)
-    log.write(LogText.sealing(with: keys))
+    log.write(LogText.encrypting(with: keys))
     if old?.areRequired == true, !signatures.areRequired { log.write(LogText.keysOpen) }
   }
 
@@ -188,7 +188,7 @@ extension Agent {
   /// what became of it.
   private func drain() async {
     handle(.drainRequested)
-    // A ticket's way out, its batch's way back, and a round: enough across a continent.
+    // A forwarding token's way out, its batch's way back, and a round: enough across a continent.
     try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
   }
 

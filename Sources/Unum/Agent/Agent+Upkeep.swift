@@ -88,7 +88,7 @@ extension Agent {
       bound: datagramAddress, port: current.address.port, scope: current.source.scope,
       seeds: Array(zip(configuration.seeds, resolver.addresses.map(inOrder))), members: inOrder(members.map(\.address)))
     guard let next = choice.successor(of: current, on: machine, route: Sockets.source) else { return nil }
-    seal.addressesChanged()
+    encryption.addressesChanged()
     return (next, reason)
   }
 

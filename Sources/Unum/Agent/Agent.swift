@@ -22,7 +22,7 @@ final class Agent: Sendable {
   let tracer: Tracer
   let datagrams: Datagrams
   let joinPorts: JoinPorts
-  let seal: DatagramSeal
+  let encryption: DatagramEncryption
   /// The disk that stores the value, if there is one.
   let disk: Disk?
   let core: NIOLockedValueBox<AgentCore>
@@ -41,7 +41,7 @@ final class Agent: Sendable {
     (self.configuration, self.datagrams, self.disk, self.threads) = (configuration, datagrams, disk, threads)
     (self.log, self.shown) = (log, shown)
     let keys = configuration.given.keys?.ring
-    seal = DatagramSeal(keys, cluster: configuration.settings.clusterIdentity)
+    encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
     core = NIOLockedValueBox(AgentCore(shown: shown, recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
@@ -83,14 +83,14 @@ final class Agent: Sendable {
     }
   }
 
-  /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is withdrawn.
+  /// Calls back once enough members hold this stamp, or after this time, or as soon as the request is cancelled.
   func waitForCopies(
-    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until withdrawal: Withdrawal,
+    of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until cancellation: Cancellation,
     completion: @escaping UnumNode.Completion
   ) {
     let client = AgentCore.Client(request: .copies(of: stamp), completion: completion)
     let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0) }
-    withdrawal.whenWithdrawn { [weak self] in self?.handle(.copiesUnwanted(identity)) }
+    cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
 
   /// Who can vote now; nil without voters, and before `begin`.
@@ -99,7 +99,7 @@ final class Agent: Sendable {
   /// The node's whole state; nil before `begin`. It takes time in proportion to the members.
   func status() -> StatusSnapshot? {
     guard var status = core.withLockedValue({ $0.node?.status(at: .system) }) else { return nil }
-    seal.addKeys(to: &status.members)
+    encryption.addKeys(to: &status.members)
     return status
   }
 }
@@ -111,21 +111,21 @@ extension Agent {
   func handle(_ event: Event, moreFollow: Bool = false) { _ = take(event, moreFollow: moreFollow) }
 
   /// The same, and returns the outcome.
-  private func take(_ event: Event, moreFollow: Bool) -> AgentCore.Outcome? {
+  private func take(_ event: Event, moreFollow: Bool) -> AgentCore.PendingWork? {
     let outcome = core.withLockedValue { $0.handle(event, moreFollow: moreFollow) }
     if let outcome { perform(outcome) }
     return outcome
   }
 
-  /// Lets the node handle a datagram, or only count it if its seal is invalid. Runs on the loop.
+  /// Lets the node handle a datagram, or only count it if its encryption is invalid. Runs on the loop.
   func received(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
-    switch seal.opened(bytes, from: source) {
+    switch encryption.opened(bytes, from: source) {
     case .failure(let error):
       joinPorts.keepUsualPort(for: source)
       handle(.dropped(error.reason, from: source), moreFollow: moreFollow)
     case .success(let plain):
       let outcome = take(.received(plain, from: source), moreFollow: moreFollow)
-      if outcome?.effects.contains(.confirmFresh) == true { seal.prove(bytes) }
+      if outcome?.effects.contains(.confirmFresh) == true { encryption.prove(bytes) }
     }
   }
 
@@ -136,7 +136,7 @@ extension Agent {
     for client: AgentCore.Client,
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
-    let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.Outcome, Answer?) in
+    let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.PendingWork, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
       guard var outcome = core.handle(event(identity)) else {
@@ -167,8 +167,8 @@ extension Agent {
 extension Agent {
   /// Carries out the effects in order. Datagrams are collected and go to the loop in one hop.
   /// - Parameter sender: whose notify this is the outcome of.
-  func perform(_ outcome: AgentCore.Outcome, via sender: History.Client? = nil) {
-    for bell in outcome.bells { bell.yield() }
+  func perform(_ outcome: AgentCore.PendingWork, via sender: History.Client? = nil) {
+    for wakeup in outcome.wakeups { wakeup.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
     var (hasAgreed, beginsRound) = (false, false)
     for effect in outcome.effects {
@@ -230,8 +230,8 @@ extension Agent {
       return loop.execute { [self] in dispatch(outgoing, mustArm: mustArm) }
     }
     let (usual, joins) = joinPorts.divide(outgoing, seeds: unmetSeeds)
-    if !usual.isEmpty { datagrams.send(seal.sealed(usual)) }
-    if !joins.isEmpty { joinPorts.send(seal.sealed(joins)) }
+    if !usual.isEmpty { datagrams.send(encryption.encrypted(usual)) }
+    if !joins.isEmpty { joinPorts.send(encryption.encrypted(joins)) }
     if mustArm { arm() }
   }
 

@@ -49,13 +49,13 @@ package struct AgentConfiguration: Sendable {
       throw .wrong(
         .size, "\(size) is not a number of nodes", "give a whole number from 1 to \(AgentConfiguration.maximumSize)")
     }
-    if let path = given.dataDirectory, path.isEmpty || !ForeignText.isVisible(path) {
+    if let path = given.dataDirectory, path.isEmpty || !UntrustedText.isVisible(path) {
       throw .wrong(.dataDirectory, "names no directory", "give the path of one, or leave it out")
     }
-    settings.voters = try AgentConfiguration.electorate(given)
+    settings.voters = try AgentConfiguration.voterSet(given)
     if votes, given.dataDirectory == nil {
       throw .wrong(
-        .dataDirectory, "\(ForeignText.name(name)) is a voter, and a voter must keep its votes on a disk",
+        .dataDirectory, "\(UntrustedText.name(name)) is a voter, and a voter must keep its votes on a disk",
         "give it a directory of its own")
     }
   }
@@ -67,12 +67,13 @@ package struct AgentConfiguration: Sendable {
       owner != name
     else { return }
     throw StartError(
-      .data, "\(disk.path) holds the votes of \(ForeignText.name(owner)), and this node is \(ForeignText.name(name))",
+      .data,
+      "\(disk.path) holds the votes of \(UntrustedText.name(owner)), and this node is \(UntrustedText.name(name))",
       remedy: "give it its own directory, or an empty one,", with: [.dataDirectory])
   }
 
   /// The voters and the stamp that they begin with; nil without voters.
-  private static func electorate(_ given: UnumNode.Configuration) throws(StartError) -> Electorate? {
+  private static func voterSet(_ given: UnumNode.Configuration) throws(StartError) -> VoterSet? {
     let (names, generation) = (given.voters, given.initialGeneration)
     guard generation <= highestInitialGeneration else {
       throw .wrong(.initial, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
@@ -86,20 +87,20 @@ package struct AgentConfiguration: Sendable {
     if let mistake = try mistake(in: names) {
       throw .wrong(.voters, mistake, "give the names of 1, 3 or 5 different nodes, as in a,b,c")
     }
-    return Electorate(names, initial: given.initial)
+    return VoterSet(names, initial: given.initial)
   }
 
   /// What is wrong with a list of voters; nil if nothing is.
   private static func mistake(in names: [String]) throws(StartError) -> String? {
     for (index, name) in names.enumerated() {
       if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
-      let shown = ForeignText.name(try label(name, .voters))
+      let shown = UntrustedText.name(try label(name, .voters))
       // That is a list that was split wrongly, or an address, and no node would have it as its name.
       if name.contains(where: ", :".contains) { return "\(shown) has a comma, a space or a colon" }
       if names[..<index].contains(name) { return "\(shown) is named twice" }
     }
     if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }
-    return Electorate.sizes.contains(names.count) ? nil : "\(names.count) names"
+    return VoterSet.sizes.contains(names.count) ? nil : "\(names.count) names"
   }
 
   /// A label for people: not blank, without control characters, at most `Wire.maximumName` bytes of UTF-8.
@@ -109,7 +110,7 @@ package struct AgentConfiguration: Sendable {
     guard text.utf8.count <= Wire.maximumName else {
       throw .wrong(setting, "is \(text.utf8.count) bytes of UTF-8", remedy)
     }
-    guard ForeignText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
+    guard UntrustedText.isVisible(text) else { throw .wrong(setting, "has control characters", remedy) }
     return text
   }
 
@@ -117,7 +118,7 @@ package struct AgentConfiguration: Sendable {
   /// "unnamed".
   package static func cut(_ hostName: String) -> String {
     var name = ""
-    for character in hostName where ForeignText.isVisible(String(character)) {
+    for character in hostName where UntrustedText.isVisible(String(character)) {
       guard name.utf8.count + character.utf8.count <= Wire.maximumName else { break }
       name.append(character)
     }

@@ -5,10 +5,10 @@ import UnumCore
 /// Everything that the node's lock guards.
 struct AgentCore {
   /// What is left to do after the lock is released.
-  struct Outcome {
+  struct PendingWork {
     var effects: [Effect] = []
     /// Those who wait for what has just been published.
-    var bells: [Changes.Bell] = []
+    var wakeups: [Changes.Wakeup] = []
     /// Whether the timer would fire too late for the new deadline, or much too early.
     var mustArm = false
 
@@ -64,15 +64,15 @@ struct AgentCore {
 
   /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
   /// lock, so that the node never sees it go backwards.
-  mutating func handle(_ event: Event, moreFollow: Bool = false) -> Outcome? {
+  mutating func handle(_ event: Event, moreFollow: Bool = false) -> PendingWork? {
     // Do not compare the node with nil here: that copies it, at each event.
     guard !isOver else { return nil }
     let now = Now.system
     if recorder.isDue(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
     recorder.note(event, at: now, moreFollow: moreFollow)
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
-    var outcome = Outcome(effects: effects)
-    for effect in effects { publish(effect, waking: &outcome.bells) }
+    var outcome = PendingWork(effects: effects)
+    for effect in effects { publish(effect, waking: &outcome.wakeups) }
     if !moreFollow, let deadline = node?.nextDeadline, deadline < armed || deadline - armed > AgentCore.slack {
       armed = deadline
       outcome.mustArm = true
@@ -84,11 +84,11 @@ struct AgentCore {
   /// ping that is not needed. Setting it at every change would cost a stream of writes more than it saves.
   private static let slack: Duration = .milliseconds(100)
 
-  private func publish(_ effect: Effect, waking bells: inout [Changes.Bell]) {
+  private func publish(_ effect: Effect, waking wakeups: inout [Changes.Wakeup]) {
     switch effect {
-    case .publish(let stamp), .retract(let stamp): bells += shown.bellsAfterChanging(.value) { $0.stamp = stamp }
-    case .readiness(let state): bells += shown.bellsAfterChanging(.readiness) { $0.show(state) }
-    case .publishMembers: bells += shown.bellsAfterChanging(.members) { $0.memberChanges += 1 }
+    case .publish(let stamp), .retract(let stamp): wakeups += shown.wakeupsAfterChanging(.value) { $0.stamp = stamp }
+    case .readiness(let state): wakeups += shown.wakeupsAfterChanging(.readiness) { $0.show(state) }
+    case .publishMembers: wakeups += shown.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
     default: break
     }
   }

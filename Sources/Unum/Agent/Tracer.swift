@@ -27,7 +27,7 @@ final class Tracer: Sendable {
   /// - Parameters:
   ///   - about: a member's name or address; everything if nil.
   ///   - copy: copies the node, and what happened to it before.
-  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Refusal)
+  func trace(last: Duration, about: String?, of copy: () -> (node: Node, past: Recorder)?) throws(Trace.Unavailable)
     -> Trace
   {
     let isFirst = state.withLockedValue { state in
@@ -35,12 +35,12 @@ final class Tracer: Sendable {
       return !state.isRunning
     }
     guard isFirst else { throw .busy }
-    guard let (node, past) = copy(), let playback = past.playback(since: .sinceBoot - last) else {
+    guard let (node, past) = copy(), let replay = past.replay(since: .sinceBoot - last) else {
       state.withLockedValue { $0.isRunning = false }
       throw .off
     }
     let text = ReplayText(about: about, status: node.status(at: .system), log: log.text)
-    return Trace(playback, of: node, text, by: self)
+    return Trace(replay, of: node, text, by: self)
   }
 
   /// How many replays ended in the node's own state, and how many did not.
@@ -57,7 +57,7 @@ final class Tracer: Sendable {
 /// A replay that is under way. It goes as fast as its reader, so its text is never in memory as a whole. The next one
 /// can start when this one is finished or dropped.
 package final class Trace: Sendable {
-  package enum Refusal: Error {
+  package enum Unavailable: Error {
     /// Another replay is running.
     case busy
     /// This node records nothing.
@@ -76,7 +76,7 @@ package final class Trace: Sendable {
   /// How many events were run again, how long that took, and whether it ended in exactly the node's state.
   package typealias Summary = (events: Int, time: Duration, isExact: Bool)
 
-  private let progress: NIOLockedValueBox<(playback: Recorder.Playback, events: Int)>
+  private let progress: NIOLockedValueBox<(replay: Recorder.Replay, events: Int)>
   private let isOver = Latch()
   private let began = Instant.sinceBoot
   private let node: Node
@@ -86,8 +86,8 @@ package final class Trace: Sendable {
   /// The events of one piece, which is some 50 KB of text and a few milliseconds of work.
   private static let piece = 256
 
-  fileprivate init(_ playback: Recorder.Playback, of node: Node, _ teller: ReplayText, by tracer: Tracer) {
-    (progress, self.node, self.teller, self.tracer) = (NIOLockedValueBox((playback, 0)), node, teller, tracer)
+  fileprivate init(_ replay: Recorder.Replay, of node: Node, _ teller: ReplayText, by tracer: Tracer) {
+    (progress, self.node, self.teller, self.tracer) = (NIOLockedValueBox((replay, 0)), node, teller, tracer)
   }
 
   deinit { release() }
@@ -99,7 +99,7 @@ package final class Trace: Sendable {
   /// Runs the next few events again, and returns their lines; nil after the last event.
   package func nextLines() -> [Line]? {
     let steps = progress.withLockedValue { progress in
-      let steps = (0..<Trace.piece).compactMap { _ in progress.playback.next() }
+      let steps = (0..<Trace.piece).compactMap { _ in progress.replay.next() }
       progress.events += steps.count
       return steps
     }
@@ -108,9 +108,9 @@ package final class Trace: Sendable {
 
   /// Compares the end of the replay with the node. Call it once, after the last lines.
   package func finish() -> Summary {
-    let (playback, events) = progress.withLockedValue { $0 }
+    let (replay, events) = progress.withLockedValue { $0 }
     // A description includes every field of every part, even fields that are added later.
-    let isExact = String(describing: playback.node) == String(describing: node)
+    let isExact = String(describing: replay.node) == String(describing: node)
     tracer.state.withLockedValue { if isExact { $0.exact += 1 } else { $0.different += 1 } }
     if !isExact { tracer.log.write(LogText.replayDiffers) }
     release()
@@ -131,7 +131,7 @@ struct ReplayText {
     self.log = log
     names = about.map { about in
       let members = status.members.filter { $0.name == about || "\($0.address)" == about }
-      return [about] + members.flatMap { ["\($0.address)", ForeignText.name($0.name)] }
+      return [about] + members.flatMap { ["\($0.address)", UntrustedText.name($0.name)] }
     }
   }
 

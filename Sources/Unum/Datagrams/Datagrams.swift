@@ -29,7 +29,7 @@ package final class Datagrams: Sendable {
     var dropped: (@Sendable (Address) -> Void)?
     var isClosed = false
     /// The datagram that we sent to ourselves and have not received yet.
-    var greeting: [UInt8]?
+    var selfTest: [UInt8]?
   }
 
   /// What has gone wrong so far.
@@ -77,14 +77,14 @@ package final class Datagrams: Sendable {
   /// nothing out, we would otherwise see only a counter, on a node that thinks it is alone.
   /// - Returns: why it could not be sent; nil if it was. The receiver never sees this datagram.
   package func sendToItself() async -> Errno? {
-    let greeting = (0..<8).map { _ in UInt8.random(in: 0...255) }
+    let selfTest = (0..<8).map { _ in UInt8.random(in: 0...255) }
     // A wildcard socket also listens on loopback; an IPv6 socket takes that address in its mapped form.
     let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
     let sending = loop.submit { [self] () -> Errno? in
       let failure = state.value.channel?.withSocket {
-        Sockets.transmit(greeting, to: target, on: $0, isV6: !localAddress.isIPv4)
+        Sockets.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
       }
-      if case .some(.none) = failure { state.value.greeting = greeting }
+      if case .some(.none) = failure { state.value.selfTest = selfTest }
       return failure ?? .socketNotConnected
     }
     // This fails only if the loop is gone.
@@ -92,9 +92,9 @@ package final class Datagrams: Sendable {
   }
 
   /// Whether this is the datagram that we sent to ourselves, which the receiver must not see. Runs on the loop.
-  private func isGreeting(_ bytes: [UInt8]) -> Bool {
-    guard let greeting = state.value.greeting, greeting == bytes else { return false }
-    state.value.greeting = nil
+  private func isSelfTest(_ bytes: [UInt8]) -> Bool {
+    guard let selfTest = state.value.selfTest, selfTest == bytes else { return false }
+    state.value.selfTest = nil
     return true
   }
 
@@ -178,10 +178,10 @@ extension Datagrams {
 
   /// Hands all that arrives on a channel to the receiver. Runs on the loop.
   func readDatagrams(from channel: any Channel, closed: @escaping () -> Void) {
-    let handler = Inlet(
+    let handler = DatagramHandler(
       receiver: { [weak self] in self?.state.value.receiver?($0, $1, $2) },
       dropped: { [weak self] in self?.state.value.dropped?($0) },
-      isGreeting: { [weak self] in self?.isGreeting($0) ?? false },
+      isSelfTest: { [weak self] in self?.isSelfTest($0) ?? false },
       noteError: { [weak self] in self?.counts.withLockedValue { $0.receiveErrors += 1 } }, closed: closed)
     do {
       try channel.pipeline.syncOperations.addHandler(handler)

@@ -40,7 +40,7 @@ final class JoinPorts: Sendable {
     state = .makeBoxSendingValue(State(), eventLoop: usual.loop)
   }
 
-  /// Takes out the joins whose turn it is to leave from a new port. The datagrams must not be sealed yet.
+  /// Takes out the joins whose turn it is to leave from a new port. The datagrams must not be encrypted yet.
   /// - Parameter seeds: the addresses that may be balanced.
   func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
     guard batch.contains(where: { Peek($0.bytes)?.kind == .join }) else { return (batch, []) }

@@ -22,7 +22,7 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   /// What became of a write that no longer leads to the value, as far as its node can tell.
-  public enum Fate: String, Codable, Sendable {
+  public enum WriteStatus: String, Codable, Sendable {
     /// It gave way to a write that was not made on top of it.
     case overwritten
     /// The node cannot tell whether the value was written on top of it.
@@ -44,7 +44,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// The name of the client's token.
   public private(set) var token: String?
   /// Nil unless it is a write that may be lost.
-  public internal(set) var fate: Fate?
+  public internal(set) var fate: WriteStatus?
   /// The write that it gave way to, if that is known.
   public internal(set) var overwrittenBy: Stamp?
 
@@ -64,12 +64,13 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether its node accepted it as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
-  /// A table for people, as `/history` shows it. Names in it are escaped, because they may come from strangers.
+  /// A table for people, as `/history` shows it. Names in it are escaped, because they may come from unverified peers.
   public static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
-        ForeignText.visible(entry.time), String(entry.stamp.generation), String(entry.stamp.value),
-        ForeignText.name(entry.node), entry.originInWords + (entry.token.map { " as \(ForeignText.name($0))" } ?? ""),
+        UntrustedText.visible(entry.time), String(entry.stamp.generation), String(entry.stamp.value),
+        UntrustedText.name(entry.node),
+        entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? ""),
         entry.overwrittenBy.map { "overwritten by \($0.text)" } ?? entry.fate?.rawValue ?? "-",
       ]
     }
@@ -77,11 +78,11 @@ public struct HistoryEntry: Codable, Sendable {
   }
 
   private var originInWords: String {
-    let from = from.map(ForeignText.name)
+    let from = from.map(UntrustedText.name)
     return switch origin {
     case .client: "written by \(from ?? "a client")"
     case .application: "written by the application"
-    case .notifier: "brought by \(from ?? "somebody")" + (via.map { " via \(ForeignText.name($0))" } ?? "")
+    case .notifier: "brought by \(from ?? "somebody")" + (via.map { " via \(UntrustedText.name($0))" } ?? "")
     case .disk: "read from the disk"
     case .initial: "the initial value"
     case .clock: "taken when the clock was set back"

@@ -4,7 +4,7 @@ import Crypto
 package import UnumCore
 
 /// A secret of 32 bytes that all members share.
-package struct ClusterKey: SealKey {
+package struct ClusterKey: EncryptionKey {
   /// The size of a key in bytes, as AES-256 and HMAC-SHA-256 need it.
   package static let size = 32
 
@@ -51,19 +51,19 @@ extension ClusterKey {
 private struct GCMKey: ProcessKey {
   let key: SymmetricKey
 
-  func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
-    guard let nonce = try? AES.GCM.Nonce(data: datagram.suffix(SealedDatagram.nonceSize)),
+  func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
+    guard let nonce = try? AES.GCM.Nonce(data: datagram.suffix(EncryptedDatagram.nonceSize)),
       let combined = try? AES.GCM.seal(body, using: key, nonce: nonce, authenticating: datagram).combined
     else { return false }
     // `combined` begins with the nonce.
-    datagram.removeLast(SealedDatagram.nonceSize)
+    datagram.removeLast(EncryptedDatagram.nonceSize)
     datagram += combined
     return true
   }
 
   func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
-    let start = SealedDatagram.bodyOffset
-    guard let box = try? AES.GCM.SealedBox(combined: datagram[(start - SealedDatagram.nonceSize)...]),
+    let start = EncryptedDatagram.bodyOffset
+    guard let box = try? AES.GCM.SealedBox(combined: datagram[(start - EncryptedDatagram.nonceSize)...]),
       let body = try? AES.GCM.open(box, using: key, authenticating: datagram[..<start])
     else { return false }
     plain += body

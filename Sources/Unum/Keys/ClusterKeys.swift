@@ -3,17 +3,17 @@
 public import UnumCore
 import UnumText
 
-/// The secrets with which members seal their datagrams (AES-256-GCM) and sign their notifies (HMAC-SHA-256).
+/// The secrets with which members encrypt their datagrams (AES-256-GCM) and sign their notifies (HMAC-SHA-256).
 public struct ClusterKeys: Sendable {
   package let ring: KeyRing<ClusterKey>
 
-  /// Reads the text of a key file. A node seals with the first key, and opens with any.
+  /// Reads the text of a key file. A node encrypts with the first key, and opens with any.
   /// - Parameters:
   ///   - text: a key on each line, as ``generate()`` makes it. Empty lines and those that begin with `#` are skipped.
   ///   - mode: what to do about plain datagrams, unless a line of the text names another mode. Such a line is how a
   ///     running cluster gets its first key without a restart.
   /// - Throws: a ``SecretProblem`` if a line is not a key, or there is none.
-  public init(text: String, mode: SealMode = .require) throws(SecretProblem) {
+  public init(text: String, mode: EncryptionMode = .require) throws(SecretProblem) {
     ring = try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
   }
 
@@ -22,14 +22,14 @@ public struct ClusterKeys: Sendable {
 
   private static let remedy = "write one key per line, as unum keygen prints it"
 
-  package static func ring(in text: [UInt8], mode: SealMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
+  package static func ring(in text: [UInt8], mode: EncryptionMode) throws(SecretProblem) -> KeyRing<ClusterKey> {
     var keys: [ClusterKey] = []
     var mode = mode
     for (number, words) in SecretText.lines(in: text) {
       guard words.count == 1 else {
         throw SecretProblem(problem: "line \(number) is not a single word", remedy: remedy)
       }
-      if let named = SealMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
+      if let named = EncryptionMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
         mode = named
         continue
       }

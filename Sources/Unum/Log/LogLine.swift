@@ -19,10 +19,10 @@ package struct LogLine: Equatable, Sendable {
     self.message = message
   }
 
-  /// The same line with the word for its kind, and with fields. They may come from strangers, so they are escaped.
+  /// The same line with the word for its kind, and with fields. They may come from unverified peers, so they are escaped.
   package func event(_ word: String, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
     var line = self
-    line.metadata = fields.compactMapValues { $0.map { .string(ForeignText.host($0.description)) } }
+    line.metadata = fields.compactMapValues { $0.map { .string(UntrustedText.host($0.description)) } }
     line.metadata["event"] = .string(word)
     return line
   }

@@ -37,17 +37,18 @@ extension LogText {
     ).event("unauthenticated")
   }
 
-  /// Says which key seals datagrams, and how many more can open them.
-  package static func sealing(with keys: KeyRing<ClusterKey>) -> LogLine {
+  /// Says which key encrypts datagrams, and how many more can open them.
+  package static func encrypting(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
     let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
     let line =
       switch keys.mode {
-      case .require: LogLine(.info, "Keys: \(keys.first.id) seals all datagrams, and others are dropped\(more)")
+      case .require: LogLine(.info, "Keys: \(keys.first.id) encrypts all datagrams, and others are dropped\(more)")
       case .prefer:
-        LogLine(.warning, "Keys: \(keys.first.id) seals our datagrams, and plain ones are accepted too\(more)")
+        LogLine(.warning, "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(more)")
       case .accept:
-        LogLine(.warning, "Keys: \(keys.first.id) opens datagrams, but does not seal ours yet: they are plain\(more)")
+        LogLine(
+          .warning, "Keys: \(keys.first.id) opens datagrams, but does not encrypt ours yet: they are plain\(more)")
       }
     return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
   }
@@ -80,19 +81,19 @@ extension LogText {
   static func started(
     identity: Identity, found: AdvertisedAddress.Source, datagrams: Address, http: Address?, settings: Settings
   ) -> LogLine {
-    let seeds = settings.seeds.map(ForeignText.host).joined(separator: ", ")
+    let seeds = settings.seeds.map(UntrustedText.host).joined(separator: ", ")
     let reach = identity.httpPort == 0 ? " (this machine only, so other nodes learn no HTTP port)" : ""
     return LogLine(
       .info,
-      "Unum \(UnumNode.version): \(ForeignText.name(identity.name)) at \(identity.address) (\(found.words)), "
+      "Unum \(UnumNode.version): \(UntrustedText.name(identity.name)) at \(identity.address) (\(found.words)), "
         + "UDP \(datagrams), \(http.map { "HTTP \($0)\(reach)" } ?? "no HTTP"), "
-        + "cluster \(ForeignText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")"
+        + "cluster \(UntrustedText.name(settings.cluster)), \(seeds.isEmpty ? "no seeds" : "seeds \(seeds)")"
         + role(of: identity.name, among: settings.voters)
     ).event("started", ["member": identity.name, "address": identity.address, "cluster": settings.cluster])
   }
 
   /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let a
-  /// stranger flood the log.
+  /// unverified peer flood the log.
   static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
     let news = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
     guard !news.isEmpty else { return nil }

@@ -7,7 +7,7 @@ import UnumText
 extension VoterStatus {
   /// Why this voter cannot vote, as a clause; nil if it can.
   package var obstacle: String? {
-    let name = ForeignText.name(name)
+    let name = UntrustedText.name(name)
     return switch state {
     case .voting: nil
     case .away: "\(name) is away"
@@ -43,7 +43,7 @@ extension AgreementProblem {
   package var inWords: String {
     switch self {
     case .noMajority: "no majority of the voters can vote"
-    case .notFounded: "the voters have not all met yet, which they must do once"
+    case .notBootstrapped: "the voters have not all met yet, which they must do once"
     case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
     case .disksLost: "too many voters have lost their disks, which no waiting mends"
     case .timeout: "the voters did not answer in time"
@@ -53,16 +53,16 @@ extension AgreementProblem {
 
   /// The same, followed by the voters that cannot vote, and the one that proposes.
   func inWords(_ voters: [VoterStatus], proposer: String? = nil) -> String {
-    // Before the founding nobody has a seat, and that would hide who is missing.
-    let obstacles = voters.filter { self != .notFounded || $0.state != .noSeat }.compactMap(\.obstacle)
-    let details = obstacles + (proposer.map { ["\(ForeignText.name($0)) proposes"] } ?? [])
+    // Before the bootstrap nobody has a seat, and that would hide who is missing.
+    let obstacles = voters.filter { self != .notBootstrapped || $0.state != .noSeat }.compactMap(\.obstacle)
+    let details = obstacles + (proposer.map { ["\(UntrustedText.name($0)) proposes"] } ?? [])
     return details.isEmpty ? inWords : "\(inWords) (\(details.joined(separator: ", ")))"
   }
 
   fileprivate var remedy: String {
     switch self {
     case .noMajority: "start those that are away, let UDP pass to those that are cut off, or repair their disks"
-    case .notFounded: "start a node with each `name` in `voters`, and check `seeds`"
+    case .notBootstrapped: "start a node with each `name` in `voters`, and check `seeds`"
     case .noSeat: "that takes a majority of the others, and no second node with its name"
     case .disksLost:
       "stop the writers, and start all nodes on empty directories with `initialValue` <generation>.<value>, both above any "
@@ -79,24 +79,24 @@ extension LogText {
   static func line(for report: AgreementReport) -> LogLine {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
-    case .proposing(let term): LogLine(.info, "Voters: this node proposes, in term \(term)")
+    case .proposing(let ballot): LogLine(.info, "Voters: this node proposes, in ballot \(ballot)")
     case .failing(let problem, let voters):
       LogLine(
-        problem == .notFounded || problem == .noSeat ? .warning : .error,
+        problem == .notBootstrapped || problem == .noSeat ? .warning : .error,
         "Voters: writes and linearizable reads fail, because \(problem.inWords(voters)); \(problem.remedy)")
     case .recovered: LogLine(.notice, "Voters: writes and linearizable reads work now")
     case .duplicateName(let name, let addresses):
       LogLine(
         .error,
         "Voters: the live members \(addresses.map(\.description).joined(separator: " and ")) have the same voter's "
-          + "name, \(ForeignText.name(name)); stop all but one, or give them another `name`")
+          + "name, \(UntrustedText.name(name)); stop all but one, or give them another `name`")
     }
   }
 
   /// The end of the first line: whether this node votes.
-  static func role(of name: String, among voters: Electorate?) -> String {
+  static func role(of name: String, among voters: VoterSet?) -> String {
     guard let voters else { return "" }
     return
-      ", voters \(ForeignText.list(voters.names)): this node \(voters.seat(of: name) == nil ? "does not vote" : "votes")"
+      ", voters \(UntrustedText.list(voters.names)): this node \(voters.seat(of: name) == nil ? "does not vote" : "votes")"
   }
 }

@@ -61,9 +61,9 @@ package struct LogText: Sendable {
     case .memberChanged(let name, let address, let from, let to, let reason):
       LogText.changeLine(name, address, from, to, reason)
     case .memberElsewhere(let name, let address, let source):
-      LogLine(.info, "Member: \(ForeignText.name(name)) \(address) sends from \(source) instead, which is harmless")
+      LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) sends from \(source) instead, which is harmless")
     case .memberForgotten(let name, let address):
-      LogLine(.info, "Member: \(ForeignText.name(name)) \(address) is forgotten: it was gone long enough")
+      LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) is forgotten: it was gone long enough")
     case .ready(let readiness):
       readyLine(readiness)
     case .summary(let members, let active, _):
@@ -78,7 +78,7 @@ package struct LogText: Sendable {
         member.map { "Member \($0) reaches us at our advertised address" }
           ?? "No member reports our advertised address as unreachable any more")
     case .seedUnresolved(let seed, let failure):
-      LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(ForeignText.host(failure))); trying again")
+      LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
     case .noSeedAnswered(let attempts): silenceLine(attempts, [:])
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady)
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone)
@@ -107,7 +107,7 @@ package struct LogText: Sendable {
         !letter.isASCII || letter.properties.lowercaseMapping == String(own)
           || own == "l" && "I1".unicodeScalars.contains(letter)
       }
-    return isLikeOurs ? ForeignText.quoted(name) : ForeignText.name(name)
+    return isLikeOurs ? UntrustedText.quoted(name) : UntrustedText.name(name)
   }
 
   private static func newValueLine(_ stamp: Stamp, notifier: String) -> LogLine {
@@ -115,13 +115,13 @@ package struct LogText: Sendable {
   }
 
   private func seedName(_ seed: Int) -> String {
-    seeds.indices.contains(seed) ? ForeignText.host(seeds[seed]) : "number \(seed)"
+    seeds.indices.contains(seed) ? UntrustedText.host(seeds[seed]) : "number \(seed)"
   }
 
   /// No seed answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
   private func silenceLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
     let list = seeds.enumerated().map { index, seed in
-      ForeignText.host(seed) + (unresolved[index].map { " does not resolve: \(ForeignText.host($0))" } ?? "")
+      UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
     }
     // `unum local` serves up to a hundred nodes on the ports from there up.
     let http = seeds.lazy.compactMap { HostPort($0, defaultPort: DefaultPort.gossip)?.port }
@@ -144,7 +144,7 @@ package struct LogText: Sendable {
 
   /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`, as in the original.
   private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
-    let list = members.map { "\(ForeignText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
+    let list = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
       separator: ", ")
     // In a large cluster the line lists only the members that changed, so it must say how many there are in all.
     let isWhole = active == members.count { $0.status == .alive || $0.status == .suspect }
@@ -198,7 +198,7 @@ package struct LogText: Sendable {
   private static func blockedLine(_ name: String, _ address: Address) -> LogLine {
     LogLine(
       .warning,
-      "TCP answers, UDP does not: member \(ForeignText.name(name)) \(address) is listed as dead, but takes notifies. "
+      "TCP answers, UDP does not: member \(UntrustedText.name(name)) \(address) is listed as dead, but takes notifies. "
         + "Writes take seconds to get there; let UDP pass between the nodes, in both directions")
   }
 
@@ -227,14 +227,14 @@ package struct LogText: Sendable {
   private static func initialLine(_ name: String, _ address: Address, _ theirs: Int64, _ ours: Int64) -> LogLine {
     LogLine(
       .warning,
-      "Initial values differ: member \(ForeignText.name(name)) \(address) started with \(theirs), and this node with "
+      "Initial values differ: member \(UntrustedText.name(name)) \(address) started with \(theirs), and this node with "
         + "\(ours). Each keeps its own until somebody writes; give all nodes the same setting `initialValue`")
   }
 
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
     LogLine(
       .error,
-      "The clock of member \(ForeignText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days ahead of "
+      "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days ahead of "
         + "ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may refuse each "
         + "other's writes. No restart is needed")
   }
@@ -244,7 +244,8 @@ package struct LogText: Sendable {
   ) -> LogLine {
     let was = from.map { " (was \($0.rawValue))" } ?? ""
     let level: Logger.Level = to == .suspect || to == .dead ? .notice : .info
-    return LogLine(level, "Member: \(ForeignText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
+    return LogLine(
+      level, "Member: \(UntrustedText.name(name)) \(address) is \(to.rawValue)\(was): \(words(reason, to))")
   }
 
   private static func words(_ reason: Reason, _ to: MemberStatus) -> String {

@@ -38,7 +38,7 @@ extension ReadinessState {
   }
 }
 
-extension Obstacle {
+extension IncompatiblePeer {
   /// The obstacle as a sentence, without a full stop.
   package var inWords: String {
     switch why {
@@ -47,8 +47,8 @@ extension Obstacle {
     case .cluster:
       "seed \(node) belongs to a cluster with another name (setting `cluster`), other voters (setting `voters`), or voters with "
         + "another initial stamp (setting `initialValue`)"
-    case .otherKey: "seed \(node) seals its datagrams with a key that this node does not have (setting `keys`)"
-    case .noKey: "seed \(node) does not seal its datagrams, and this node takes only sealed ones (setting `mode`)"
+    case .otherKey: "seed \(node) encrypts its datagrams with a key that this node does not have (setting `keys`)"
+    case .noKey: "seed \(node) does not encrypt its datagrams, and this node takes only encrypted ones (setting `mode`)"
     case .heldBack: "member \(node) does not know the value either, and cannot understand one of its seeds"
     }
   }

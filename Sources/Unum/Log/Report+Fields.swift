@@ -36,7 +36,7 @@ extension LogLine {
     case .refuted(let status, let incarnation):
       event("refuted", ["status": status.rawValue, "incarnation": incarnation])
     case .agreement(.seated): event("voter_admitted")
-    case .agreement(.proposing(let term)): event("leader_elected", ["ballot": term])
+    case .agreement(.proposing(let ballot)): event("leader_elected", ["ballot": ballot])
     case .agreement(.failing): event("consensus_failing")
     case .agreement(.recovered): event("consensus_recovered")
     case .agreement(.duplicateName(let name, _)): event("duplicate_voter", ["member": name])

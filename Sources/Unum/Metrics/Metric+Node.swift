@@ -38,7 +38,7 @@ extension Metric {
         "unum_members", "Members known, this node included, by status.", status.members.count { $0.status == state },
         labels: [("status", state.rawValue)])
     }
-    let used = status.members.compactMap(\.sealKey?.description)
+    let used = status.members.compactMap(\.encryptionKey?.description)
     let keys = Set(used).sorted().map { key in
       gauge(
         "unum_members_keys", "Members, by the key of their last datagram.", used.count { $0 == key },
@@ -111,7 +111,7 @@ extension Metric {
         "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
         status.problem == nil ? 0 : 1),
       gauge("unum_proposer", "Whether this node proposes.", own?.role == .proposer ? 1 : 0),
-      gauge("unum_agreement_term", "The highest term seen; it rises when the proposer changes.", status.term),
+      gauge("unum_agreement_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
       gauge("unum_agreement_round", "The last round that this voter knows to be decided.", status.round),
     ]
     return counts + states + progress + outcomes(status.outcomes)

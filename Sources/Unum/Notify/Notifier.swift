@@ -14,7 +14,7 @@ package import UnumCore
 /// Posts stamps. All its work is on one loop.
 package final class Notifier: Sendable {
   /// The outcome of one post.
-  package enum Outcome: String, CaseIterable, Sendable {
+  package enum PostResult: String, CaseIterable, Sendable {
     /// The answer was 200, or that of a member which is behind and waits for the voters' word.
     case delivered = "delivered"
     /// The answer was something else.
@@ -36,7 +36,7 @@ package final class Notifier: Sendable {
   private let times: NotifyTimes
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
-  private let counts = NIOLockedValueBox([Outcome: UInt64]())
+  private let counts = NIOLockedValueBox([PostResult: UInt64]())
 
   private struct State {
     var signatures: NotifySignatures?
@@ -134,10 +134,10 @@ package final class Notifier: Sendable {
   /// Signs all further posts with these keys.
   func sign(with signatures: NotifySignatures?) { loop.execute { [self] in state.value.signatures = signatures } }
   /// The number of posts with this outcome.
-  package func count(of outcome: Outcome) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
+  package func count(of outcome: PostResult) -> UInt64 { counts.withLockedValue { $0[outcome] ?? 0 } }
 
   package func metrics() -> [Metric] {
-    Outcome.allCases.map { outcome in
+    PostResult.allCases.map { outcome in
       Metric(
         name: "unum_notifies_sent_total", help: "Notifies posted to peers over HTTP, by outcome.",
         labels: [("outcome", outcome.rawValue)], value: Double(count(of: outcome)))
@@ -157,7 +157,7 @@ package final class Notifier: Sendable {
     _ = try? await closing.get()
   }
 
-  private func count(_ outcome: Outcome) { counts.withLockedValue { $0[outcome, default: 0] += 1 } }
+  private func count(_ outcome: PostResult) { counts.withLockedValue { $0[outcome, default: 0] += 1 } }
 }
 
 // MARK: One post, step by step; all on the loop
@@ -256,7 +256,7 @@ extension Notifier {
     return answer.headers.contains(name: "ETag")
   }
 
-  private func conclude(_ key: Key, _ outcome: Outcome, _ connection: NotifyConnection?) {
+  private func conclude(_ key: Key, _ outcome: PostResult, _ connection: NotifyConnection?) {
     count(outcome)
     guard !state.value.isClosed, var peer = state.value.peers[key] else {
       connection?.close()

@@ -23,7 +23,7 @@ package struct Topics: OptionSet, Sendable {
 final class Published: Sendable {
   private struct State {
     var shown: PublishedState
-    var listeners: [Int: (topics: Topics, bell: Changes.Bell)] = [:]
+    var listeners: [Int: (topics: Topics, wakeup: Changes.Wakeup)] = [:]
     var lastListener = 0
     var isOver = false
   }
@@ -41,18 +41,18 @@ final class Published: Sendable {
 
   /// Changes the state, and wakes those who wait for this topic.
   func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {
-    for bell in bellsAfterChanging(topic, body) { bell.yield() }
+    for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
   }
 
-  /// The same for a caller that holds a lock, and rings the bells once it has released that. Waking a task takes the
+  /// The same for a caller that holds a lock, and rings the wakeups once it has released that. Waking a task takes the
   /// task's own lock, which is also held while the task's cancellation calls the node.
-  func bellsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [Changes.Bell] {
+  func wakeupsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [Changes.Wakeup] {
     state.withLockedValue { state in
       body(&state.shown)
       guard !state.listeners.isEmpty else { return [] }
       let due = state.listeners.filter { $0.value.topics.contains(topic) }
       for listener in due.keys { state.listeners[listener] = nil }
-      return due.map(\.value.bell)
+      return due.map(\.value.wakeup)
     }
   }
 
@@ -62,7 +62,7 @@ final class Published: Sendable {
       state.isOver = true
       return state.listeners.values
     }
-    for listener in listeners { listener.bell.finish() }
+    for listener in listeners { listener.wakeup.finish() }
   }
 
   func changes(of topics: Topics) -> Changes {
@@ -70,14 +70,14 @@ final class Published: Sendable {
       state.lastListener += 1
       return state.lastListener
     }
-    let (rings, bell) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    bell.yield()
-    return Changes(bell: bell, rings: rings.makeAsyncIterator()) { [state] in
+    let (rings, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    wakeup.yield()
+    return Changes(wakeup: wakeup, rings: rings.makeAsyncIterator()) { [state] in
       let isOver = state.withLockedValue { state in
-        state.listeners[listener] = (topics, bell)
+        state.listeners[listener] = (topics, wakeup)
         return state.isOver
       }
-      if isOver { bell.finish() }
+      if isOver { wakeup.finish() }
     } forget: { [state] in
       state.withLockedValue { $0.listeners[listener] = nil }
     }
@@ -86,18 +86,18 @@ final class Published: Sendable {
 
 /// Tells one reader when to look: at once, and then after each change.
 package final class Changes {
-  package typealias Bell = AsyncStream<Void>.Continuation
+  package typealias Wakeup = AsyncStream<Void>.Continuation
 
   /// Lets others ask for an extra look with `yield`, or end the changes with `finish`.
-  package let bell: Bell
+  package let wakeup: Wakeup
   private var rings: AsyncStream<Void>.Iterator
   private let listen: () -> Void
   private let forget: () -> Void
 
   fileprivate init(
-    bell: Bell, rings: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
+    wakeup: Wakeup, rings: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
   ) {
-    (self.bell, self.rings, self.listen, self.forget) = (bell, rings, listen, forget)
+    (self.wakeup, self.rings, self.listen, self.forget) = (wakeup, rings, listen, forget)
   }
 
   deinit { forget() }
@@ -114,8 +114,8 @@ package final class Changes {
   func nextUntilShutdown() async -> Bool {
     await withGracefulShutdownHandler {
       await next()
-    } onGracefulShutdown: { [bell] in
-      bell.finish()
+    } onGracefulShutdown: { [wakeup] in
+      wakeup.finish()
     }
   }
 
@@ -123,7 +123,7 @@ package final class Changes {
   /// - Returns: false if the time is up, or the changes end before that.
   package func wait(atMost time: Duration, until condition: () -> Bool) async -> Bool {
     await withTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { [bell] in if (try? await Task.sleep(for: time)) != nil { bell.finish() } }
+      tasks.addTask { [wakeup] in if (try? await Task.sleep(for: time)) != nil { wakeup.finish() } }
       defer { tasks.cancelAll() }
       while await next() { if condition() { return true } }
       return false

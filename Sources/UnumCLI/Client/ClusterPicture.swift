@@ -85,7 +85,7 @@ struct ClusterPicture: Sendable {
     let entries = log.flatMap { ClusterPicture.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
     return (head + table + [""] + entries).prefix(max(rows - 1, 1)).map { line in
       // A node that we do not know could send anything.
-      let line = ForeignText.isVisible(line) ? line : ForeignText.visible(line, limit: .max)
+      let line = UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
       return ClusterPicture.cut(line, to: columns)
     }
   }
@@ -179,11 +179,11 @@ extension MemberList.Agreement {
   fileprivate var lines: [String] {
     let states = voters.map { voter in
       let isProposer = voter.name == proposer && voter.state == .voting
-      return "\(ForeignText.name(voter.name)) (\(isProposer ? "proposes" : voter.state.inWords))"
+      return "\(UntrustedText.name(voter.name)) (\(isProposer ? "proposes" : voter.state.inWords))"
     }
     let troubles = [
       problem.map { "WRITES FAIL: \($0.replacing("_", with: " "))" },
-      duplicated.isEmpty ? nil : "Several members are named \(ForeignText.list(duplicated))",
+      duplicated.isEmpty ? nil : "Several members are named \(UntrustedText.list(duplicated))",
     ].compactMap(\.self)
     return ["Voters: \(states.joined(separator: ", "))"] + (troubles.isEmpty ? [] : [troubles.joined(separator: ". ")])
   }
@@ -200,7 +200,7 @@ extension Member {
   /// The cells of its line.
   fileprivate var cells: [String] {
     [
-      ForeignText.name(name), address.description, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
+      UntrustedText.name(name), address.description, status.rawValue, stamp.map { "\($0.value)" } ?? "-",
       stamp.map { "\($0.generation)" } ?? "-", roundTrip.map(Figures.inMilliseconds) ?? "-",
       isSelf ? "this node" : convergence?.rawValue ?? "-",
     ]

@@ -51,7 +51,7 @@ struct Health: AsyncParsableCommand {
     let asked = isLocal ? ["\(try Health.target(.ofProcess(["http": http])))"] : addresses
     try await ClusterClient.run(asked, trust: trust) { client in
       let obstacle = try await SeatCheck(name: name, client: client).obstacle()
-      Health.say(obstacle.map { "not voting: \($0)" } ?? "voting: \(ForeignText.name(name)) holds its seat")
+      Health.say(obstacle.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
       if obstacle != nil { throw ExitCode.failure }
     }
   }
@@ -77,7 +77,7 @@ struct Health: AsyncParsableCommand {
     throw ExitCode.failure
   }
 
-  private static func say(_ line: String) { Terminal.say(ForeignText.visible(line, limit: .max)) }
+  private static func say(_ line: String) { Terminal.say(UntrustedText.visible(line, limit: .max)) }
 
   /// An answer takes a millisecond. Docker's check allows three seconds, and our own message beats being killed by it.
   private static let timeLimit: Duration = .seconds(2)

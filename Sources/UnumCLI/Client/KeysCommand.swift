@@ -5,10 +5,10 @@ import Unum
 import UnumClient
 import UnumText
 
-/// Prints the key with which each member seals.
+/// Prints the key with which each member encrypts.
 struct KeysCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "keys", abstract: "Print which key each member seals its datagrams with.",
+    commandName: "keys", abstract: "Print which key each member encrypts its datagrams with.",
     discussion: """
       Remove an old key from the files only when no active member uses it any more.
 
@@ -27,12 +27,13 @@ struct KeysCommand: AsyncParsableCommand {
 
   /// The active members and their keys, and how many use each.
   private static func text(members: [Member]) -> String {
-    func name(_ member: Member) -> String { ForeignText.name(member.name) }
+    func name(_ member: Member) -> String { UntrustedText.name(member.name) }
     let active = members.filter(\.isActive)
     let rows =
       [["NAME", "ADDRESS", "KEY"]]
-      + active.map { [name($0), $0.address.description, $0.sealKey?.description ?? "none"] }
-    let uses = Dictionary(grouping: active) { $0.sealKey?.description ?? "no key" }.sorted { $0.key < $1.key }.map {
+      + active.map { [name($0), $0.address.description, $0.encryptionKey?.description ?? "none"] }
+    let uses = Dictionary(grouping: active) { $0.encryptionKey?.description ?? "no key" }.sorted { $0.key < $1.key }.map
+    {
       key, users in
       "\(users.count) active member\(users.count == 1 ? " uses" : "s use") \(key)"
     }

@@ -25,7 +25,7 @@ struct MembersCommand: AsyncParsableCommand {
 
   private static func line(_ change: MemberEvent) -> String {
     switch change {
-    case .changed(let member): "\(ForeignText.name(member.name)) \(member.address) \(member.status.rawValue)"
+    case .changed(let member): "\(UntrustedText.name(member.name)) \(member.address) \(member.status.rawValue)"
     case .forgotten(let address): "\(address) forgotten"
     }
   }

@@ -14,11 +14,11 @@ struct SeatCheck {
   /// A client of the nodes that the user has named.
   let client: ClusterClient
 
-  private struct Obstacle: Error {
+  private struct IncompatiblePeer: Error {
     let words: String
   }
 
-  private var shownName: String { ForeignText.name(name) }
+  private var shownName: String { UntrustedText.name(name) }
 
   /// Why the voter does not hold its seat, or why nobody can tell; nil if it does.
   /// - Throws: a `StoreError` if a node refuses the request itself, as for want of a token.
@@ -26,7 +26,7 @@ struct SeatCheck {
     do {
       try await check(at: find())
       return nil
-    } catch let obstacle as Obstacle {
+    } catch let obstacle as IncompatiblePeer {
       return obstacle.words
     } catch let error as StoreError where error.code == .unavailable {
       return error.failures.map(\.description).joined(separator: "; ")
@@ -41,12 +41,12 @@ struct SeatCheck {
     let list = try await client.members()
     _ = try state(in: list)
     guard let member = list.members.first(where: { $0.isActive && $0.name == name }) else {
-      throw Obstacle(words: "\(shownName) is away")
+      throw IncompatiblePeer(words: "\(shownName) is away")
     }
     // The member list has no ports for TLS, and a token that was meant for TLS must not travel without it.
     guard let address = member.url(securePort: nil), !client.addresses.contains(where: { $0.hasPrefix("https://") })
     else {
-      throw Obstacle(words: "the address at which to ask \(shownName) is not known; add it to the command")
+      throw IncompatiblePeer(words: "the address at which to ask \(shownName) is not known; add it to the command")
     }
     return try ClusterClient(of: address, like: client)
   }
@@ -62,22 +62,24 @@ struct SeatCheck {
   private func requireVoting(at voter: ClusterClient) async throws {
     let list = try await voter.members()
     guard isOwn(list) else {
-      throw Obstacle(words: "another node than \(shownName) answers at \(voter.addresses.joined())")
+      throw IncompatiblePeer(words: "another node than \(shownName) answers at \(voter.addresses.joined())")
     }
     let state = try state(in: list)
-    guard state == .voting else { throw Obstacle(words: "\(shownName) reports its own state as \(state.inWords)") }
+    guard state == .voting else {
+      throw IncompatiblePeer(words: "\(shownName) reports its own state as \(state.inWords)")
+    }
   }
 
   private func isOwn(_ list: MemberList) -> Bool { list.members.contains { $0.isSelf && $0.name == name } }
 
   private func state(in list: MemberList) throws -> MemberList.Voter.State {
-    guard let agreement = list.agreement else { throw Obstacle(words: "the cluster has no voters (VOTERS)") }
+    guard let agreement = list.agreement else { throw IncompatiblePeer(words: "the cluster has no voters (VOTERS)") }
     guard let voter = agreement.voters.first(where: { $0.name == name }) else {
-      throw Obstacle(
-        words: "\(shownName) is not among the voters, which are \(ForeignText.list(agreement.voters.map(\.name)))")
+      throw IncompatiblePeer(
+        words: "\(shownName) is not among the voters, which are \(UntrustedText.list(agreement.voters.map(\.name)))")
     }
     guard !agreement.duplicated.contains(name) else {
-      throw Obstacle(words: "several live members are named \(shownName); stop all but one")
+      throw IncompatiblePeer(words: "several live members are named \(shownName); stop all but one")
     }
     return voter.state
   }

@@ -72,7 +72,7 @@ struct SessionFile {
 
   func belongs(to cluster: String) -> any Error {
     Mismatch(
-      description: "session file \(path): it belongs to the cluster \(ForeignText.name(cluster)), and the node is in "
+      description: "session file \(path): it belongs to the cluster \(UntrustedText.name(cluster)), and the node is in "
         + "another one; use one file for each cluster")
   }
 

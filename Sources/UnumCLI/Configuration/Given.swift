@@ -114,7 +114,7 @@ struct Given {
   var label: String { Given.trimmed(text[...]) }
 
   func file(of kind: SecretFile.Kind) throws(ConfigurationError) -> SecretFile {
-    guard !text.isEmpty, ForeignText.isVisible(text) else {
+    guard !text.isEmpty, UntrustedText.isVisible(text) else {
       throw error("names no file", remedy: "give the path of one, or leave it out")
     }
     return SecretFile(kind: kind, given: description, path: text)

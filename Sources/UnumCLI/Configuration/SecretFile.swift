@@ -27,7 +27,7 @@ struct SecretFile: Equatable, Sendable {
       do { return try AccessTokens(text: text) } catch { throw blame(error) }
     }
 
-    func keys(mode: SealMode) throws(ConfigurationError) -> ClusterKeys {
+    func keys(mode: EncryptionMode) throws(ConfigurationError) -> ClusterKeys {
       do { return try ClusterKeys(text: text, mode: mode) } catch { throw blame(error) }
     }
 
@@ -76,5 +76,5 @@ struct SecretFile: Equatable, Sendable {
 struct SecretSettings: Sendable {
   var tokens: SecretFile?
   var keys: SecretFile?
-  var seal = SealMode.require
+  var encryption = EncryptionMode.require
 }

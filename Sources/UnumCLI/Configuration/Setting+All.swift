@@ -87,13 +87,13 @@ extension Setting {
     ) { $0.server.routes.opensNotify = try $1.isYes() },
     Setting(
       "key-file", .file, variable: "KEY_FILE", default: "none", mayGetSecret: true,
-      help: "Keys that seal datagrams, one per line; the first one seals."
+      help: "Keys that encrypt datagrams, one per line; the first one encrypts."
     ) { $0.secrets.keys = try $1.file(of: .keys) },
     Setting(
-      "seal", .choice("mode", of: SealMode.self), variable: "SEAL", default: "require", mayGetSecret: true,
-      help: "require, prefer or accept seals, while a cluster gets its first key."
+      "encrypt", .choice("mode", of: EncryptionMode.self), variable: "ENCRYPT", default: "require", mayGetSecret: true,
+      help: "require, prefer or accept encrypts, while a cluster gets its first key."
     ) { configuration, given in
-      configuration.secrets.seal = try given.choice(of: SealMode.self)
+      configuration.secrets.encryption = try given.choice(of: EncryptionMode.self)
       // Settings are applied in the order of this list, so the file of keys is known by now.
       guard configuration.secrets.keys == nil else { return }
       throw given.error(

@@ -4,7 +4,7 @@ extension Setting {
   /// The option for each property that the libraries name.
   private static let options = [
     "advertise": "advertise", "allowedHosts": "allowed-host", "bind": "bind", "cluster": "cluster",
-    "initialValue": "initial", "keys": "key-file", "mode": "seal", "name": "name", "opensNotify": "open-notify",
+    "initialValue": "initial", "keys": "key-file", "mode": "encrypt", "name": "name", "opensNotify": "open-notify",
     "seeds": "join", "size": "size", "startsAlone": "alone", "tokens": "token-file", "voters": "voters",
   ]
 

@@ -80,13 +80,13 @@ struct LogSink: LogHandler {
   }
 
   private static func line(time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
-    let suffix = pairs.map { " \(ForeignText.host($0.0))=\(ForeignText.name($0.1))" }.joined()
+    let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
     // The last defence: whatever a message contains, it cannot end its line or control a terminal.
     return "\(time) \(level.rawValue) \(LogSink.seen(message))\(suffix)\n"
   }
 
   private static func seen(_ message: String) -> String {
-    ForeignText.isVisible(message) ? message : ForeignText.visible(message, limit: .max)
+    UntrustedText.isVisible(message) ? message : UntrustedText.visible(message, limit: .max)
   }
 
   private static func object(

@@ -40,7 +40,7 @@ enum Terminal {
   /// that nobody reads may never return.
   static func complain(_ text: String) {
     let log = LogWriter.standardError
-    log.write(log.mark(.error) + "unum: " + ForeignText.visible(text, limit: .max) + "\n")
+    log.write(log.mark(.error) + "unum: " + UntrustedText.visible(text, limit: .max) + "\n")
     flushLog()
   }
 }

@@ -20,7 +20,7 @@ enum UnknownVariables {
   /// Logs the warnings of a command that runs nodes.
   static func warn(_ logger: Logger, for type: any ParsableCommand.Type, node: GivenOptions? = nil) {
     for line in warnings(for: Subcommand(type: type), node: node) {
-      logger.warning("\(ForeignText.visible(line, limit: .max))")
+      logger.warning("\(UntrustedText.visible(line, limit: .max))")
     }
   }
 

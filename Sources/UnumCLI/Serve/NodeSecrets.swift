@@ -9,16 +9,16 @@ struct NodeSecrets {
   private let tokens: SecretFile.Content?
   private let keys: SecretFile.Content?
   private let certificate: [SecretFile.Content]?
-  private let seal: SealMode
+  private let encryption: EncryptionMode
 
   /// Reads the files that the configuration names, and puts their secrets into it.
   init(loadingInto configuration: inout ServeConfiguration) throws(ConfigurationError) {
-    seal = configuration.secrets.seal
+    encryption = configuration.secrets.encryption
     tokens = try configuration.secrets.tokens?.read()
     keys = try configuration.secrets.keys?.read()
     certificate = try configuration.certificate.read()
     configuration.server.routes.tokens = try tokens?.tokens()
-    configuration.node.keys = try keys?.keys(mode: seal)
+    configuration.node.keys = try keys?.keys(mode: encryption)
     configuration.server.certificate = try certificate.map(CertificateFiles.parse)
   }
 
@@ -30,8 +30,8 @@ struct NodeSecrets {
       }
     }
     let keys = keys.map {
-      FollowedFiles("keys", inUse: [$0]) { [seal] new throws(ConfigurationError) in
-        _ = server.node.replaceKeys(with: try new[0].keys(mode: seal))
+      FollowedFiles("keys", inUse: [$0]) { [encryption] new throws(ConfigurationError) in
+        _ = server.node.replaceKeys(with: try new[0].keys(mode: encryption))
       }
     }
     let certificate = certificate.map {

@@ -97,7 +97,7 @@ extension ServiceManager {
       } catch .wouldBlock where !Task.isCancelled {
         try? await Task.sleep(for: .milliseconds(50))
       } catch {
-        return logger.warning("Cannot tell the service manager at \(ForeignText.visible(socket)): \(error)")
+        return logger.warning("Cannot tell the service manager at \(UntrustedText.visible(socket)): \(error)")
       }
     }
   }

@@ -1,8 +1,8 @@
-// The door of a node: bytes become a member's message, a stranger's, or nothing.
+// The door of a node: bytes become a member's message, an unverified peer's, or nothing.
 //
 // We accept datagrams that carry their sender's cookie, wherever they come from, and answers to our nonces. Every other
-// sender is a stranger: we merge nothing that it says, and we verify the address that it claims. `StrangerShares` decides
-// whether it gets our attention, and `StrangerBudget` how many bytes: never more than it sent, so nobody can aim us at a
+// sender is an unverified peer: we merge nothing that it says, and we verify the address that it claims. `SourceRateLimiter` decides
+// whether it gets our attention, and `AmplificationLimit` how many bytes: never more than it sent, so nobody can aim us at a
 // third party.
 //
 // Some legitimate races look like mistakes, and are ignored: an answer that comes twice (networks duplicate); an answer
@@ -13,16 +13,16 @@
 /// Decides who has sent a datagram, and verifies addresses.
 struct Admission: Equatable, Sendable {
   /// What a datagram turned out to be.
-  enum Arrival {
+  enum Classification {
     case member(Incoming)
     /// It may get an answer, and its address a ping; see `serve`.
-    case stranger(Stranger)
+    case unverifiedPeer(UnverifiedPeer)
     /// Our own `join` to this address came back.
     case ownJoin(to: Address)
     /// The owner of the address that we advertise says that it is not ours.
     case notice(RefusedAddress, by: Address)
     /// Our `join` was answered by a node of another version or cluster.
-    case foreignAnswer(Obstacle)
+    case foreignAnswer(IncompatiblePeer)
     /// It cannot be decoded.
     case unreadable(DropReason)
     /// It has been dropped or answered, and concerns no other part.
@@ -30,11 +30,11 @@ struct Admission: Equatable, Sendable {
   }
 
   /// A datagram from a sender that we do not recognise: a newcomer, a member that restarted, or a liar.
-  struct Stranger {
+  struct UnverifiedPeer {
     let message: Message
     let source: Address
-    let budget: StrangerBudget
-    /// Where answers go. If the stranger asks in the name of an active member, that is the member's address: it may have
+    let budget: AmplificationLimit
+    /// Where answers go. If the unverified peer asks in the name of an active member, that is the member's address: it may have
     /// restarted behind a port mapping.
     let replyAddress: Address
   }
@@ -44,13 +44,13 @@ struct Admission: Equatable, Sendable {
   let cookies: Cookies
   private(set) var verifications = Verifications()
   private var requests: PendingRequests
-  private var shares: StrangerShares
+  private var shares: SourceRateLimiter
 
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     cluster = Hash.of(settings.clusterIdentity)
     cookies = Cookies(key: key.derived(for: 1))
     requests = PendingRequests(key: key)
-    shares = StrangerShares(key: key.derived(for: 0), at: now, settings)
+    shares = SourceRateLimiter(key: key.derived(for: 0), at: now, settings)
   }
 
   // MARK: Who is it?
@@ -59,7 +59,7 @@ struct Admission: Equatable, Sendable {
   mutating func screen(
     _ bytes: [UInt8], from source: Address, isContacted: (Address) -> Bool, _ context: Context,
     into outbox: inout Outbox
-  ) -> Arrival {
+  ) -> Classification {
     let message: Message
     do {
       message = try Wire.decode(bytes, cluster: cluster)
@@ -81,7 +81,7 @@ struct Admission: Equatable, Sendable {
     let hasCookie = !isLost && Admission.recognizes(message.sender.cookie, of: sender, context)
     guard hasCookie || request != nil else {
       let isKnown = source == sender && (context.members.index(of: source) != nil || isContacted(source))
-      return screenStranger(message, source, size: bytes.count, isKnown: isKnown, context, into: &outbox)
+      return screenUnverifiedPeer(message, source, size: bytes.count, isKnown: isKnown, context, into: &outbox)
     }
     var incoming = Incoming(message: message, source: source, size: bytes.count, request: request, hasCookie: hasCookie)
     if let request {
@@ -105,14 +105,14 @@ struct Admission: Equatable, Sendable {
   /// such an answer, or two nodes would exchange them for ever.
   private mutating func screenForeign(
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
-  ) -> Arrival {
+  ) -> Classification {
     guard source.isReachable, let header = Header(bytes) else { return .nothing }
     if bytes.count > Wire.foreignAnswerSize, shares.admitsForeign(source, at: now) {
       outbox.counters.countHeader()
       outbox.emit(.send(Header(cluster: cluster).answer(to: bytes), to: source))
     }
     guard let node = requests.join(answeredBy: bytes, from: source),
-      let obstacle = Obstacle(header, from: node, to: cluster)
+      let obstacle = IncompatiblePeer(header, from: node, to: cluster)
     else { return .nothing }
     return .foreignAnswer(obstacle)
   }
@@ -120,7 +120,7 @@ struct Admission: Equatable, Sendable {
   /// A datagram claims our own address: either ours came back, or another process uses the address.
   private mutating func screenOwn(
     _ message: Message, _ source: Address, size: Int, _ context: Context, into outbox: inout Outbox
-  ) -> Arrival {
+  ) -> Classification {
     let request = requests.find(message.nonce)
     if case .notice(let refused) = message.body, let request, [.join, .reach].contains(request.purpose) {
       return requests.noticed(request.nonce) ? .notice(refused, by: source) : .nothing
@@ -136,17 +136,17 @@ struct Admission: Equatable, Sendable {
     return .nothing
   }
 
-  private func drop(_ reason: DropReason, into outbox: inout Outbox) -> Arrival {
+  private func drop(_ reason: DropReason, into outbox: inout Outbox) -> Classification {
     outbox.counters.drop(reason)
     return .nothing
   }
 
-  // MARK: Strangers
+  // MARK: Unverified peers
 
   /// - Parameter isKnown: whether it comes from a seed, a lost member or a listed one. Those heal partitions.
-  private mutating func screenStranger(
+  private mutating func screenUnverifiedPeer(
     _ message: Message, _ source: Address, size: Int, isKnown: Bool, _ context: Context, into outbox: inout Outbox
-  ) -> Arrival {
+  ) -> Classification {
     guard !message.body.isAnswer else { return .nothing }
     // A long ping may make us verify its sender, and that has its own rate limit.
     let isPing = message.body.kind == .ping && size < Wire.introductionSize
@@ -155,38 +155,39 @@ struct Admission: Equatable, Sendable {
     }
     guard message.body.kind != .pingRequest else { return drop(.notMember, into: &outbox) }
     let address = message.sender.address
-    let budget = StrangerBudget(
+    let budget = AmplificationLimit(
       message, size: size, isListed: context.members.index(of: address) != nil, ourselves: context.ourselves)
     let replyAddress = context.isActive(address) && message.body != .join ? address : source
-    return .stranger(Stranger(message: message, source: source, budget: budget, replyAddress: replyAddress))
+    return .unverifiedPeer(UnverifiedPeer(message: message, source: source, budget: budget, replyAddress: replyAddress))
   }
 
-  /// Answers a stranger, and spends what is left of its budget on verifying the address that it claims.
+  /// Answers an unverified peer, and spends what is left of its budget on verifying the address that it claims.
   /// - Parameters:
   ///   - page: the answer, if it has pulled.
   ///   - accusation: what we hold against the member in whose name it speaks, which goes into any answer.
   mutating func serve(
-    _ stranger: Stranger, page: Outgoing?, accusation: Record?, _ context: Context, into outbox: inout Outbox
+    _ unverifiedPeer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context,
+    into outbox: inout Outbox
   ) {
-    let (sender, budget) = (stranger.message.sender, stranger.budget)
-    var answer = page ?? Outgoing(acknowledging: stranger.message, at: stranger.replyAddress, context)
-    answer?.isStranger = true
-    if stranger.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
-    if answer?.body == .ack, mayChallenge(stranger, context) {
+    let (sender, budget) = (unverifiedPeer.message.sender, unverifiedPeer.budget)
+    var answer = page ?? Outgoing(acknowledging: unverifiedPeer.message, at: unverifiedPeer.replyAddress, context)
+    answer?.isUnverifiedPeer = true
+    if unverifiedPeer.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
+    if answer?.body == .ack, mayChallenge(unverifiedPeer, context) {
       // The answer goes to the source, and can prove no other address.
       answer?.challenge =
-        stranger.source == sender.address ? shares.challenge(inAnswerTo: sender.address, at: context.time) : 0
+        unverifiedPeer.source == sender.address ? shares.challenge(inAnswerTo: sender.address, at: context.time) : 0
     }
     let spent = answer?.fit(into: budget.answer, from: context.ourselves, accusation: accusation)
     if let answer, spent != nil { outbox.send(answer) }
-    guard context.canVerify(sender.address, seenAt: stranger.source) else {
+    guard context.canVerify(sender.address, seenAt: unverifiedPeer.source) else {
       outbox.counters.drop(.address)
-      if let join = budget.join { outbox.notice(.unreachable, to: stranger.source, nonce: join) }
+      if let join = budget.join { outbox.notice(.unreachable, to: unverifiedPeer.source, nonce: join) }
       return
     }
     if let record = budget.expectedRecord {
       let claim = Verifications.Claim(
-        incarnation: sender.incarnation, source: stranger.source, join: budget.join,
+        incarnation: sender.incarnation, source: unverifiedPeer.source, join: budget.join,
         credit: budget.credit(after: spent ?? 0))
       verifications.verify(sender.address, because: .claimed, claim: claim, expecting: record, context)
     } else if budget.paysForPing(after: spent ?? 0) {
@@ -203,11 +204,12 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Whether a stranger is verifying us, and we would not verify it in turn.
-  private func mayChallenge(_ stranger: Stranger, _ context: Context) -> Bool {
-    let sender = stranger.message.sender
-    return sender.wantsIntroduction && stranger.budget.expectedRecord == nil && Admission.isNew(sender.address, context)
-      && context.canVerify(sender.address, seenAt: stranger.source)
+  /// Whether an unverified peer is verifying us, and we would not verify it in turn.
+  private func mayChallenge(_ unverifiedPeer: UnverifiedPeer, _ context: Context) -> Bool {
+    let sender = unverifiedPeer.message.sender
+    return sender.wantsIntroduction && unverifiedPeer.budget.expectedRecord == nil
+      && Admission.isNew(sender.address, context)
+      && context.canVerify(sender.address, seenAt: unverifiedPeer.source)
   }
 
   /// Whether a node at this address has yet to prove it.
@@ -218,13 +220,13 @@ struct Admission: Equatable, Sendable {
   /// Challenges a newcomer that we have no room for to prove its address. Its `join` is longer than the challenge.
   private mutating func challenge(
     _ message: Message, from source: Address, size: Int, _ context: Context, into outbox: inout Outbox
-  ) -> Arrival {
+  ) -> Classification {
     let address = message.sender.address
     guard message.body == .join, size >= Wire.introductionSize, !context.isActive(address),
       context.canVerify(address, seenAt: source), let nonce = shares.challenge(address, from: source, at: context.time)
     else { return drop(.flood, into: &outbox) }
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
-    ping.isStranger = true
+    ping.isUnverifiedPeer = true
     // Do not trust the size in the `join`: a forger could use a short name and leave no room for the answer.
     ping.expectedRecord = Wire.largestRecord
     outbox.send(ping)
@@ -253,7 +255,7 @@ struct Admission: Equatable, Sendable {
     let sender = incoming.message.sender
     if let index = incoming.member {
       let held = context.members[index].incarnation
-      // An answer from an earlier incarnation: the member restarted with its clock turned back. We are a stranger to it,
+      // An answer from an earlier incarnation: the member restarted with its clock turned back. We are an unverified peer to it,
       // so it trusts only a long ping.
       var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
       if incoming.request?.target == sender.address {
@@ -303,7 +305,7 @@ struct Admission: Equatable, Sendable {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
     }
     outbox.send(
-      Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isStranger: true))
+      Outgoing(body: .ack, destination: member, nonce: challenge, first: [context.ownRecord], isUnverifiedPeer: true))
   }
 
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
@@ -338,11 +340,12 @@ struct Admission: Equatable, Sendable {
   /// Whatever a ping to a presumed member is for, it also asks who that is.
   @inline(__always)
   static func verifyingInPassing(_ datagram: Outgoing, _ context: Context) -> Outgoing {
-    guard case .ping(let target) = datagram.body, !datagram.isStranger, let index = context.members.index(of: target),
+    guard case .ping(let target) = datagram.body, !datagram.isUnverifiedPeer,
+      let index = context.members.index(of: target),
       context.members[index].isPresumed
     else { return datagram }
     var ping = datagram
-    (ping.expectedRecord, ping.isStranger) = (room(for: context.members[index].record), true)
+    (ping.expectedRecord, ping.isUnverifiedPeer) = (room(for: context.members[index].record), true)
     return ping
   }
 

@@ -9,8 +9,8 @@
 // nothing is stored about the receivers. (QUIC's address validation and connection identities are the model: RFC 9000,
 // sections 5.1 and 8.1.)
 //
-// Rejected: believing the source address (a dozen nodes behind a port mapping stayed strangers to each other, and were
-// declared dead), and a signature of each datagram (that is the seal's business, and needs a key that all share).
+// Rejected: believing the source address (a dozen nodes behind a port mapping stayed unverified peers to each other, and were
+// declared dead), and a signature of each datagram (that is the encryption's business, and needs a key that all share).
 
 /// The cookies that this process puts into its datagrams.
 struct Cookies: Equatable, Sendable {

@@ -5,7 +5,7 @@
 // the answer, which carries the member's own record, makes it a member here.
 //
 // Addresses that have never answered get as little as possible: a ping that is just as long as the answer that we want.
-// We ping an address that a stranger claims only as far as the claim's own bytes pay for it, so nobody can use us to
+// We ping an address that an unverified peer claims only as far as the claim's own bytes pay for it, so nobody can use us to
 // send more than they sent. An address that a member mentions gets two pings, and then rests. Each kind of address has
 // its own room, so that no kind crowds out another.
 //
@@ -208,7 +208,7 @@ struct Verifications: Equatable, Sendable {
     list[index].tries += 1
     list[index].claim?.credit -= entry.pingSize
     var request = Outgoing(body: .ping(target: entry.address), destination: entry.address, purpose: .verification)
-    request.isStranger = true
+    request.isUnverifiedPeer = true
     switch entry.reason {
     case .known: request.introducesUs = true
     // The datagram that made us ask pays for no record.
@@ -285,7 +285,7 @@ struct Verifications: Equatable, Sendable {
   }
 
   /// How many verifications of this kind may be under way. A claim takes one round trip, or three intervals if nobody
-  /// answers, and a newcomer that finds no room comes again. Answers limit what members mention (`StrangerShares`),
+  /// answers, and a newcomer that finds no room comes again. Answers limit what members mention (`SourceRateLimiter`),
   /// and an address that does not answer rests here for a second.
   private func capacity(_ reason: Reason) -> Int {
     switch reason {

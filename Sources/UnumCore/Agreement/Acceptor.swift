@@ -24,20 +24,20 @@ struct Acceptor: Equatable, Sendable {
 
   init(_ record: VoterRecord, shown: Stamp) { (synced, self.record, stamp) = (record, record, shown) }
 
-  mutating func prepare(_ term: Term, from seat: Int, into mail: inout Mail) {
-    record.promised = max(record.promised, term)
-    answer(seat, into: &mail)
+  mutating func prepare(_ ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
+    record.promised = max(record.promised, ballot)
+    answer(seat, into: &output)
   }
 
-  mutating func accept(_ state: AgreedState, in term: Term, from seat: Int, into mail: inout Mail) {
-    if term >= record.promised, (term, state.round) > (record.accepted, record.state.round) {
-      (record.promised, record.accepted, record.state) = (term, term, state)
+  mutating func accept(_ state: AgreedState, in ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
+    if ballot >= record.promised, (ballot, state.round) > (record.accepted, record.state.round) {
+      (record.promised, record.accepted, record.state) = (ballot, ballot, state)
     }
-    answer(seat, into: &mail)
+    answer(seat, into: &output)
   }
 
-  private mutating func answer(_ seat: Int, into mail: inout Mail) {
-    if record == synced { return mail.send(.vote(synced), to: seat) }
+  private mutating func answer(_ seat: Int, into output: inout ConsensusOutput) {
+    if record == synced { return output.send(.vote(synced), to: seat) }
     if !owed.contains(seat) { owed.append(seat) }
   }
 
@@ -67,10 +67,10 @@ struct Acceptor: Equatable, Sendable {
     outbox.emit(.storeVotes(record, shown))
   }
 
-  mutating func stored(into mail: inout Mail) {
+  mutating func stored(into output: inout ConsensusOutput) {
     guard let stored = onItsWay else { return }
     (synced, onItsWay, diskDeadline) = (stored, nil, .distantFuture)
-    for seat in owed { mail.send(.vote(synced), to: seat) }
+    for seat in owed { output.send(.vote(synced), to: seat) }
     if record == synced { owed.removeAll(keepingCapacity: true) }
   }
 

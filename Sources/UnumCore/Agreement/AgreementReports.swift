@@ -24,10 +24,14 @@ struct AgreementReports: Equatable, Sendable {
   var deadline: Instant { min(problems.deadline, namesakes.deadline) }
 
   /// - Parameter failure: an `AgreementReport.failing`, if operations fail now.
-  mutating func advance(_ failure: AgreementReport?, _ roster: Roster, at now: Instant, into outbox: inout Outbox) {
+  mutating func advance(
+    _ failure: AgreementReport?, _ activeVoters: ActiveVoters, at now: Instant, into outbox: inout Outbox
+  ) {
     let failing = failure.map { [$0] } ?? []
     if let news = problems.news(failing, at: now) { outbox.report(.agreement(news.first ?? .recovered)) }
-    let names = roster.duplicated.map { AgreementReport.duplicateName(roster.voters.names[$0], roster.addresses[$0]) }
+    let names = activeVoters.duplicated.map {
+      AgreementReport.duplicateName(activeVoters.voters.names[$0], activeVoters.addresses[$0])
+    }
     for report in namesakes.news(names, at: now) ?? [] { outbox.report(.agreement(report)) }
   }
 

@@ -2,7 +2,7 @@
 // them has it on disk. This file is the part's door: it checks messages, carries the mail, and answers clients.
 //
 //   a client's operation waits with others              Orders
-//   at a node that does not vote, they go to a voter    Forwarder, TicketDesk
+//   at a node that does not vote, they go to a voter    Forwarder, ForwardDeduplicator
 //   reads end there, if a poll confirms the state       Poller
 //   the voter sends them to the proposer as a batch     Submitter
 //   the proposer applies it, and asks all to store that Proposer
@@ -15,7 +15,7 @@
 
 /// A node's share in agreement.
 struct Consensus: Equatable, Sendable {
-  private(set) var roster: Roster
+  private(set) var activeVoters: ActiveVoters
   /// A node has one of these two.
   private(set) var voter: Voter?
   private var forwarder: Forwarder?
@@ -25,10 +25,12 @@ struct Consensus: Equatable, Sendable {
   private var settledAt: Instant
   private var dueAt: Instant
   /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
-  private var vouches = false
+  private var isAuthoritative = false
 
-  init(_ voters: Electorate, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
-    (roster, settledAt, dueAt) = (Roster(voters), context.time + context.settings.agreementTimeout, context.time)
+  init(_ voters: VoterSet, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
+    (activeVoters, settledAt, dueAt) = (
+      ActiveVoters(voters), context.time + context.settings.agreementTimeout, context.time
+    )
     guard let seat = voters.seat(of: context.identity.name) else {
       forwarder = Forwarder(process: generator.next(), at: context.time)
       return
@@ -38,26 +40,28 @@ struct Consensus: Equatable, Sendable {
   }
 
   private func problem(shown: Stamp) -> AgreementProblem? {
-    voter?.problem(roster, shown: shown) ?? forwarder?.survey.problem
+    voter?.problem(activeVoters, shown: shown) ?? forwarder?.survey.problem
   }
 
   /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its first
   /// moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next one.
   func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
-    voter?.hasHeldSeat == false && (now < settledAt || voter?.isFounded(roster, shown: shown) == true)
+    voter?.hasHeldSeat == false && (now < settledAt || voter?.isBootstrapped(activeVoters, shown: shown) == true)
   }
 
   private var view: VoterView {
-    voter?.view(roster) ?? forwarder?.survey.view(roster) ?? VoterView(states: [], proposer: nil)
+    voter?.view(activeVoters) ?? forwarder?.survey.view(activeVoters) ?? VoterView(states: [], proposer: nil)
   }
 
-  private var voters: [VoterStatus] { zip(roster.voters.names, view.states).map { VoterStatus(name: $0, state: $1) } }
+  private var voters: [VoterStatus] {
+    zip(activeVoters.voters.names, view.states).map { VoterStatus(name: $0, state: $1) }
+  }
 
   func status(shown: Stamp) -> AgreementStatus {
-    let names = roster.voters.names
+    let names = activeVoters.voters.names
     return AgreementStatus(
-      voters: voters, duplicated: roster.duplicated.map { names[$0] }, proposer: view.proposer.map { names[$0] },
-      problem: problem(shown: shown), term: voter?.highest.counter ?? 0, round: voter?.submitter.committed.round ?? 0,
+      voters: voters, duplicated: activeVoters.duplicated.map { names[$0] }, proposer: view.proposer.map { names[$0] },
+      problem: problem(shown: shown), ballot: voter?.highest.counter ?? 0, round: voter?.submitter.committed.round ?? 0,
       outcomes: outcomes)
   }
 
@@ -75,14 +79,14 @@ struct Consensus: Equatable, Sendable {
     }
     guard hasRoom(context) else { return outbox.emit(.answer(request, .overloaded)) }
     let time = min(timeout ?? context.settings.agreementTimeout, Settings.longestAgreementTimeout)
-    add(Order(owner: .client(request), operations: [operation], deadline: context.time + time), context)
+    add(OperationGroup(owner: .client(request), operations: [operation], deadline: context.time + time), context)
   }
 
   private func hasRoom(_ context: Context) -> Bool {
     voter?.orderCount ?? forwarder?.orders.count ?? 0 < context.settings.maximumWaitingWrites
   }
 
-  private mutating func add(_ order: Order, _ context: Context) {
+  private mutating func add(_ order: OperationGroup, _ context: Context) {
     voter?.add(order)
     forwarder?.orders.add(order)
     dueAt = context.time
@@ -95,23 +99,23 @@ struct Consensus: Equatable, Sendable {
   ) {
     // Another incarnation may have another name. We are asking it, and it will say this again.
     guard let member = incoming.listedProcess(in: context) else { return }
-    updateRoster(context)
-    var mail = Mail()
-    switch (message, roster.voters.seat(of: context.members[member].name)) {
-    case (.ticketWanted, _):
-      voter?.measure(roster, at: context.time)
-      guard let ticket = voter?.ticket(roster, shown: shown, context) else { return }
-      mail.send(.ticket(ticket, view), toNode: incoming.sender)
-    case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &mail)
+    updateActiveVoters(context)
+    var output = ConsensusOutput()
+    switch (message, activeVoters.voters.seat(of: context.members[member].name)) {
+    case (.forwardingTokenWanted, _):
+      voter?.measure(activeVoters, at: context.time)
+      guard let forwardingToken = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
+      output.send(.forwardingToken(forwardingToken, view), toNode: incoming.sender)
+    case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &output)
     case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
-    // The roster does not count it as a namesake, so it would take the seat from a voter that runs.
+    // The active voters does not count it as a namesake, so it would take the seat from a voter that runs.
     case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
-      voter?.receive(message, from: seat, roster, at: context.time, using: &generator, into: &mail, &outbox)
-      forwarder?.receive(message, from: incoming.sender, context, into: &mail)
+      voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
+      forwarder?.receive(message, from: incoming.sender, context, into: &output)
     }
-    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
+    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
@@ -121,49 +125,51 @@ struct Consensus: Equatable, Sendable {
     outbox.tell(.doubt(incoming.sender, by: incoming.sender))
   }
 
-  private mutating func take(_ forward: Forward, from node: Address, _ context: Context, into mail: inout Mail) {
-    let order = Order(
+  private mutating func take(
+    _ forward: Forward, from node: Address, _ context: Context, into output: inout ConsensusOutput
+  ) {
+    let order = OperationGroup(
       owner: .forwarder(forward.id, at: node), operations: forward.operations,
       deadline: context.time + forward.timeout)
     switch voter?.desk.admit(forward, context) {
     case .new? where hasRoom(context): add(order, context)
-    case .new?: mail.decide(order, .notApplied(.timeout))
-    case .decided(let verdict)?: mail.decide(order, verdict)
+    case .new?: output.decide(order, .notApplied(.timeout))
+    case .decided(let verdict)?: output.decide(order, verdict)
     case .ignored?, nil: break
     }
   }
 
-  /// Whether it fits our list of voters. Terms and rounds have the ceiling of generations, so that none can be the last.
+  /// Whether it fits our list of voters. Ballots and rounds have the ceiling of generations, so that none can be the last.
   private func isPlausible(_ message: AgreementMessage, from seat: Int, _ context: Context) -> Bool {
-    let (seats, ceiling) = (roster.voters.names.count, context.ceiling.forMembers)
-    let isTerm = { (term: Term) in term.seat < seats && term.counter <= ceiling }
+    let (seats, ceiling) = (activeVoters.voters.names.count, context.ceiling.forMembers)
+    let isBallot = { (ballot: Ballot) in ballot.seat < seats && ballot.counter <= ceiling }
     let isState = { (state: AgreedState) in
       state.seats.count == seats && max(state.round, state.stamp.generation) <= ceiling
     }
     return switch message {
-    case .prepare(let term): isTerm(term) && term.seat == seat
-    case .accept(let term, let state): isTerm(term) && term.seat == seat && isState(state)
-    case .vote(let record): isTerm(record.promised) && (record.state.round == 0 || isState(record.state))
+    case .prepare(let ballot): isBallot(ballot) && ballot.seat == seat
+    case .accept(let ballot, let state): isBallot(ballot) && ballot.seat == seat && isState(state)
+    case .vote(let record): isBallot(record.promised) && (record.state.round == 0 || isState(record.state))
     case .commit(let state): isState(state)
     case .submit(_, let batch): batch.after <= ceiling
-    case .pollAnswer(let answer): isTerm(answer.highest)
-    case .ticket(_, let view): view.states.count == seats
-    case .poll, .ticketWanted, .forward, .verdict: true
+    case .pollAnswer(let answer): isBallot(answer.highest)
+    case .forwardingToken(_, let view): view.states.count == seats
+    case .poll, .forwardingTokenWanted, .forward, .verdict: true
     }
   }
 
   mutating func stored(
     shown: Stamp, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
-    var mail = Mail()
-    updateRoster(context)
-    voter?.acceptor.stored(into: &mail)
-    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
+    var output = ConsensusOutput()
+    updateActiveVoters(context)
+    voter?.acceptor.stored(into: &output)
+    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
     dueAt = context.time
   }
 
-  private mutating func updateRoster(_ context: Context) {
-    guard roster.update(context) else { return }
+  private mutating func updateActiveVoters(_ context: Context) {
+    guard activeVoters.update(context) else { return }
     voter?.addressesChanged(at: context.time)
     forwarder?.addressesChanged(context)
     dueAt = context.time
@@ -181,44 +187,49 @@ struct Consensus: Equatable, Sendable {
   // MARK: Time
 
   @inline(__always)
-  func deadline(vouches: Bool, _ context: Context) -> Instant {
-    roster.isStale(context) || vouches != self.vouches ? context.time : dueAt
+  func deadline(isAuthoritative: Bool, _ context: Context) -> Instant {
+    activeVoters.isStale(context) || isAuthoritative != self.isAuthoritative ? context.time : dueAt
   }
 
-  /// - Parameter vouches: whether the node has heard what the cluster holds, or has waited long enough for that.
+  /// - Parameter isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for that.
   mutating func advance(
-    shown: Stamp, vouches: Bool, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+    shown: Stamp, isAuthoritative: Bool, _ context: inout Context, using generator: inout Generator,
+    into outbox: inout Outbox
   ) {
     let now = context.time
-    self.vouches = vouches
-    updateRoster(context)
-    var mail = Mail()
-    forwarder?.advance(roster, mayRefuse: settledAt <= now, context, into: &mail)
-    if voter != nil { advanceVoter(shown: shown, &context, using: &generator, &mail, &outbox) }
-    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
+    self.isAuthoritative = isAuthoritative
+    updateActiveVoters(context)
+    var output = ConsensusOutput()
+    forwarder?.advance(activeVoters, mayRefuse: settledAt <= now, context, into: &output)
+    if voter != nil { advanceVoter(shown: shown, &context, using: &generator, &output, &outbox) }
+    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
     let problem = problem(shown: shown)
     if problem == nil { settledAt = min(settledAt, now) }
-    reports.advance(problem.map { .failing($0, voters: voters) }, roster, at: now, into: &outbox)
-    roster.questionNames(context, into: &outbox)
-    let role = voter?.deadline(roster, shown: shown, vouches: vouches, now: now) ?? forwarder?.deadline ?? now
-    dueAt = min(reports.deadline, roster.askAt, role, now < settledAt ? settledAt : .distantFuture)
+    reports.advance(problem.map { .failing($0, voters: voters) }, activeVoters, at: now, into: &outbox)
+    activeVoters.questionNames(context, into: &outbox)
+    let role =
+      voter?.deadline(activeVoters, shown: shown, isAuthoritative: isAuthoritative, now: now) ?? forwarder?.deadline
+      ?? now
+    dueAt = min(reports.deadline, activeVoters.askAt, role, now < settledAt ? settledAt : .distantFuture)
   }
 
   /// Our own batch reaches our own proposer before that begins a round, and its accept the disk in the same event.
   private mutating func advanceVoter(
-    shown: Stamp, _ context: inout Context, using generator: inout Generator, _ mail: inout Mail, _ outbox: inout Outbox
+    shown: Stamp, _ context: inout Context, using generator: inout Generator, _ output: inout ConsensusOutput,
+    _ outbox: inout Outbox
   ) {
     let now = context.time
-    voter?.measure(roster, at: now)
+    voter?.measure(activeVoters, at: now)
     if settledAt <= now, let problem = problem(shown: shown), voter?.refusesAtOnce(problem) == true {
-      voter?.refuseWaiting(because: problem, into: &mail)
+      voter?.refuseWaiting(because: problem, into: &output)
     }
-    voter?.poll(roster, shown: shown, vouches: vouches, at: now, into: &mail)
-    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
-    voter?.submit(roster, shown: shown, vouches: vouches, at: now, using: &generator, into: &mail)
-    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
-    voter?.propose(roster, shown: shown, at: now, using: &generator, into: &mail)
-    deliver(&mail, shown: shown, &context, using: &generator, into: &outbox)
+    voter?.poll(activeVoters, shown: shown, isAuthoritative: isAuthoritative, at: now, into: &output)
+    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    voter?.submit(
+      activeVoters, shown: shown, isAuthoritative: isAuthoritative, at: now, using: &generator, into: &output)
+    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    voter?.propose(activeVoters, shown: shown, at: now, using: &generator, into: &output)
+    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
     voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
   }
 
@@ -226,41 +237,42 @@ struct Consensus: Equatable, Sendable {
 
   /// Sends the letters and gives the verdicts. A letter to ourselves needs no datagram, and may cause more mail.
   private mutating func deliver(
-    _ mail: inout Mail, shown: Stamp, _ context: inout Context, using generator: inout Generator,
+    _ output: inout ConsensusOutput, shown: Stamp, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    while !mail.isEmpty {
-      let due = mail
-      mail = Mail()
-      for (order, verdict) in due.verdicts { give(verdict, on: order, shown: shown, context, &mail, &outbox) }
+    while !output.isEmpty {
+      let due = output
+      output = ConsensusOutput()
+      for (order, verdict) in due.verdicts { give(verdict, on: order, shown: shown, context, &output, &outbox) }
       for (message, recipient) in due.letters {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
-            roster.send(message, to: address, &context, into: &outbox)
+            activeVoters.send(message, to: address, &context, into: &outbox)
             continue
           }
-          voter?.receive(message, from: seat, roster, at: context.time, using: &generator, into: &mail, &outbox)
+          voter?.receive(message, from: seat, activeVoters, at: context.time, using: &generator, into: &output, &outbox)
         }
       }
     }
   }
 
-  private func addresses(of recipient: Mail.Recipient) -> [Address] {
+  private func addresses(of recipient: ConsensusOutput.Recipient) -> [Address] {
     switch recipient {
-    case .seat(let seat): roster.addresses[seat]
-    case .allSeats: Array(roster.addresses.joined())
+    case .seat(let seat): activeVoters.addresses[seat]
+    case .allSeats: Array(activeVoters.addresses.joined())
     case .node(let address): [address]
     }
   }
 
   private mutating func give(
-    _ verdict: Verdict, on order: Order, shown: Stamp, _ context: Context, _ mail: inout Mail, _ outbox: inout Outbox
+    _ verdict: AgreedResults, on order: OperationGroup, shown: Stamp, _ context: Context,
+    _ output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
     switch order.owner {
     case .forwarder(let id, let node):
       voter?.desk.note(verdict, on: id)
-      guard let ticket = voter?.ticket(roster, shown: shown, context) else { return }
-      mail.send(.verdict(id, verdict, ticket), toNode: node)
+      guard let forwardingToken = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
+      output.send(.verdict(id, verdict, forwardingToken), toNode: node)
     case .client(let request):
       let outcome = order.operations[0].outcome(of: verdict)
       outcomes.count(outcome)
@@ -270,7 +282,7 @@ struct Consensus: Equatable, Sendable {
 }
 
 extension AgreedOperation {
-  fileprivate func outcome(of verdict: Verdict) -> AgreedOutcome {
+  fileprivate func outcome(of verdict: AgreedResults) -> AgreedOutcome {
     switch verdict {
     case .applied(var stamp): apply(to: &stamp)
     case .notApplied(let problem): .notApplied(problem)

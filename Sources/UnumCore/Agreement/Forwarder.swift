@@ -1,9 +1,9 @@
 // How a node that does not vote gets its clients' operations to the voters, each once at most.
 //
-// A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a ticket,
+// A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a forwarding token,
 // which names one process of one voter and expires by that voter's own clock; the voter remembers the batch until then. A
-// batch keeps its first ticket, so it never reaches a second voter. Asking for a ticket commits to nothing, so we ask all,
-// and take the quickest. Each verdict brings the next ticket.
+// batch keeps its first forwarding token, so it never reaches a second voter. Asking for a forwarding token commits to nothing, so we ask all,
+// and take the quickest. Each verdict brings the next forwarding token.
 //
 // Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock that
 // is set back would let a batch in twice).
@@ -11,12 +11,12 @@
 /// The side of the node that does not vote.
 struct Forwarder: Equatable, Sendable {
   private struct Offer: Equatable, Sendable {
-    let ticket: Ticket
+    let forwardingToken: ForwardingToken
     let voter: Address
     let until: Instant
   }
 
-  var orders = Orders()
+  var orders = PendingOperations()
   private(set) var survey: VoterSurvey
   private var last: ForwardID
   private var offer: Offer?
@@ -36,60 +36,65 @@ struct Forwarder: Equatable, Sendable {
 
   mutating func addressesChanged(_ context: Context) { survey.askSoon(context) }
 
-  mutating func receive(_ message: AgreementMessage, from sender: Address, _ context: Context, into mail: inout Mail) {
+  mutating func receive(
+    _ message: AgreementMessage, from sender: Address, _ context: Context, into output: inout ConsensusOutput
+  ) {
     switch message {
-    case .ticket(let ticket, let view):
-      survey.note(view, problem: ticket.problem, from: sender, context)
-      take(ticket, from: sender, at: context.time)
-    case .verdict(let id, let verdict, let ticket) where id == batch?.id && sender == voter:
-      endBatch(verdict, into: &mail)
-      survey.note(problem: ticket.problem, from: sender, context)
-      take(ticket, from: sender, at: context.time)
+    case .forwardingToken(let forwardingToken, let view):
+      survey.note(view, problem: forwardingToken.problem, from: sender, context)
+      take(forwardingToken, from: sender, at: context.time)
+    case .verdict(let id, let verdict, let forwardingToken) where id == batch?.id && sender == voter:
+      endBatch(verdict, into: &output)
+      survey.note(problem: forwardingToken.problem, from: sender, context)
+      take(forwardingToken, from: sender, at: context.time)
     default: break
     }
   }
 
-  private mutating func take(_ ticket: Ticket, from sender: Address, at now: Instant) {
+  private mutating func take(_ forwardingToken: ForwardingToken, from sender: Address, at now: Instant) {
     hasNews = true
-    guard ticket.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
-    offer = Offer(ticket: ticket, voter: sender, until: now + Forwarder.freshness)
+    guard forwardingToken.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
+    offer = Offer(forwardingToken: forwardingToken, voter: sender, until: now + Forwarder.freshness)
   }
 
-  private mutating func endBatch(_ verdict: Verdict, into mail: inout Mail) {
-    orders.endBatch(verdict, into: &mail)
+  private mutating func endBatch(_ verdict: AgreedResults, into output: inout ConsensusOutput) {
+    orders.endBatch(verdict, into: &output)
     batch = nil
     voter = nil
     sendAt = .distantFuture
   }
 
   /// - Parameter mayRefuse: false while the node may not have met the voters yet.
-  mutating func advance(_ roster: Roster, mayRefuse: Bool, _ context: Context, into mail: inout Mail) {
+  mutating func advance(
+    _ activeVoters: ActiveVoters, mayRefuse: Bool, _ context: Context, into output: inout ConsensusOutput
+  ) {
     survey.expire(context)
     if orders.deadline <= context.time {
-      orders.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &mail)
+      orders.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
     }
     // Later orders need not wait for a voter that is of no more use, and reads may go to another.
     if let voter, !orders.isInFlight || !survey.isWorthWaiting(for: voter) {
       if batch?.operations.areReads == true { orders.retryBatch() }
-      endBatch(.unknown(.timeout), into: &mail)
+      endBatch(.unknown(.timeout), into: &output)
     }
-    let wantsTicket = send(context, into: &mail)
-    if wantsTicket || survey.isDue(at: context.time) {
+    let wantsForwardingToken = send(context, into: &output)
+    if wantsForwardingToken || survey.isDue(at: context.time) {
       survey.asked(context)
-      mail.broadcast(.ticketWanted)
+      output.broadcast(.forwardingTokenWanted)
     }
     // What the voters said may be seconds old, so we refuse only on a new answer, or if none answers at all.
-    if mayRefuse, hasNews || survey.isSilent(roster, at: context.time), let problem = survey.problem, problem.isLasting
+    if mayRefuse, hasNews || survey.isSilent(activeVoters, at: context.time), let problem = survey.problem,
+      problem.isLasting
     {
-      orders.refuseWaiting(because: problem, into: &mail)
+      orders.refuseWaiting(because: problem, into: &output)
     }
     hasNews = false
     if batch == nil, !orders.isWaiting { sendAt = .distantFuture }
   }
 
-  /// Begins a batch if there is a ticket for it, and sends it when that is due.
-  /// - Returns: whether it is time to ask for a ticket.
-  private mutating func send(_ context: Context, into mail: inout Mail) -> Bool {
+  /// Begins a batch if there is a forwarding token for it, and sends it when that is due.
+  /// - Returns: whether it is time to ask for a forwarding token.
+  private mutating func send(_ context: Context, into output: inout ConsensusOutput) -> Bool {
     let now = context.time
     guard batch != nil || orders.isWaiting else { return false }
     if batch == nil, let offer, now <= offer.until, context.isActive(offer.voter) { beginBatch(with: offer, at: now) }
@@ -100,7 +105,7 @@ struct Forwarder: Equatable, Sendable {
     guard sendAt <= now else { return false }
     sendAt = now + resends.wait()
     guard let batch, let voter else { return true }
-    mail.send(.forward(batch), toNode: voter)
+    output.send(.forward(batch), toNode: voter)
     return false
   }
 
@@ -110,7 +115,7 @@ struct Forwarder: Equatable, Sendable {
     let left = (orders.batchDeadline ?? now) - now
     let timeout = Duration.milliseconds((left - min(left / 10, Forwarder.longestMargin)).microseconds / 1000)
     last.number += 1
-    batch = Forward(id: last, ticket: offer.ticket, timeout: timeout, operations: operations)
+    batch = Forward(id: last, forwardingToken: offer.forwardingToken, timeout: timeout, operations: operations)
     voter = offer.voter
     self.offer = nil
     sendAt = .distantFuture
@@ -118,52 +123,53 @@ struct Forwarder: Equatable, Sendable {
 
   /// A round trip around the world.
   private static let longestMargin: Duration = .milliseconds(300)
-  /// How long a ticket shows that its voter runs. If it has died since, the batch's fate is unknown, so this is short.
+  /// How long a forwarding token shows that its voter runs. If it has died since, the batch's fate is unknown, so this is short.
   private static let freshness: Duration = .milliseconds(20)
   /// A voter answers within milliseconds; a dozen tries fit into a client's deadline.
   private static let usualResends = Backoff(from: .milliseconds(20), to: .milliseconds(250))
 }
 
-/// The voter's side: it hands out tickets, and lets each batch in once.
-struct TicketDesk: Equatable, Sendable {
+/// The voter's side: it hands out forwarding tokens, and lets each batch in once.
+struct ForwardDeduplicator: Equatable, Sendable {
   /// A forwarder's last batch. It has given up on all before.
   private struct Entry: Equatable, Sendable {
     var id: ForwardID
-    /// When the tickets of all its batches so far have expired, and it has stopped waiting.
+    /// When the forwarding tokens of all its batches so far have expired, and it has stopped waiting.
     var until: Instant
-    var verdict: Verdict?
+    var verdict: AgreedResults?
   }
 
-  enum Ruling {
+  enum Decision {
     case new
     /// It is being dealt with, or nobody waits for it.
     case ignored
-    case decided(Verdict)
+    case decided(AgreedResults)
   }
 
   private let process: UInt64
   private var entries: [Entry] = []
-  /// Whether the voter is about to leave. It honours the tickets that it has given, and gives no more.
+  /// Whether the voter is about to leave. It honours the forwarding tokens that it has given, and gives no more.
   var isClosing = false
 
   init(process: UInt64) { self.process = process }
 
-  func ticket(_ problem: AgreementProblem?, _ context: Context) -> Ticket {
-    Ticket(
-      process: process, expires: context.time + TicketDesk.lifetime(context.settings),
+  func forwardingToken(_ problem: AgreementProblem?, _ context: Context) -> ForwardingToken {
+    ForwardingToken(
+      process: process, expires: context.time + ForwardDeduplicator.lifetime(context.settings),
       problem: isClosing ? problem ?? .timeout : problem)
   }
 
-  mutating func admit(_ forward: Forward, _ context: Context) -> Ruling {
+  mutating func admit(_ forward: Forward, _ context: Context) -> Decision {
     let now = context.time
-    let expires = forward.ticket.expires
+    let expires = forward.forwardingToken.expires
     entries.removeAll { $0.until <= now }
     let index = entries.firstIndex { $0.id.process == forward.id.process }
     if let index, forward.id.number <= entries[index].id.number {
       return forward.id == entries[index].id ? entries[index].verdict.map { .decided($0) } ?? .ignored : .ignored
     }
     // We may have let it in before, in another life or a while ago.
-    guard forward.ticket.process == process, now < expires, expires <= now + TicketDesk.lifetime(context.settings)
+    guard forward.forwardingToken.process == process, now < expires,
+      expires <= now + ForwardDeduplicator.lifetime(context.settings)
     else {
       return .decided(.unknown(.timeout))
     }
@@ -171,14 +177,14 @@ struct TicketDesk: Equatable, Sendable {
     if let index {
       entries[index] = Entry(id: forward.id, until: max(entries[index].until, until))
     } else {
-      guard entries.count < TicketDesk.capacity else { return .ignored }
+      guard entries.count < ForwardDeduplicator.capacity else { return .ignored }
       entries.append(Entry(id: forward.id, until: until))
     }
     return .new
   }
 
   /// Keeps a verdict, in case its datagram is lost.
-  mutating func note(_ verdict: Verdict, on id: ForwardID) {
+  mutating func note(_ verdict: AgreedResults, on id: ForwardID) {
     if let index = entries.firstIndex(where: { $0.id == id }) { entries[index].verdict = verdict }
   }
 

@@ -30,7 +30,7 @@ struct Poller: Equatable, Sendable {
     var isConfirmed: Bool { record.state.round > 1 && matching.count >= record.state.quorum }
   }
 
-  var reads = Orders()
+  var reads = PendingOperations()
   private var poll: Poll?
   private var nonce: UInt64
   private var nextAt: Instant
@@ -61,7 +61,7 @@ struct Poller: Equatable, Sendable {
 
   /// Begins a poll if one is due, or asks again those that have not answered.
   mutating func advance(
-    _ record: VoterRecord, shown: Stamp, mayRead: Bool, seats: Int, at now: Instant, into mail: inout Mail
+    _ record: VoterRecord, shown: Stamp, mayRead: Bool, seats: Int, at now: Instant, into output: inout ConsensusOutput
   ) {
     let hasReads = mayRead && reads.isWaiting
     if !reads.isInFlight, hasReads || nextAt <= now {
@@ -77,11 +77,13 @@ struct Poller: Equatable, Sendable {
       return
     }
     resendAt = now + resends.wait()
-    for seat in 0..<seats where poll?.answered.contains(seat) != true { mail.send(.poll(nonce: nonce), to: seat) }
+    for seat in 0..<seats where poll?.answered.contains(seat) != true { output.send(.poll(nonce: nonce), to: seat) }
   }
 
   /// Counts an answer, and answers the reads if it completes a majority.
-  mutating func receive(_ answer: PollAnswer, from seat: Int, of seats: Int, at now: Instant, into mail: inout Mail)
+  mutating func receive(
+    _ answer: PollAnswer, from seat: Int, of seats: Int, at now: Instant, into output: inout ConsensusOutput
+  )
     -> Finding?
   {
     guard var poll, answer.nonce == poll.nonce else { return nil }
@@ -98,13 +100,13 @@ struct Poller: Equatable, Sendable {
     guard poll.isConfirmed, !wasConfirmed else { return nil }
     guard state.stamp >= poll.shown else { return .belowKnown }
     firstResend = min(max((now - poll.start) * 2, Poller.shortestResend), Poller.longestResend)
-    reads.endBatch(.applied(before: state.stamp), into: &mail)
+    reads.endBatch(.applied(before: state.stamp), into: &output)
     return .committed(state)
   }
 
   /// Hands over the reads of a poll that will not be confirmed, or not soon.
   /// - Parameter expected: the seats that have answered lately. We do not wait for the others.
-  mutating func takeUnanswerable(expected: @autoclosure () -> SeatSet) -> [Order] {
+  mutating func takeUnanswerable(expected: @autoclosure () -> SeatSet) -> [OperationGroup] {
     guard reads.isInFlight, let poll else { return [] }
     let state = poll.record.state
     guard state.round > 1, state.stamp >= poll.shown else { return reads.takeBatch() }

@@ -1,16 +1,16 @@
-// One term of a proposer: CASPaxos (Rystsov 2018, section 2.2), which prepares once and then keeps its term (section
+// One ballot of a proposer: CASPaxos (Rystsov 2018, section 2.2), which prepares once and then keeps its ballot (section
 // 2.2.1), so that a round takes one round trip and one sync.
 //
 // A quorum is a majority of the seats of the very state that it is about, counted by disk and not by name. Seats change
 // as in Schultz et al. 2021 ("Design and analysis of a logless dynamic reconfiguration protocol", section 3): one at a
-// time, so that old and new majorities overlap, and only after this term has committed a round. To replace a disk is
+// time, so that old and new majorities overlap, and only after this ballot has committed a round. To replace a disk is
 // two such changes, after a round which shows that the others can do without it. `Tests/Models` shows what goes wrong with each shortcut.
 //
 // Paxos assumes that a disk never forgets. One that was restored from a backup has, and a majority may then offer a state
 // that is older than what clients have seen. So we build on no state whose stamp is below the one that the node shows:
 // to stop is better than to issue a number twice.
 
-/// Turns batches into rounds, until somebody begins a higher term.
+/// Turns batches into rounds, until somebody begins a higher ballot.
 struct Proposer: Equatable, Sendable {
   private struct Promise: Equatable, Sendable {
     /// Of the sender's name. Its disk may not hold it.
@@ -24,16 +24,16 @@ struct Proposer: Equatable, Sendable {
     let batch: Batch
   }
 
-  /// What keeps a term from going on.
+  /// What keeps a ballot from going on.
   enum Hindrance: Equatable {
-    /// The node has come to show a later stamp than this term knows, so we must prepare anew.
+    /// The node has come to show a later stamp than this ballot knows, so we must prepare anew.
     case overtaken
     /// More promises may end it, and otherwise only an operator can.
     case impasse(AgreementProblem)
   }
 
-  let term: Term
-  /// The stamp that the node showed when this term began.
+  let ballot: Ballot
+  /// The stamp that the node showed when this ballot began.
   private let shownAtStart: Stamp
   private var promises: [Promise] = []
   /// The state that is being voted on, and its seats that have stored it.
@@ -44,7 +44,7 @@ struct Proposer: Equatable, Sendable {
   /// Those of them that a quorum has just done without. Only the very next round may vacate them: a state that the
   /// remaining disks cannot commit would stop all writes, even when the old disk comes back.
   private var vacatable = SeatSet()
-  /// The last state that this term has decided.
+  /// The last state that this ballot has decided.
   private(set) var committed: AgreedState?
   /// Batches for the next round, and claims that are waiting for the present one.
   private var inbox: [Submission] = []
@@ -53,12 +53,12 @@ struct Proposer: Equatable, Sendable {
   /// When to ask again.
   private(set) var deadline: Instant
 
-  init(_ term: Term, shown: Stamp, at now: Instant, into mail: inout Mail) {
-    self.term = term
+  init(_ ballot: Ballot, shown: Stamp, at now: Instant, into output: inout ConsensusOutput) {
+    self.ballot = ballot
     shownAtStart = shown
     askedAt = now
     deadline = now + resends.wait()
-    mail.broadcast(.prepare(term))
+    output.broadcast(.prepare(ballot))
   }
 
   private var isPreparing: Bool { proposal == nil && committed == nil }
@@ -71,14 +71,14 @@ struct Proposer: Equatable, Sendable {
     inbox.append(Submission(seat: seat, identity: identity, batch: batch))
   }
 
-  mutating func voted(_ record: VoterRecord, in seat: Int, at now: Instant, into mail: inout Mail) {
-    guard record.promised == term else { return }
+  mutating func voted(_ record: VoterRecord, in seat: Int, at now: Instant, into output: inout ConsensusOutput) {
+    guard record.promised == ballot else { return }
     if isPreparing {
       promises.removeAll { $0.record.identity == record.identity }
       if promises.count == Proposer.capacity { promises.removeFirst() }
       promises.append(Promise(seat: seat, record: record))
     }
-    guard let state = proposal, record.accepted == term, record.state.round == state.round,
+    guard let state = proposal, record.accepted == ballot, record.state.round == state.round,
       let held = state.seats.firstIndex(where: { $0.holder == record.identity })
     else { return }
     votes.insert(held)
@@ -89,7 +89,7 @@ struct Proposer: Equatable, Sendable {
     vacatable = claimed.subtracting(votes)
     let pace = min(max((now - askedAt) * 2, Proposer.shortestResend), Proposer.longestResend)
     resends = Backoff(from: pace, to: Proposer.longestResend)
-    mail.broadcast(.commit(state))
+    output.broadcast(.commit(state))
   }
 
   // MARK: Rounds
@@ -98,13 +98,17 @@ struct Proposer: Equatable, Sendable {
   /// - Parameters:
   ///   - shown: the stamp that the node shows.
   ///   - hasQuorum: whether a quorum answers now. A round may have taken so long that its first voters are gone.
-  mutating func advance(_ roster: Roster, shown: Stamp, hasQuorum: Bool, at now: Instant, into mail: inout Mail)
+  mutating func advance(
+    _ activeVoters: ActiveVoters, shown: Stamp, hasQuorum: Bool, at now: Instant, into output: inout ConsensusOutput
+  )
     -> Hindrance?
   {
     if !hasQuorum { vacatable = SeatSet() }
-    let hindrance = proposal == nil ? hindrance(roster, shown: shown) : nil
+    let hindrance = proposal == nil ? hindrance(activeVoters, shown: shown) : nil
     guard hindrance != .overtaken else { return hindrance }
-    if proposal == nil, hindrance == nil, let state = isPreparing ? first(roster) : following(roster, into: &mail) {
+    if proposal == nil, hindrance == nil,
+      let state = isPreparing ? first(activeVoters) : following(activeVoters, into: &output)
+    {
       proposal = state
       votes = SeatSet()
       promises = []
@@ -114,18 +118,20 @@ struct Proposer: Equatable, Sendable {
     }
     if deadline <= now {
       deadline = now + resends.wait()
-      mail.broadcast(proposal.map { .accept(term, $0) } ?? .prepare(term))
+      output.broadcast(proposal.map { .accept(ballot, $0) } ?? .prepare(ballot))
     }
     return hindrance
   }
 
-  private func hindrance(_ roster: Roster, shown: Stamp) -> Hindrance? {
+  private func hindrance(_ activeVoters: ActiveVoters, shown: Stamp) -> Hindrance? {
     if let committed { return committed.stamp < shown && !inbox.isEmpty ? .overtaken : nil }
     let newest = newest
     guard newest.round > 0 else {
-      return shown > roster.voters.initial && founding(roster) != nil ? .impasse(.disksLost) : nil
+      return shown > activeVoters.voters.initial && bootstrap(activeVoters) != nil ? .impasse(.disksLost) : nil
     }
-    guard hasPromises(for: newest) else { return mayGetPromises(for: newest, roster) ? nil : .impasse(.disksLost) }
+    guard hasPromises(for: newest) else {
+      return mayGetPromises(for: newest, activeVoters) ? nil : .impasse(.disksLost)
+    }
     if newest.stamp < shownAtStart { return .impasse(.belowKnown) }
     return newest.stamp < shown ? .overtaken : nil
   }
@@ -140,45 +146,47 @@ struct Proposer: Equatable, Sendable {
   }
 
   /// False if too many names have answered from other disks than they had.
-  private func mayGetPromises(for state: AgreedState, _ roster: Roster) -> Bool {
+  private func mayGetPromises(for state: AgreedState, _ activeVoters: ActiveVoters) -> Bool {
     let possible = state.seats.enumerated().count { index, seat in
-      let isReplaced = !roster.isDuplicated(index) && promises.contains { $0.seat == index }
+      let isReplaced = !activeVoters.isDuplicated(index) && promises.contains { $0.seat == index }
       return hasPromised(seat.holder) || seat.holder != Seat.vacant && !isReplaced
     }
     return possible >= state.quorum
   }
 
-  /// The first proposal of this term; nil while promises are missing.
-  private mutating func first(_ roster: Roster) -> AgreedState? {
+  /// The first proposal of this ballot; nil while promises are missing.
+  private mutating func first(_ activeVoters: ActiveVoters) -> AgreedState? {
     let newest = newest
-    guard newest.round > 0 else { return founding(roster) }
+    guard newest.round > 0 else { return bootstrap(activeVoters) }
     guard hasPromises(for: newest) else { return nil }
-    // A founding may be unfinished, and nothing may be built on it before all have stored it.
-    return newest.round == 1 ? newest : change(newest, roster, mayReseat: false)
+    // A bootstrap may be unfinished, and nothing may be built on it before all have stored it.
+    return newest.round == 1 ? newest : change(newest, activeVoters, mayReconfigure: false)
   }
 
-  private func founding(_ roster: Roster) -> AgreedState? {
-    let seats = roster.voters.names.indices.compactMap { seat in
-      promises.last { $0.seat == seat && !roster.isDuplicated(seat) }.map { Seat(holder: $0.record.identity, round: 1) }
+  private func bootstrap(_ activeVoters: ActiveVoters) -> AgreedState? {
+    let seats = activeVoters.voters.names.indices.compactMap { seat in
+      promises.last { $0.seat == seat && !activeVoters.isDuplicated(seat) }.map {
+        Seat(holder: $0.record.identity, round: 1)
+      }
     }
-    return seats.count == roster.voters.names.count
-      ? AgreedState(round: 1, stamp: roster.voters.initial, seats: seats) : nil
+    return seats.count == activeVoters.voters.names.count
+      ? AgreedState(round: 1, stamp: activeVoters.voters.initial, seats: seats) : nil
   }
 
   /// The next proposal; nil if there is no reason for one.
-  private mutating func following(_ roster: Roster, into mail: inout Mail) -> AgreedState? {
+  private mutating func following(_ activeVoters: ActiveVoters, into output: inout ConsensusOutput) -> AgreedState? {
     guard let committed, !inbox.isEmpty || committed.round == 1 else { return nil }
     let senders = inbox
-    let state = change(committed, roster, mayReseat: committed.round > 1)
-    // An empty second round lets later terms begin with a majority.
+    let state = change(committed, activeVoters, mayReconfigure: committed.round > 1)
+    // An empty second round lets later ballots begin with a majority.
     if state.seats != committed.seats || committed.round == 1 || claimed.count > 0 { return state }
     // They have missed a commit.
-    for sender in senders { mail.send(.commit(committed), to: sender.seat) }
+    for sender in senders { output.send(.commit(committed), to: sender.seat) }
     return nil
   }
 
   /// The state after this one: at most one batch for each seat, and at most one seat vacated or filled.
-  private mutating func change(_ old: AgreedState, _ roster: Roster, mayReseat: Bool) -> AgreedState {
+  private mutating func change(_ old: AgreedState, _ activeVoters: ActiveVoters, mayReconfigure: Bool) -> AgreedState {
     var new = old
     // A voter knows a later round than ours only if disks have forgotten it. Its receipt must be later still.
     new.round = inbox.reduce(old.round) { max($0, $1.batch.after) } + 1
@@ -189,27 +197,28 @@ struct Proposer: Equatable, Sendable {
         new.seats[submission.seat] = Seat(
           holder: seat.holder, round: new.round, batch: submission.batch.id, before: new.stamp)
         for operation in submission.batch.operations { _ = operation.apply(to: &new.stamp) }
-      } else if !roster.isDuplicated(submission.seat), !new.seats.contains(where: { $0.holder == submission.identity })
+      } else if !activeVoters.isDuplicated(submission.seat),
+        !new.seats.contains(where: { $0.holder == submission.identity })
       {
         claims.append(submission)
       }
     }
     inbox.removeAll(keepingCapacity: true)
-    consider(claims, in: &new, mayReseat: mayReseat)
+    consider(claims, in: &new, mayReconfigure: mayReconfigure)
     return new
   }
 
   /// Fills or vacates one seat that a new disk claims. A claim to a held seat waits for one round, which shows whether
   /// the others can do without that seat; the round that vacates it then leaves the claim for the one that fills it.
-  private mutating func consider(_ claims: [Submission], in state: inout AgreedState, mayReseat: Bool) {
-    var mayReseat = mayReseat
+  private mutating func consider(_ claims: [Submission], in state: inout AgreedState, mayReconfigure: Bool) {
+    var mayReconfigure = mayReconfigure
     let wasClaimed = claimed
     claimed = SeatSet()
     for claim in claims where state.seats[claim.seat].round < state.round {
       let isVacant = state.seats[claim.seat].holder == Seat.vacant
-      if mayReseat, isVacant || vacatable.contains(claim.seat) {
+      if mayReconfigure, isVacant || vacatable.contains(claim.seat) {
         state.seats[claim.seat] = Seat(holder: isVacant ? claim.identity : Seat.vacant, round: state.round)
-        mayReseat = false
+        mayReconfigure = false
         if !isVacant { inbox.append(claim) }
       } else if !isVacant, !wasClaimed.contains(claim.seat), state.holderCount > state.quorum {
         claimed.insert(claim.seat)

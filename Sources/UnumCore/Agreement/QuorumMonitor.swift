@@ -15,15 +15,15 @@ struct QuorumMonitor: Equatable, Sendable {
   /// By seat; nil if it has not answered lately.
   private var entries: [Entry?]
 
-  init(ownSeat: Int, _ voters: Electorate) {
+  init(ownSeat: Int, _ voters: VoterSet) {
     self.ownSeat = ownSeat
     majority = voters.majority
     entries = voters.names.map { _ in nil }
   }
 
   /// Notes an answer. Of two members with one name, the one that holds the seat speaks for it.
-  mutating func note(_ answer: PollAnswer, from seat: Int, _ roster: Roster, at now: Instant) {
-    if roster.isDuplicated(seat), let other = entries[seat]?.answer, other.identity != answer.identity,
+  mutating func note(_ answer: PollAnswer, from seat: Int, _ activeVoters: ActiveVoters, at now: Instant) {
+    if activeVoters.isDuplicated(seat), let other = entries[seat]?.answer, other.identity != answer.identity,
       other.holdsSeat, !answer.holdsSeat
     {
       return
@@ -37,8 +37,9 @@ struct QuorumMonitor: Equatable, Sendable {
   }
 
   /// Forgets old answers, and those of voters that are no longer members.
-  mutating func expire(_ roster: Roster, at now: Instant) {
-    for seat in entries.indices where roster.addresses[seat].isEmpty || entries[seat]?.until ?? .distantFuture <= now {
+  mutating func expire(_ activeVoters: ActiveVoters, at now: Instant) {
+    for seat in entries.indices
+    where activeVoters.addresses[seat].isEmpty || entries[seat]?.until ?? .distantFuture <= now {
       entries[seat] = nil
     }
   }
@@ -50,12 +51,12 @@ struct QuorumMonitor: Equatable, Sendable {
     return seats
   }
 
-  /// Whether a majority of the names answer with working disks. Seats do not matter here, so that the founding and a new
+  /// Whether a majority of the names answer with working disks. Seats do not matter here, so that the bootstrap and a new
   /// disk's claim can go ahead.
   var canBeginRound: Bool { entries.count { $0?.answer.disk == .working } >= majority }
 
-  /// Whether any voter has got past the founding.
-  var hasSeenFounded: Bool { entries.contains { $0?.answer.round ?? 0 > 1 } }
+  /// Whether any voter has got past the bootstrap.
+  var hasSeenBootstrapped: Bool { entries.contains { $0?.answer.round ?? 0 > 1 } }
 
   /// Whether any voter has accepted something later than this record has.
   func hasSeenNewer(than record: VoterRecord) -> Bool {
@@ -66,19 +67,20 @@ struct QuorumMonitor: Equatable, Sendable {
   }
 
   /// - Parameter known: the latest state that we know.
-  func hasQuorum(of known: AgreedState, _ roster: Roster) -> Bool {
-    entries.indices.count { state(of: $0, in: known, roster) == .voting } >= majority
+  func hasQuorum(of known: AgreedState, _ activeVoters: ActiveVoters) -> Bool {
+    entries.indices.count { state(of: $0, in: known, activeVoters) == .voting } >= majority
   }
 
   /// Whether so many voters answer with other disks that the rest are no majority. A voter that has its seat begins no
   /// round without a quorum, so it cannot learn this as a proposer does.
-  func hasLostDisks(of known: AgreedState, _ roster: Roster) -> Bool {
-    entries.indices.count { state(of: $0, in: known, roster) != .noSeat || roster.isDuplicated($0) } < majority
+  func hasLostDisks(of known: AgreedState, _ activeVoters: ActiveVoters) -> Bool {
+    entries.indices.count { state(of: $0, in: known, activeVoters) != .noSeat || activeVoters.isDuplicated($0) }
+      < majority
   }
 
   /// - Parameter known: the latest state that we know. A voter that knows a later one judges its seat itself.
-  func state(of seat: Int, in known: AgreedState, _ roster: Roster) -> VoterState {
-    guard let answer = entries[seat]?.answer else { return roster.addresses[seat].isEmpty ? .away : .cutOff }
+  func state(of seat: Int, in known: AgreedState, _ activeVoters: ActiveVoters) -> VoterState {
+    guard let answer = entries[seat]?.answer else { return activeVoters.addresses[seat].isEmpty ? .away : .cutOff }
     switch answer.disk {
     case .failed: return .diskFailed
     case .hung: return .diskHung
@@ -86,20 +88,22 @@ struct QuorumMonitor: Equatable, Sendable {
     }
     let holdsSeat = answer.round > known.round ? answer.holdsSeat : known.holder(of: seat) == answer.identity
     guard holdsSeat else { return .noSeat }
-    return roster.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
+    return activeVoters.hasMajority && max(heard.count, answer.heard.count) < majority ? .cutOff : .voting
   }
 
-  /// False if we know that nobody proposes in this term: its voter says so, or nobody hears that voter.
-  func mayHaveProposer(in term: Term, _ roster: Roster) -> Bool {
-    guard term != .zero, !roster.addresses[term.seat].isEmpty else { return false }
-    // An answer from before the term began says nothing about it.
-    if let answer = entries[term.seat]?.answer { return answer.isProposing || answer.highest < term }
-    return entries.contains { $0?.answer.heard.contains(term.seat) == true }
+  /// False if we know that nobody proposes in this ballot: its voter says so, or nobody hears that voter.
+  func mayHaveProposer(in ballot: Ballot, _ activeVoters: ActiveVoters) -> Bool {
+    guard ballot != .zero, !activeVoters.addresses[ballot.seat].isEmpty else { return false }
+    // An answer from before the ballot began says nothing about it.
+    if let answer = entries[ballot.seat]?.answer { return answer.isProposing || answer.highest < ballot }
+    return entries.contains { $0?.answer.heard.contains(ballot.seat) == true }
   }
 
-  /// What keeps the proposer of this term from committing, if it has said so. We may wait minutes for a term of our own.
-  func impasse(in term: Term) -> AgreementProblem? {
-    guard term.seat != ownSeat, let answer = entries[term.seat]?.answer, answer.highest == term else { return nil }
+  /// What keeps the proposer of this ballot from committing, if it has said so. We may wait minutes for a ballot of our own.
+  func impasse(in ballot: Ballot) -> AgreementProblem? {
+    guard ballot.seat != ownSeat, let answer = entries[ballot.seat]?.answer, answer.highest == ballot else {
+      return nil
+    }
     return answer.isProposing ? answer.impasse : nil
   }
 

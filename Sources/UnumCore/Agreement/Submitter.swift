@@ -1,13 +1,13 @@
 // A voter on behalf of its clients: it keeps one batch in flight, and reads what became of it from its seat in each commit.
 //
-// There is no election. A voter sends its batch to whoever has begun the highest term, and after the takeover timeout it
-// begins a higher one. That timeout doubles with each new term until the batch is decided, so however slow the disks
-// are, some term lasts long enough. Rejected: letting the failure detector choose the proposer (a machine that vanishes
+// There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout it
+// begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the disks
+// are, some ballot lasts long enough. Rejected: letting the failure detector choose the proposer (a machine that vanishes
 // is dead only after a second, and one whose disk hangs never is).
 
 /// Gets a voter's orders into rounds, each once at most.
 struct Submitter: Equatable, Sendable {
-  var orders = Orders()
+  var orders = PendingOperations()
   private let seat: Int
   private let identity: UInt64
   private var batch: Batch?
@@ -53,7 +53,7 @@ struct Submitter: Equatable, Sendable {
     sendAt = now
   }
 
-  /// When to begin a term.
+  /// When to begin a ballot.
   /// - Parameter mayHaveProposer: false if we know that nobody proposes, so that there is no slow round to wait for.
   func takeoverTime(mayHaveProposer: @autoclosure () -> Bool) -> Instant {
     guard let waitingSince else { return .distantFuture }
@@ -61,19 +61,19 @@ struct Submitter: Equatable, Sendable {
     return waitingSince + (isCapped ? Submitter.timeoutWithoutProposer : takeoverTimeout) * jitter
   }
 
-  mutating func send(to proposer: Int, at now: Instant, into mail: inout Mail) {
+  mutating func send(to proposer: Int, at now: Instant, into output: inout ConsensusOutput) {
     guard let batch, sendAt <= now else { return }
     sendAt = now + min(max(takeoverTimeout, now - sentFirstAt) / 2, Submitter.longestResend)
-    mail.send(.submit(identity: identity, batch), to: proposer)
+    output.send(.submit(identity: identity, batch), to: proposer)
   }
 
   /// Takes a later commit than the last. If our seat has moved in it, that decides the batch.
-  mutating func learn(_ state: AgreedState, endsImpasse: Bool, at now: Instant, into mail: inout Mail) {
+  mutating func learn(_ state: AgreedState, endsImpasse: Bool, at now: Instant, into output: inout ConsensusOutput) {
     let after = batch?.after ?? committed.round
     let receipt = state.seats[seat]
     committed = state
     guard isSeated, receipt.round > after else { return }
-    if let batch { decide(batch, by: receipt, into: &mail) }
+    if let batch { decide(batch, by: receipt, into: &output) }
     if let waitingSince {
       // The wait for a seat, or for the end of an impasse, says nothing about how long a round takes.
       let taken = after == 0 || endsImpasse ? .zero : now - waitingSince
@@ -83,20 +83,20 @@ struct Submitter: Equatable, Sendable {
     dropBatch()
   }
 
-  private mutating func decide(_ batch: Batch, by receipt: Seat, into mail: inout Mail) {
+  private mutating func decide(_ batch: Batch, by receipt: Seat, into output: inout ConsensusOutput) {
     if receipt.batch == batch.id {
-      orders.endBatch(.applied(before: receipt.before), into: &mail)
+      orders.endBatch(.applied(before: receipt.before), into: &output)
     } else if receipt.batch != 0 || batch.after == 0 {
       orders.retryBatch()
     } else {
       // Our seat was vacated and filled meanwhile, and the receipt went with it.
-      orders.endBatch(.unknown(.noSeat), into: &mail)
+      orders.endBatch(.unknown(.noSeat), into: &output)
     }
   }
 
   /// Gives up on orders whose time is over.
-  mutating func expire(at now: Instant, because problem: AgreementProblem, into mail: inout Mail) {
-    orders.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &mail)
+  mutating func expire(at now: Instant, because problem: AgreementProblem, into output: inout ConsensusOutput) {
+    orders.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &output)
   }
 
   /// Gives up on a batch that no client waits for, unless it is an empty one that can still get its round.
@@ -113,7 +113,7 @@ struct Submitter: Equatable, Sendable {
 
   /// Longer than a busy machine makes a process wait, and short enough that no client notices a proposer's death.
   private static let shortestTimeout: Duration = .milliseconds(20)
-  /// A new term may take four syncs to decide a batch, and a node gives up on a disk that is slower than this.
+  /// A new ballot may take four syncs to decide a batch, and a node gives up on a disk that is slower than this.
   private static let longestTimeout = PendingWrites.diskTimeout * 4
   /// Time for two round trips around the world, in which we would hear of another voter's takeover.
   private static let timeoutWithoutProposer: Duration = .seconds(1)

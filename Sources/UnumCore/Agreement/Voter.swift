@@ -1,28 +1,28 @@
 // A node whose name is in `--voters`: an acceptor, a submitter and a poller for its clients, and now and then the proposer.
 
-/// Joins the roles of one voter, and keeps track of the highest term.
+/// Joins the roles of one voter, and keeps track of the highest ballot.
 struct Voter: Equatable, Sendable {
   let seat: Int
   var acceptor: Acceptor
-  var desk: TicketDesk
+  var desk: ForwardDeduplicator
   private(set) var submitter: Submitter
   private(set) var proposer: Proposer?
   private var poller: Poller
   private var monitor: QuorumMonitor
-  /// The highest term that we have seen. Batches go to its seat.
-  private(set) var highest: Term
-  /// Whether our disk has been seen to hold our seat in a round after the founding.
+  /// The highest ballot that we have seen. Batches go to its seat.
+  private(set) var highest: Ballot
+  /// Whether our disk has been seen to hold our seat in a round after the bootstrap.
   private(set) var hasHeldSeat: Bool
   /// Why no round can commit although enough voters answer, as our last attempt has shown.
   private var impasse: AgreementProblem?
 
   init(
-    seat: Int, of voters: Electorate, _ record: VoterRecord, shown: Stamp, at now: Instant,
+    seat: Int, of voters: VoterSet, _ record: VoterRecord, shown: Stamp, at now: Instant,
     using generator: inout Generator
   ) {
     self.seat = seat
     acceptor = Acceptor(record, shown: shown)
-    desk = TicketDesk(process: generator.next())
+    desk = ForwardDeduplicator(process: generator.next())
     submitter = Submitter(seat: seat, identity: record.identity)
     poller = Poller(nonce: generator.next(), at: now)
     monitor = QuorumMonitor(ownSeat: seat, voters)
@@ -41,40 +41,40 @@ struct Voter: Equatable, Sendable {
 
   private var holdsSeat: Bool { known.holder(of: seat) == identity }
 
-  /// Whether anything shows that the voters have all met, and finished the founding.
-  func isFounded(_ roster: Roster, shown: Stamp) -> Bool {
-    known.round > 1 || shown > roster.voters.initial || monitor.hasSeenFounded
+  /// Whether anything shows that the voters have all met, and finished the bootstrap.
+  func isBootstrapped(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
+    known.round > 1 || shown > activeVoters.voters.initial || monitor.hasSeenBootstrapped
   }
 
-  func problem(_ roster: Roster, shown: Stamp) -> AgreementProblem? {
+  func problem(_ activeVoters: ActiveVoters, shown: Stamp) -> AgreementProblem? {
     if let impasse = impasse ?? monitor.impasse(in: highest), monitor.canBeginRound { return impasse }
-    guard isFounded(roster, shown: shown) else { return .notFounded }
-    guard monitor.hasQuorum(of: known, roster) else {
-      return holdsSeat && monitor.hasLostDisks(of: known, roster) ? .disksLost : .noMajority
+    guard isBootstrapped(activeVoters, shown: shown) else { return .notBootstrapped }
+    guard monitor.hasQuorum(of: known, activeVoters) else {
+      return holdsSeat && monitor.hasLostDisks(of: known, activeVoters) ? .disksLost : .noMajority
     }
     return holdsSeat ? nil : .noSeat
   }
 
   /// Whether operations would wait in vain.
   func refusesAtOnce(_ problem: AgreementProblem) -> Bool {
-    problem.isLasting || problem == .notFounded && !monitor.canBeginRound
+    problem.isLasting || problem == .notBootstrapped && !monitor.canBeginRound
   }
 
   /// A voter whose own disk does not work could serve a forwarder, but would need a round for each read.
-  func ticket(_ roster: Roster, shown: Stamp, _ context: Context) -> Ticket {
+  func forwardingToken(_ activeVoters: ActiveVoters, shown: Stamp, _ context: Context) -> ForwardingToken {
     let hasDisk = acceptor.health(at: context.time) == .working
-    return desk.ticket(problem(roster, shown: shown) ?? (hasDisk ? nil : .timeout), context)
+    return desk.forwardingToken(problem(activeVoters, shown: shown) ?? (hasDisk ? nil : .timeout), context)
   }
 
-  func view(_ roster: Roster) -> VoterView {
-    let hasProposer = monitor.hasQuorum(of: known, roster) && mayHaveProposer(roster)
+  func view(_ activeVoters: ActiveVoters) -> VoterView {
+    let hasProposer = monitor.hasQuorum(of: known, activeVoters) && mayHaveProposer(activeVoters)
     return VoterView(
-      states: roster.addresses.indices.map { monitor.state(of: $0, in: known, roster) },
+      states: activeVoters.addresses.indices.map { monitor.state(of: $0, in: known, activeVoters) },
       proposer: hasProposer ? highest.seat : nil)
   }
 
-  private func mayHaveProposer(_ roster: Roster) -> Bool {
-    proposer != nil || monitor.mayHaveProposer(in: highest, roster)
+  private func mayHaveProposer(_ activeVoters: ActiveVoters) -> Bool {
+    proposer != nil || monitor.mayHaveProposer(in: highest, activeVoters)
   }
 
   private func answer(to nonce: UInt64, at now: Instant) -> PollAnswer {
@@ -88,70 +88,71 @@ struct Voter: Equatable, Sendable {
 
   var orderCount: Int { submitter.orders.count + poller.reads.count }
 
-  mutating func add(_ order: Order) {
+  mutating func add(_ order: OperationGroup) {
     if order.operations.areReads { poller.reads.add(order) } else { submitter.orders.add(order) }
   }
 
-  mutating func refuseWaiting(because problem: AgreementProblem, into mail: inout Mail) {
-    submitter.orders.refuseWaiting(because: problem, into: &mail)
+  mutating func refuseWaiting(because problem: AgreementProblem, into output: inout ConsensusOutput) {
+    submitter.orders.refuseWaiting(because: problem, into: &output)
     // A poll changes nothing, so its reads need not wait for it.
     poller.reads.retryBatch()
-    poller.reads.refuseWaiting(because: problem, into: &mail)
+    poller.reads.refuseWaiting(because: problem, into: &output)
   }
 
   // MARK: Messages
 
   /// A message from the voter in this seat, which may be our own.
   mutating func receive(
-    _ message: AgreementMessage, from sender: Int, _ roster: Roster, at now: Instant, using generator: inout Generator,
-    into mail: inout Mail, _ outbox: inout Outbox
+    _ message: AgreementMessage, from sender: Int, _ activeVoters: ActiveVoters, at now: Instant,
+    using generator: inout Generator,
+    into output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
     switch message {
-    case .prepare(let term):
-      see(term, at: now, using: &generator)
-      acceptor.prepare(term, from: sender, into: &mail)
-    case .accept(let term, let state):
-      see(term, at: now, using: &generator)
-      acceptor.accept(state, in: term, from: sender, into: &mail)
+    case .prepare(let ballot):
+      see(ballot, at: now, using: &generator)
+      acceptor.prepare(ballot, from: sender, into: &output)
+    case .accept(let ballot, let state):
+      see(ballot, at: now, using: &generator)
+      acceptor.accept(state, in: ballot, from: sender, into: &output)
     case .vote(let record):
       see(record.promised, at: now, using: &generator)
       monitor.note(record, from: sender, at: now)
       let isFirst = proposer?.committed == nil
-      proposer?.voted(record, in: sender, at: now, into: &mail)
-      if isFirst, proposer?.committed != nil { outbox.report(.agreement(.proposing(term: highest.counter))) }
-    case .commit(let state): learn(state, isOurs: sender == seat, at: now, into: &mail, &outbox)
+      proposer?.voted(record, in: sender, at: now, into: &output)
+      if isFirst, proposer?.committed != nil { outbox.report(.agreement(.proposing(ballot: highest.counter))) }
+    case .commit(let state): learn(state, isOurs: sender == seat, at: now, into: &output, &outbox)
     case .submit(let identity, let batch): proposer?.submitted(batch, by: identity, in: sender)
-    case .poll(let nonce): mail.send(.pollAnswer(answer(to: nonce, at: now)), to: sender)
+    case .poll(let nonce): output.send(.pollAnswer(answer(to: nonce, at: now)), to: sender)
     case .pollAnswer(let answer):
       see(answer.highest, at: now, using: &generator)
-      monitor.note(answer, from: sender, roster, at: now)
-      switch poller.receive(answer, from: sender, of: roster.addresses.count, at: now, into: &mail) {
+      monitor.note(answer, from: sender, activeVoters, at: now)
+      switch poller.receive(answer, from: sender, of: activeVoters.addresses.count, at: now, into: &output) {
       case .committed(let state):
-        learn(state, isOurs: false, at: now, into: &mail, &outbox)
+        learn(state, isOurs: false, at: now, into: &output, &outbox)
         impasse = nil
       case .belowKnown: impasse = .belowKnown
       case nil: break
       }
-    case .ticketWanted, .ticket, .forward, .verdict: break
+    case .forwardingTokenWanted, .forwardingToken, .forward, .verdict: break
     }
   }
 
   private mutating func learn(
-    _ state: AgreedState, isOurs: Bool, at now: Instant, into mail: inout Mail, _ outbox: inout Outbox
+    _ state: AgreedState, isOurs: Bool, at now: Instant, into output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
     outbox.tell(.agreed(state.stamp, isOurs: isOurs))
     guard state.round > submitter.committed.round else { return }
     let wasSeated = submitter.isSeated
-    submitter.learn(state, endsImpasse: impasse != nil, at: now, into: &mail)
+    submitter.learn(state, endsImpasse: impasse != nil, at: now, into: &output)
     impasse = nil
     monitor.forgetImpasses()
     if submitter.isSeated, state.round > 1 { hasHeldSeat = true }
     if submitter.isSeated, !wasSeated { outbox.report(.agreement(.seated)) }
   }
 
-  private mutating func see(_ term: Term, at now: Instant, using generator: inout Generator) {
-    guard term > highest else { return }
-    highest = term
+  private mutating func see(_ ballot: Ballot, at now: Instant, using generator: inout Generator) {
+    guard ballot > highest else { return }
+    highest = ballot
     proposer = nil
     submitter.proposerChanged(at: now, using: &generator)
   }
@@ -163,80 +164,90 @@ struct Voter: Equatable, Sendable {
   /// Whether we want a round without any client: to get our seat, to see whether an impasse has ended, to catch up, or
   /// because we have stored a stamp that nobody shows. Its proposer may have answered a client and died, and then it
   /// would stay hidden until the next write. A proposer that works and that only others hear is left alone.
-  private func wantsRound(_ roster: Roster, shown: Stamp) -> Bool {
+  private func wantsRound(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
     if !submitter.isSeated || !hasHeldSeat || impasse != nil { return true }
-    if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(roster) }
-    return acceptor.record.state.stamp > shown && !mayHaveProposer(roster)
+    if isBehind(shown: shown) { return monitor.heard.contains(highest.seat) || !mayHaveProposer(activeVoters) }
+    return acceptor.record.state.stamp > shown && !mayHaveProposer(activeVoters)
   }
 
   /// Whether we have missed a round. It may have taken our seat, so until we know we cannot say who can vote.
   private func isBehind(shown: Stamp) -> Bool { known.stamp < shown || monitor.hasSeenNewer(than: acceptor.record) }
 
   /// Whether to begin a batch now.
-  private func hasBatch(_ roster: Roster, shown: Stamp) -> Bool {
-    submitter.isIdle && monitor.canBeginRound && (submitter.orders.isWaiting || wantsRound(roster, shown: shown))
+  private func hasBatch(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
+    submitter.isIdle && monitor.canBeginRound && (submitter.orders.isWaiting || wantsRound(activeVoters, shown: shown))
   }
 
-  /// When to begin a term. A node that has yet to hear what the cluster holds does not know what it must stay above.
-  private func takeoverTime(_ roster: Roster, vouches: Bool) -> Instant {
-    guard proposer == nil, vouches, monitor.canBeginRound else { return .distantFuture }
-    return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(roster))
+  /// When to begin a ballot. A node that has yet to hear what the cluster holds does not know what it must stay above.
+  private func takeoverTime(_ activeVoters: ActiveVoters, isAuthoritative: Bool) -> Instant {
+    guard proposer == nil, isAuthoritative, monitor.canBeginRound else { return .distantFuture }
+    return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(activeVoters))
   }
 
-  func deadline(_ roster: Roster, shown: Stamp, vouches: Bool, now: Instant) -> Instant {
-    guard !hasBatch(roster, shown: shown) else { return now }
+  func deadline(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, now: Instant) -> Instant {
+    guard !hasBatch(activeVoters, shown: shown) else { return now }
     let roles = min(acceptor.deadline, submitter.deadline, proposer?.deadline ?? .distantFuture)
-    return min(roles, poller.deadline(mayRead: vouches, now: now), takeoverTime(roster, vouches: vouches))
+    return min(
+      roles, poller.deadline(mayRead: isAuthoritative, now: now),
+      takeoverTime(activeVoters, isAuthoritative: isAuthoritative))
   }
 
   /// Brings what we know of the voters, ourselves included, up to date.
-  mutating func measure(_ roster: Roster, at now: Instant) {
-    monitor.expire(roster, at: now)
-    monitor.note(answer(to: 0, at: now), from: seat, roster, at: now)
+  mutating func measure(_ activeVoters: ActiveVoters, at now: Instant) {
+    monitor.expire(activeVoters, at: now)
+    monitor.note(answer(to: 0, at: now), from: seat, activeVoters, at: now)
   }
 
   /// The poller's turn.
-  mutating func poll(_ roster: Roster, shown: Stamp, vouches: Bool, at now: Instant, into mail: inout Mail) {
+  mutating func poll(
+    _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
+    into output: inout ConsensusOutput
+  ) {
     if poller.reads.deadline <= now {
-      poller.reads.expire(at: now, because: problem(roster, shown: shown) ?? .timeout, mayBeApplied: false, into: &mail)
+      poller.reads.expire(
+        at: now, because: problem(activeVoters, shown: shown) ?? .timeout, mayBeApplied: false, into: &output)
     }
-    poller.advance(acceptor.synced, shown: shown, mayRead: vouches, seats: roster.addresses.count, at: now, into: &mail)
+    poller.advance(
+      acceptor.synced, shown: shown, mayRead: isAuthoritative, seats: activeVoters.addresses.count, at: now,
+      into: &output)
     for order in poller.takeUnanswerable(expected: monitor.heard) { submitter.orders.add(order) }
   }
 
   /// The submitter's turn.
   mutating func submit(
-    _ roster: Roster, shown: Stamp, vouches: Bool, at now: Instant, using generator: inout Generator,
-    into mail: inout Mail
+    _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
+    using generator: inout Generator,
+    into output: inout ConsensusOutput
   ) {
     if submitter.orders.deadline <= now {
-      submitter.expire(at: now, because: problem(roster, shown: shown) ?? .timeout, into: &mail)
+      submitter.expire(at: now, because: problem(activeVoters, shown: shown) ?? .timeout, into: &output)
     }
     submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)
-    if hasBatch(roster, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
-    if takeoverTime(roster, vouches: vouches) <= now {
-      beginTerm(shown: shown, at: now, using: &generator, into: &mail)
+    if hasBatch(activeVoters, shown: shown) { submitter.beginBatch(at: now, using: &generator) }
+    if takeoverTime(activeVoters, isAuthoritative: isAuthoritative) <= now {
+      beginBallot(shown: shown, at: now, using: &generator, into: &output)
     }
-    submitter.send(to: highest.seat, at: now, into: &mail)
+    submitter.send(to: highest.seat, at: now, into: &output)
   }
 
   /// The proposer's turn.
   mutating func propose(
-    _ roster: Roster, shown: Stamp, at now: Instant, using generator: inout Generator, into mail: inout Mail
+    _ activeVoters: ActiveVoters, shown: Stamp, at now: Instant, using generator: inout Generator,
+    into output: inout ConsensusOutput
   ) {
     guard proposer != nil else { return }
-    let hasQuorum = monitor.hasQuorum(of: known, roster)
-    switch proposer?.advance(roster, shown: shown, hasQuorum: hasQuorum, at: now, into: &mail) {
-    case .overtaken: beginTerm(shown: shown, at: now, using: &generator, into: &mail)
+    let hasQuorum = monitor.hasQuorum(of: known, activeVoters)
+    switch proposer?.advance(activeVoters, shown: shown, hasQuorum: hasQuorum, at: now, into: &output) {
+    case .overtaken: beginBallot(shown: shown, at: now, using: &generator, into: &output)
     case .impasse(let problem): impasse = problem
     case nil: break
     }
   }
 
-  private mutating func beginTerm(
-    shown: Stamp, at now: Instant, using generator: inout Generator, into mail: inout Mail
+  private mutating func beginBallot(
+    shown: Stamp, at now: Instant, using generator: inout Generator, into output: inout ConsensusOutput
   ) {
-    see(Term(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)
-    proposer = Proposer(highest, shown: shown, at: now, into: &mail)
+    see(Ballot(counter: highest.counter + 1, seat: seat, random: generator.next()), at: now, using: &generator)
+    proposer = Proposer(highest, shown: shown, at: now, into: &output)
   }
 }

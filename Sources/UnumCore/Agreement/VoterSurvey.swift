@@ -1,5 +1,5 @@
 // Who can vote now, as a node that does not vote learns it: it asks the voters every few seconds, and each answers with a
-// ticket and with what it has measured itself (`QuorumMonitor`).
+// forwarding token and with what it has measured itself (`QuorumMonitor`).
 
 /// The last reports of the voters that this node reaches.
 struct VoterSurvey: Equatable, Sendable {
@@ -25,7 +25,9 @@ struct VoterSurvey: Equatable, Sendable {
   }
 
   /// Whether no voter has answered for a while, or none is left to ask.
-  func isSilent(_ roster: Roster, at now: Instant) -> Bool { silentAt <= now || roster.addresses.allSatisfy(\.isEmpty) }
+  func isSilent(_ activeVoters: ActiveVoters, at now: Instant) -> Bool {
+    silentAt <= now || activeVoters.addresses.allSatisfy(\.isEmpty)
+  }
 
   var deadline: Instant { reports.reduce(askAt) { min($0, $1.until) } }
 
@@ -35,9 +37,11 @@ struct VoterSurvey: Equatable, Sendable {
   var problem: AgreementProblem? { best.map(\.problem) ?? .noMajority }
 
   /// What the best voter sees. But a voter that we know to be gone is away, whatever it said before.
-  func view(_ roster: Roster) -> VoterView {
+  func view(_ activeVoters: ActiveVoters) -> VoterView {
     let view = best?.view
-    let states = roster.addresses.indices.map { roster.addresses[$0].isEmpty ? .away : view?.states[$0] ?? .cutOff }
+    let states = activeVoters.addresses.indices.map {
+      activeVoters.addresses[$0].isEmpty ? .away : view?.states[$0] ?? .cutOff
+    }
     return VoterView(states: states, proposer: view?.proposer.flatMap { states[$0] == .away ? nil : $0 })
   }
 

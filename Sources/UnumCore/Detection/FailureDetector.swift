@@ -7,7 +7,7 @@
 struct FailureDetector: Equatable, Sendable {
   var probe: Probe
   var suspicions: Suspicions
-  var sentinels = Sentinels()
+  var sentinels = ConnectionMonitor()
   var refutation: Refutation
   private var relays = Relays()
   private var forgetAt: Instant

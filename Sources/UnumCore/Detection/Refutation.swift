@@ -49,7 +49,7 @@ struct Refutation: Equatable, Sendable {
   }
 
   /// The verdict on a record of ourselves.
-  enum Verdict: Equatable, Sendable {
+  enum Reaction: Equatable, Sendable {
     /// It agrees with our own record.
     case agrees
     /// Our own record outranks it, and its sender should be told.
@@ -59,7 +59,7 @@ struct Refutation: Equatable, Sendable {
   }
 
   /// Another node sent us a record of ourselves.
-  mutating func merge(_ record: Record, own: Record) -> Verdict {
+  mutating func merge(_ record: Record, own: Record) -> Reaction {
     if record.incarnation < own.incarnation { return .outdated }
     // Once we leave, no state is worse than the one that we announce.
     if record.incarnation == own.incarnation, record.state <= own.state {

@@ -6,7 +6,7 @@
 // (each side brings its list of the dead, and dozens of running members must refute at once), and so would one forged
 // datagram.
 //
-// Evidence shortens the suspicion (see `Sentinels`). If an accuser says that the suspect's port refuses, we try the
+// Evidence shortens the suspicion (see `ConnectionMonitor`). If an accuser says that the suspect's port refuses, we try the
 // port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can explain, we
 // wait no longer. Neither is enough alone: a running process may close its port, and one on a busy machine answers
 // late. These pings do not wait for each other's answers, so a far member takes little more than a round trip.

@@ -7,7 +7,7 @@
 /// All suspicions of this node.
 struct Suspicions: Equatable, Sendable {
   /// The result of a round of pings.
-  struct Verdicts: Equatable, Sendable {
+  struct PingResults: Equatable, Sendable {
     /// Members that have just missed as many of our pings as a death takes: we now accuse them ourselves.
     var unresponsive: [Address] = []
     /// Members whose time to refute is over.
@@ -138,11 +138,11 @@ struct Suspicions: Equatable, Sendable {
 
   /// Pings the suspects whose next ping is due.
   /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
-  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> Verdicts {
+  mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> PingResults {
     let (wanted, settings) = (Suspicions.wanted(context), context.settings)
     // After a verdict, a bystander needs one ping, and more only if its own pings often get lost or are answered late.
     let checksNeeded = (min(pingsNeeded, Settings.mostPingsNeeded) - 1) / settings.pingsBeforeDeath + 1
-    var verdicts = Verdicts()
+    var verdicts = PingResults()
     for index in list.indices where list[index].nextPing <= context.time {
       list[index].pingWentUnanswered()
       let (unanswered, expiry) = (list[index].unanswered, list[index].expiry(wanted: wanted, settings))

@@ -234,7 +234,7 @@ struct AntiEntropy: Equatable, Sendable {
     var request = Outgoing(
       body: .pull(after: after, buckets: buckets), destination: peer, purpose: .pull(number))
     request.limit = size
-    request.isStranger = true
+    request.isUnverifiedPeer = true
     outbox.send(request)
   }
 

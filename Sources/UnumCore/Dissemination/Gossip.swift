@@ -145,7 +145,7 @@ struct Gossip: Equatable, Sendable {
       sampledAbove: context.settings.smallCluster, prepare: prepare)
     return Outgoing(
       body: .page(more: page.more), destination: destination, nonce: message.nonce, recipient: recipient,
-      first: page.records, limit: limit, isStranger: true)
+      first: page.records, limit: limit, isUnverifiedPeer: true)
   }
 
   // MARK: Notifies

@@ -1,6 +1,6 @@
 // The original program's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
 // extra peers. It is the safety net if datagrams get lost, and all that the original program understands. One of the
-// two is the monitored member whose turn it is, because these posts keep its connection open (see `Sentinels`); the other
+// two is the monitored member whose turn it is, because these posts keep its connection open (see `ConnectionMonitor`); the other
 // is random.
 //
 // If a firewall blocks datagrams, all members behind it are soon dead, and then the safety net matters most. So now and

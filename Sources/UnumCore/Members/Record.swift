@@ -14,7 +14,7 @@ package struct Record: Equatable, Sendable {
   /// The accuser, when the state is suspect or dead; otherwise nil.
   package var accuser: Address?
   /// Whether somebody says that a suspect or dead member's connection ended and its port refuses another one (see
-  /// `Sentinels`).
+  /// `ConnectionMonitor`).
   package var hasEvidence = false
 
   package init(

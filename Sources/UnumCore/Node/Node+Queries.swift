@@ -7,7 +7,7 @@ extension Node {
   /// The stamp that this node holds.
   package var stamp: Stamp { replica.register.stamp }
   /// The answer to `/readyz`.
-  package var readinessState: ReadinessState { presence.readiness }
+  package var readinessState: ReadinessState { lifecycle.readiness }
 
   package var counters: Counters { outbox.counters }
 
@@ -34,8 +34,8 @@ extension Node {
     let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
     let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
     return StatusSnapshot(
-      stamp: register.stamp, readiness: presence.worth(context), addressProblem: presence.reachability.complaint?.why,
-      isLeaving: presence.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
+      stamp: register.stamp, readiness: lifecycle.worth(context), addressProblem: lifecycle.reachability.complaint?.why,
+      isLeaving: lifecycle.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,
       counters: outbox.counters, agreement: agreement)
@@ -44,7 +44,7 @@ extension Node {
   /// Where members are, and where lost ones were. The first few include some of both.
   package var lastSeen: [LastSeen] {
     let active = context.members.active(except: context.ourselves).map { LastSeen(address: $0, lost: nil) }
-    let lost = presence.book.gone.map { entry in
+    let lost = lifecycle.book.gone.map { entry in
       let age = UInt64(clamping: (context.time - entry.since).microseconds)
       return LastSeen(address: entry.address, lost: context.now.wall - min(age, context.now.wall))
     }
@@ -104,6 +104,6 @@ extension Node {
     // newcomer would make all of them copy it again, and the freed copies would be too small to be reused.
     context.members.makeRoom()
     detector.sentinels.listChanged(context)
-    presence.stopJoining()
+    lifecycle.stopJoining()
   }
 }

@@ -19,7 +19,7 @@ package struct Node: Equatable, Sendable {
   /// Agreed writes, if the cluster has voters.
   private(set) var consensus: Consensus?
   /// Joining, readiness and leaving.
-  var presence: Presence
+  var lifecycle: Lifecycle
   /// Telling others.
   var gossip: Gossip
   private var summaries: Summaries
@@ -59,7 +59,7 @@ package struct Node: Equatable, Sendable {
     // A voter's disk is its acceptor's.
     replica = Replica(restored, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
-    presence = Presence(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
+    lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
     summaries = Summaries(at: start, settings)
     (self.generator, nextDeadline) = (generator, start)
   }
@@ -102,12 +102,14 @@ package struct Node: Equatable, Sendable {
     switch event {
     case .timePassed: break
     case .received(let bytes, let source): receive(bytes, from: source)
-    case .dropped(let reason, let source): presence.dropped(reason, from: source, context, into: &outbox)
+    case .dropped(let reason, let source): lifecycle.dropped(reason, from: source, context, into: &outbox)
     case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
     case .setRequested(let value, let request) where context.settings.voters != nil:
       ask(AgreedOperation(.set(value)), request, within: nil)
     case .setRequested(let value, let request):
-      replica.set(value, request, readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
+      replica.set(
+        value, request, readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context,
+        into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
       replica.notified(of: VersionedStamp(stamp, lineage), by: notifier, request, context, into: &outbox)
     case .copiesWanted(let stamp, let goal, let time, let request):
@@ -118,7 +120,7 @@ package struct Node: Equatable, Sendable {
       consensus?.stored(shown: replica.register.stamp, &context, using: &generator, into: &outbox)
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
-      presence.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
+      lifecycle.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
     case .connectionRefused(let member):
       if gossip.notifyRefused(by: member, context) { detector.probe.prioritize(member, context) }
     case .notifyDelivered(let member, let isTaken):
@@ -127,15 +129,15 @@ package struct Node: Equatable, Sendable {
       }
     case .connectionEnded(let member): detector.connectionEnded(to: member, context)
     case .portAnswered(let member, let isOpen): detector.portAnswered(at: member, isOpen: isOpen, context)
-    case .moved(let identity): if presence.canMove(to: identity.address, context) { move(to: identity) }
+    case .moved(let identity): if lifecycle.canMove(to: identity.address, context) { move(to: identity) }
     case .drainRequested: consensus?.drain()
-    case .leaveRequested: if !presence.isLeaving { leave() }
+    case .leaveRequested: if !lifecycle.isLeaving { leave() }
     }
   }
 
   private mutating func ask(_ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?) {
     precondition(context.settings.voters != nil, "only voters agree")
-    consensus?.request(operation, request, within: timeout, readiness: presence.readiness, context, into: &outbox)
+    consensus?.request(operation, request, within: timeout, readiness: lifecycle.readiness, context, into: &outbox)
   }
 
   private mutating func storeFailed(_ reason: String) {
@@ -144,18 +146,18 @@ package struct Node: Equatable, Sendable {
   }
 
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
-    switch admission.screen(bytes, from: source, isContacted: { presence.book.contains($0) }, context, into: &outbox) {
+    switch admission.screen(bytes, from: source, isContacted: { lifecycle.book.contains($0) }, context, into: &outbox) {
     case .member(var incoming): receive(&incoming)
-    case .stranger(let stranger):
+    case .unverifiedPeer(let unverifiedPeer):
       let page = gossip.page(
-        answering: stranger.message, at: stranger.replyAddress, limit: stranger.budget.answer,
+        answering: unverifiedPeer.message, at: unverifiedPeer.replyAddress, limit: unverifiedPeer.budget.answer,
         prepare: detector.suspicions.withAccuser, context)
-      let accusation = detector.suspicions.accusation(of: stranger.message.sender.address, context)
-      admission.serve(stranger, page: page, accusation: accusation, context, into: &outbox)
-    case .ownJoin(let address): presence.metOurselves(at: address, context)
-    case .notice(let refused, let sender): presence.noticed(refused, by: sender, context, into: &outbox)
-    case .foreignAnswer(let obstacle): presence.answered(by: obstacle, context, into: &outbox)
-    case .unreadable(let reason): presence.dropped(reason, from: source, context, into: &outbox)
+      let accusation = detector.suspicions.accusation(of: unverifiedPeer.message.sender.address, context)
+      admission.serve(unverifiedPeer, page: page, accusation: accusation, context, into: &outbox)
+    case .ownJoin(let address): lifecycle.metOurselves(at: address, context)
+    case .notice(let refused, let sender): lifecycle.noticed(refused, by: sender, context, into: &outbox)
+    case .foreignAnswer(let obstacle): lifecycle.answered(by: obstacle, context, into: &outbox)
+    case .unreadable(let reason): lifecycle.dropped(reason, from: source, context, into: &outbox)
     case .nothing: break
     }
   }
@@ -166,7 +168,7 @@ package struct Node: Equatable, Sendable {
     passOnNews()
     admission.receive(incoming, &context, into: &outbox)
     let isStampTaken = replica.receive(incoming, &context, into: &outbox)
-    presence.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
+    lifecycle.receive(incoming, isStampTaken: isStampTaken, context, into: &outbox)
     if case .agreement(let message) = incoming.message.body {
       consensus?.receive(message, incoming, shown: replica.register.stamp, &context, using: &generator, into: &outbox)
     }
@@ -182,9 +184,9 @@ package struct Node: Equatable, Sendable {
 
   /// Forgets the members, and joins again as at the start.
   private mutating func rejoin() {
-    presence.restart(context, using: &generator)
+    lifecycle.restart(context, using: &generator)
     detector.restart(&context)
-    gossip.restart(canJoin: presence.book.count > 0, context)
+    gossip.restart(canJoin: lifecycle.book.count > 0, context)
     summaries.changed()
   }
 
@@ -192,13 +194,13 @@ package struct Node: Equatable, Sendable {
   private mutating func move(to identity: Identity) {
     rejoin()
     detector.move(to: identity, &context)
-    presence.moved(context)
+    lifecycle.moved(context)
     admission.restart()
     gossip.moved()
   }
 
   private mutating func leave() {
-    presence.leave(context)
+    lifecycle.leave(context)
     gossip.leave()
     detector.leave(&context, into: &outbox)
   }
@@ -209,9 +211,10 @@ package struct Node: Equatable, Sendable {
   private mutating func catchUp() {
     passOnNews()
     let awaitsSeat = consensus?.awaitsSeat(shown: replica.register.stamp, at: context.time) ?? false
-    presence.announce(
+    lifecycle.announce(
       diskFailure: replica.diskFailure, awaitsSeat: awaitsSeat, context, into: &outbox)
-    replica.releaseWrites(readiness: presence.readiness, vouches: presence.gate.vouches, context, into: &outbox)
+    replica.releaseWrites(
+      readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context, into: &outbox)
     passOnNews()
   }
 
@@ -231,12 +234,12 @@ package struct Node: Equatable, Sendable {
   private mutating func passOn(_ news: News) {
     switch news {
     case .arrived(let member):
-      presence.memberArrived(member, context, into: &outbox)
+      lifecycle.memberArrived(member, context, into: &outbox)
       gossip.membersChanged(byArrival: true, context)
       replica.copies.memberJoined(at: context.time)
       summaries.changed(member)
     case .gone(let member, let isDead):
-      presence.memberGone(member, isDead: isDead, context, using: &generator)
+      lifecycle.memberGone(member, isDead: isDead, context, using: &generator)
       gossip.membersChanged(byArrival: false, context)
       summaries.changed(member)
     case .changed(let member): summaries.changed(member)
@@ -273,8 +276,8 @@ package struct Node: Equatable, Sendable {
   private mutating func runTimers() -> Instant {
     let (now, earliest) = (context.time, earliestDeadline())
     guard earliest <= now else { return earliest }
-    if presence.deadline(context) <= now {
-      presence.advance(context, using: &generator, into: &outbox)
+    if lifecycle.deadline(context) <= now {
+      lifecycle.advance(context, using: &generator, into: &outbox)
       catchUp()
     }
     if admission.deadline <= now { admission.advance(context, using: &generator, into: &outbox) }
@@ -282,9 +285,10 @@ package struct Node: Equatable, Sendable {
       detector.advance(&context, using: &generator, into: &outbox)
       catchUp()
     }
-    if consensus?.deadline(vouches: presence.gate.vouches, context) ?? .distantFuture <= now {
+    if consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture <= now {
       consensus?.advance(
-        shown: replica.register.stamp, vouches: presence.gate.vouches, &context, using: &generator, into: &outbox)
+        shown: replica.register.stamp, isAuthoritative: lifecycle.gate.isAuthoritative, &context, using: &generator,
+        into: &outbox)
       catchUp()
     }
     if gossip.deadline(context.settings) <= now {
@@ -293,7 +297,7 @@ package struct Node: Equatable, Sendable {
         using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
-      replica.advance(readiness: presence.readiness, &context, using: &generator, into: &outbox)
+      replica.advance(readiness: lifecycle.readiness, &context, using: &generator, into: &outbox)
       catchUp()
     }
     summaries.advance(replica.register.stamp, context, into: &outbox)
@@ -303,8 +307,9 @@ package struct Node: Equatable, Sendable {
   /// Inlined; otherwise the compiler copies the whole node, 1.8 kB, to call it after each event.
   @inline(__always)
   private func earliestDeadline() -> Instant {
-    let members = min(presence.deadline(context), admission.deadline, detector.deadline(context.settings))
-    let value = min(replica.deadline, consensus?.deadline(vouches: presence.gate.vouches, context) ?? .distantFuture)
+    let members = min(lifecycle.deadline(context), admission.deadline, detector.deadline(context.settings))
+    let value = min(
+      replica.deadline, consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture)
     return min(members, min(gossip.deadline(context.settings), value, summaries.deadline))
   }
 
@@ -319,19 +324,21 @@ package struct Node: Equatable, Sendable {
     return outbox.effects
   }
 
-  /// Adds what every datagram carries, and as many rumours as fit (see `Draft`).
+  /// Adds what every datagram carries, and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
     let datagram = Admission.verifyingInPassing(datagram, context)
     let nonce = admission.nonce(for: datagram, at: context.time)
     let envelope = envelope(for: datagram, nonce: nonce)
-    guard var draft = Draft(datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
+    guard
+      var draft = MessageBuilder(
+        datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
     else { return }
     // While nothing reaches us, what we think of others says nothing about them.
     let isDeaf = detector.probe.isDeaf
     let accusation =
       isDeaf ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
     draft.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
-    if !datagram.isStranger, !isDeaf, gossip.rumours.count > 0 {
+    if !datagram.isUnverifiedPeer, !isDeaf, gossip.rumours.count > 0 {
       let rumours = gossip.takeRumours(
         room: draft.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
         context)
@@ -348,13 +355,13 @@ package struct Node: Equatable, Sendable {
   private func envelope(for datagram: Outgoing, nonce: UInt64) -> Message {
     var sender = Message.Sender(
       address: context.ourselves, incarnation: context.ownIncarnation,
-      vouches: !presence.isLeaving && presence.gate.vouches,
+      isAuthoritative: !lifecycle.isLeaving && lifecycle.gate.isAuthoritative,
       wantsIntroduction: datagram.introducesUs || datagram.expectedRecord != nil,
-      isHeldBack: presence.gate.isHeldBack(at: context.time))
+      isHeldBack: lifecycle.gate.isHeldBack(at: context.time))
     sender.cookie = admission.cookies.cookie(for: datagram.destination)
     sender.isLossy = detector.probe.isLossy
-    // A stranger gets no more bytes than it sent, and does not wait for copies.
-    replica.describeDisk(in: &sender, isBrief: datagram.limit != nil || datagram.isStranger)
+    // An unverified peer gets no more bytes than it sent, and does not wait for copies.
+    replica.describeDisk(in: &sender, isBrief: datagram.limit != nil || datagram.isUnverifiedPeer)
     var message = Message(
       sender: sender, stamp: replica.register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
     (message.lineage, message.challenge) = (replica.register.lineage, datagram.challenge)

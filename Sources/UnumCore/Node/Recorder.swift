@@ -15,7 +15,7 @@ package struct Recorder: Sendable {
     package var moreFollow = false
   }
 
-  /// The node at the start of a chapter. It is a class because a node has hundreds of fields, and chapters move around
+  /// The node at the start of a segment. It is a class because a node has hundreds of fields, and segments move around
   /// in their array.
   private final class Start: Sendable {
     let node: Node
@@ -24,22 +24,22 @@ package struct Recorder: Sendable {
   }
 
   /// A copy of the node, and what happened to it from then on.
-  private struct Chapter: Sendable {
+  private struct Segment: Sendable {
     let start: Start
     let began: Instant
     var entries: [Entry] = []
     var size: Int
   }
 
-  private var chapters: [Chapter] = []
+  private var segments: [Segment] = []
   /// About how many bytes to use; 0 records nothing.
   private let limit: Int
 
   /// How far back the recording reaches at most. For earlier events, read the log.
   private static let longest: Duration = .seconds(600)
-  /// A new chapter begins this often, so that old ones can be dropped. More often would cost more copies of the member
+  /// A new segment begins this often, so that old ones can be dropped. More often would cost more copies of the member
   /// list.
-  private static let chapterTime: Duration = .seconds(60)
+  private static let segmentTime: Duration = .seconds(60)
 
   package init(limit: Int) { self.limit = limit }
 
@@ -48,45 +48,45 @@ package struct Recorder: Sendable {
   /// Whether to call `begin` before the next event. Passing the node in each time would copy it.
   package func isDue(at now: Instant) -> Bool {
     guard limit > 0 else { return false }
-    guard let last = chapters.last else { return true }
-    return now - last.began >= Recorder.chapterTime || last.size >= limit / 8
+    guard let last = segments.last else { return true }
+    return now - last.began >= Recorder.segmentTime || last.size >= limit / 8
   }
 
   /// Records what the node is about to handle.
   package mutating func note(_ event: Event, at now: Now, moreFollow: Bool = false) {
-    guard !chapters.isEmpty else { return }
-    let last = chapters.count - 1
-    chapters[last].entries.append(Entry(event: event, now: now, moreFollow: moreFollow))
-    chapters[last].size += MemoryLayout<Entry>.stride
-    if case .received(let bytes, _) = event { chapters[last].size += bytes.count + 32 }
+    guard !segments.isEmpty else { return }
+    let last = segments.count - 1
+    segments[last].entries.append(Entry(event: event, now: now, moreFollow: moreFollow))
+    segments[last].size += MemoryLayout<Entry>.stride
+    if case .received(let bytes, _) = event { segments[last].size += bytes.count + 32 }
   }
 
-  /// Begins a new chapter with the node as it is now, and drops chapters that are too old or take too much room. Later
-  /// events go into the new chapter, so they do not copy entries that an earlier copy of this recorder still shares.
+  /// Begins a new segment with the node as it is now, and drops segments that are too old or take too much room. Later
+  /// events go into the new segment, so they do not copy entries that an earlier copy of this recorder still shares.
   package mutating func begin(_ node: Node, at now: Instant) {
-    chapters.append(Chapter(start: Start(node), began: now, size: node.memberCount * MemoryLayout<MemberEntry>.stride))
-    var size = chapters.reduce(0) { $0 + $1.size }
-    while chapters.count > 1, size > limit || now - chapters[1].began > Recorder.longest {
-      size -= chapters.removeFirst().size
+    segments.append(Segment(start: Start(node), began: now, size: node.memberCount * MemoryLayout<MemberEntry>.stride))
+    var size = segments.reduce(0) { $0 + $1.size }
+    while segments.count > 1, size > limit || now - segments[1].began > Recorder.longest {
+      size -= segments.removeFirst().size
     }
   }
 
   /// Replays what happened, and calls `look` with each event since that time and its effects.
   /// - Returns: the node as it is after the last event; nil if nothing is recorded.
   package func replay(since time: Instant, _ look: (Entry, [Effect]) -> Void) -> Node? {
-    guard var playback = playback(since: time) else { return nil }
-    while let (entry, effects) = playback.next() { look(entry, effects) }
-    return playback.node
+    guard var replay = replay(since: time) else { return nil }
+    while let (entry, effects) = replay.next() { look(entry, effects) }
+    return replay.node
   }
 
   /// The same replay, for a reader who takes it at their own pace; nil if nothing is recorded.
-  package func playback(since time: Instant) -> Playback? {
-    guard let first = chapters.lastIndex(where: { $0.began <= time }) ?? chapters.indices.first else { return nil }
-    return Playback(node: chapters[first].start.node, rest: chapters[first...].map { $0.entries[...] }, since: time)
+  package func replay(since time: Instant) -> Replay? {
+    guard let first = segments.lastIndex(where: { $0.began <= time }) ?? segments.indices.first else { return nil }
+    return Replay(node: segments[first].start.node, rest: segments[first...].map { $0.entries[...] }, since: time)
   }
 
   /// A replay that is under way.
-  package struct Playback: Sendable {
+  package struct Replay: Sendable {
     /// The node after the events so far.
     package fileprivate(set) var node: Node
     fileprivate var rest: [ArraySlice<Entry>]

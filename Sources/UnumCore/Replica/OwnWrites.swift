@@ -13,7 +13,7 @@
 /// The account of a node's own writes. Its counts only grow, and no write is in both.
 package struct OwnWrites: Equatable, Sendable {
   /// What a new stamp did to our writes.
-  struct Verdict: Equatable, Sendable {
+  struct Losses: Equatable, Sendable {
     var overwritten: [Stamp] = []
     var unknown: UInt64 = 0
   }
@@ -41,8 +41,8 @@ package struct OwnWrites: Equatable, Sendable {
 
   /// Gives a verdict on the writes that are no longer known to lead to the present stamp, and forgets them.
   /// - Parameter isAncestor: whether a write led to it; nil if we cannot tell.
-  mutating func judge(_ isAncestor: (Stamp) -> Bool?) -> Verdict {
-    var verdict = Verdict()
+  mutating func judge(_ isAncestor: (Stamp) -> Bool?) -> Losses {
+    var verdict = Losses()
     if let oldest = recent.first, isAncestor(oldest) != true { (verdict.unknown, older) = (older, 0) }
     recent.removeAll { write in
       switch isAncestor(write) {

@@ -78,10 +78,10 @@ package struct Register: Equatable, Sendable {
   }
 
   /// What the changes since the last verdict did to our own writes.
-  mutating func judge() -> OwnWrites.Verdict { ownWrites.judge { ancestry.stillContains($0) } }
+  mutating func judge() -> OwnWrites.Losses { ownWrites.judge { ancestry.stillContains($0) } }
 
   /// Holds this stamp in place of a greater one. Nobody can say what led to either.
-  mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Verdict {
+  mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Losses {
     hold(VersionedStamp(other), at: now)
     (ancestry, hidden) = (Ancestry(of: held), nil)
     retractions += 1

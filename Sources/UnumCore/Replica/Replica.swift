@@ -1,4 +1,4 @@
-// This node's copy of the value: writes from clients, stamps from members and strangers, the disk, and clients that wait.
+// This node's copy of the value: writes from clients, stamps from members and unverified peers, the disk, and clients that wait.
 //
 // A write's life, and who holds it meanwhile:
 //
@@ -31,9 +31,9 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Clients
 
-  /// Takes a client's write: at once if the node vouches for its stamp, and otherwise when it does.
+  /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise when it does.
   mutating func set(
-    _ value: Int64, _ request: RequestID, readiness: ReadinessState, vouches: Bool, _ context: Context,
+    _ value: Int64, _ request: RequestID, readiness: ReadinessState, isAuthoritative: Bool, _ context: Context,
     into outbox: inout Outbox
   ) {
     if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
@@ -41,15 +41,21 @@ package struct Replica: Equatable, Sendable {
     guard writes.count < context.settings.maximumWaitingWrites else {
       return outbox.emit(.answer(request, .overloaded))
     }
-    if vouches { write(value, request, context, into: &outbox) } else { writes.add(value, request, at: context.time) }
+    if isAuthoritative {
+      write(value, request, context, into: &outbox)
+    } else {
+      writes.add(value, request, at: context.time)
+    }
   }
 
   /// Takes the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end soon.
   @inline(__always)
-  mutating func releaseWrites(readiness: ReadinessState, vouches: Bool, _ context: Context, into outbox: inout Outbox) {
+  mutating func releaseWrites(
+    readiness: ReadinessState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
+  ) {
     guard writes.awaitFirstStamp else { return }
     if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
-    if vouches { for (value, request) in writes.takeEarly() { write(value, request, context, into: &outbox) } }
+    if isAuthoritative { for (value, request) in writes.takeEarly() { write(value, request, context, into: &outbox) } }
   }
 
   private mutating func refuseEarlyWrites(_ readiness: ReadinessState, into outbox: inout Outbox) {
@@ -136,7 +142,7 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Other nodes
 
-  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for strangers, members still
+  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for unverified peers, members still
   /// post it, and that changes nothing.
   mutating func notified(
     of write: VersionedStamp, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
@@ -145,9 +151,9 @@ package struct Replica: Equatable, Sendable {
       let isAhead = write.stamp > register.stamp
       return outbox.emit(.answer(request, isAhead ? .notAgreed(current: register.stamp) : .accepted(write.stamp)))
     }
-    guard write.generation <= context.ceiling.forStrangers || write.stamp <= register.stamp else {
+    guard write.generation <= context.ceiling.forUnverifiedPeers || write.stamp <= register.stamp else {
       outbox.counters.drop(.notify)
-      return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forStrangers)))
+      return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
     }
     merge(write, from: notifier, because: .stamp, at: context.time, into: &outbox)
     outbox.emit(.answer(request, .accepted(write.stamp)))
@@ -167,7 +173,7 @@ package struct Replica: Equatable, Sendable {
     let isTaken = message.stamp.generation <= ceiling.forMembers
     if isTaken {
       if let member { note(message.stamp, heldBy: member, &context, into: &outbox) }
-      // Only from a member: otherwise a stranger could keep us from passing the stamp on.
+      // Only from a member: otherwise an unverified peer could keep us from passing the stamp on.
       let isSentToAll = message.body.kind == .directMail || message.body.kind == .agreement
       let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
       merge(
@@ -217,7 +223,7 @@ package struct Replica: Equatable, Sendable {
     store(at: now, into: &outbox)
   }
 
-  private func report(_ verdict: OwnWrites.Verdict, into outbox: inout Outbox) {
+  private func report(_ verdict: OwnWrites.Losses, into outbox: inout Outbox) {
     for write in verdict.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
     if verdict.unknown > 0 { outbox.report(.writesUnknown(verdict.unknown, since: register.stamp)) }
   }

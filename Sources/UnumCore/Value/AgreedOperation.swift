@@ -63,11 +63,11 @@ public enum AgreementProblem: UInt8, CaseIterable, Sendable {
   /// Fewer than a majority of the seats have lately answered with a working disk.
   case noMajority = 1
   /// The voters have never all met. They must, once.
-  case notFounded
+  case notBootstrapped
   /// This voter's disk is new, and has not been given the seat of its name: that takes a majority of the others, and
   /// waits while another live member has the name.
   case noSeat
-  /// Too many voters have lost their disks, or one has while they were founding. No waiting mends that.
+  /// Too many voters have lost their disks, or one has while they were bootstrap. No waiting mends that.
   case disksLost
   /// The voters did not answer in time.
   case timeout
@@ -79,7 +79,7 @@ public enum AgreementProblem: UInt8, CaseIterable, Sendable {
   package var code: StoreError.Code {
     switch self {
     case .noMajority: .noMajority
-    case .notFounded: .notFounded
+    case .notBootstrapped: .notBootstrapped
     case .noSeat: .noSeat
     case .disksLost: .disksLost
     case .timeout: .timeout
@@ -91,7 +91,7 @@ public enum AgreementProblem: UInt8, CaseIterable, Sendable {
   var isLasting: Bool {
     switch self {
     case .noMajority, .disksLost, .belowKnown: true
-    case .notFounded, .noSeat, .timeout: false
+    case .notBootstrapped, .noSeat, .timeout: false
     }
   }
 }

@@ -33,10 +33,10 @@ package struct Ceiling: Equatable, Sendable {
   }
 
   /// The ceiling for stamps from outside the cluster (`/notify`): the clock plus a day. Honest clients never get there.
-  package var forStrangers: UInt64 { effectiveClock + Ceiling.day }
+  package var forUnverifiedPeers: UInt64 { effectiveClock + Ceiling.day }
 
   /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
-  /// that a stranger gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
+  /// that an unverified peer gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
   /// top of it. More would cost nothing, because writable generations follow a member's lie at once.
   package var forMembers: UInt64 { effectiveClock + 2 * Ceiling.year + 2 * Ceiling.day }
 

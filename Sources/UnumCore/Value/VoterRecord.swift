@@ -1,11 +1,11 @@
 // What the voters agree on, and what each of them keeps on its disk. There is no log: the state is the stamp, and a
 // receipt for each voter's last batch.
 
-/// One proposer's turn: a ballot of Paxos. Terms are ordered by counter, then seat, then chance.
-package struct Term: Comparable, Sendable {
+/// One proposer's turn: a ballot of Paxos. Ballots are ordered by counter, then seat, then chance.
+package struct Ballot: Comparable, Sendable {
   package var counter: UInt64
   /// The proposer's seat in the highest byte, and below it a random number: two processes may bear one name, and one
-  /// that restarts does not remember all terms that it began.
+  /// that restarts does not remember all ballots that it began.
   package var proposer: UInt64
 
   package init(counter: UInt64, proposer: UInt64) { (self.counter, self.proposer) = (counter, proposer) }
@@ -14,12 +14,12 @@ package struct Term: Comparable, Sendable {
     self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
   }
 
-  /// Lower than all terms that anybody begins.
-  package static let zero = Term(counter: 0, proposer: 0)
+  /// Lower than all ballots that anybody begins.
+  package static let zero = Ballot(counter: 0, proposer: 0)
 
   package var seat: Int { Int(proposer >> 56) }
 
-  package static func < (left: Term, right: Term) -> Bool {
+  package static func < (left: Ballot, right: Ballot) -> Bool {
     (left.counter, left.proposer) < (right.counter, right.proposer)
   }
 }
@@ -44,7 +44,7 @@ package struct Seat: Equatable, Sendable {
 
 /// What a round decides.
 package struct AgreedState: Equatable, Sendable {
-  /// 0 on a new disk, and 1 for the founding.
+  /// 0 on a new disk, and 1 for the bootstrap.
   package var round: UInt64
   package var stamp: Stamp
   /// One for each voter; none in round 0.
@@ -56,7 +56,7 @@ package struct AgreedState: Equatable, Sendable {
 
   package static let blank = AgreedState(round: 0, stamp: Stamp(generation: 0, value: 0), seats: [])
 
-  /// How many of its own seats must vote for it. The founding needs all: otherwise two new disks could found a second
+  /// How many of its own seats must vote for it. The bootstrap needs all: otherwise two new disks could found a second
   /// cluster beside one that they know nothing of.
   package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
 
@@ -85,10 +85,10 @@ package struct VoterRecord: Equatable, Sendable {
   /// Drawn when the disk was made, and never `Seat.vacant`. A disk that was emptied has forgotten its promises, and must
   /// not pass for the old one.
   package var identity: UInt64
-  /// It accepts nothing from a lower term.
-  package var promised = Term.zero
-  /// The term in which it accepted the state.
-  package var accepted = Term.zero
+  /// It accepts nothing from a lower ballot.
+  package var promised = Ballot.zero
+  /// The ballot in which it accepted the state.
+  package var accepted = Ballot.zero
   package var state = AgreedState.blank
 
   /// The record of a new disk.
@@ -106,7 +106,9 @@ extension VoterRecord {
   /// - Parameter words: at least seven.
   init(identity: UInt64, words: [UInt64]) {
     self.identity = identity
-    (promised, accepted) = (Term(counter: words[0], proposer: words[1]), Term(counter: words[2], proposer: words[3]))
+    (promised, accepted) = (
+      Ballot(counter: words[0], proposer: words[1]), Ballot(counter: words[2], proposer: words[3])
+    )
     state = AgreedState(words: Array(words[4...]))
   }
 }

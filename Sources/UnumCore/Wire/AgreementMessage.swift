@@ -2,10 +2,10 @@
 
 /// The body of a datagram of the kind `agreement`.
 package enum AgreementMessage: Equatable, Sendable {
-  /// "Accept nothing from a lower term." Answered by `vote`.
-  case prepare(Term)
+  /// "Accept nothing from a lower ballot." Answered by `vote`.
+  case prepare(Ballot)
   /// "Store this state." Answered by `vote`.
-  case accept(Term, AgreedState)
+  case accept(Ballot, AgreedState)
   /// "This is on my disk."
   case vote(VoterRecord)
   /// "A quorum has stored this state."
@@ -15,13 +15,13 @@ package enum AgreementMessage: Equatable, Sendable {
   /// "What has your disk synced, and how are you?" Answered by `pollAnswer`, without a sync.
   case poll(nonce: UInt64)
   case pollAnswer(PollAnswer)
-  /// From a node that does not vote. Answered by `ticket`.
-  case ticketWanted
-  case ticket(Ticket, VoterView)
+  /// From a node that does not vote. Answered by `forwardingToken`.
+  case forwardingTokenWanted
+  case forwardingToken(ForwardingToken, VoterView)
   /// "Submit this for me." Answered by `verdict`.
   case forward(Forward)
-  /// What came of it, and a ticket for the next one.
-  case verdict(ForwardID, Verdict, Ticket)
+  /// What came of it, and a forwarding token for the next one.
+  case verdict(ForwardID, AgreedResults, ForwardingToken)
 }
 
 /// Operations that take effect together, in this order, or not at all.
@@ -50,16 +50,16 @@ package enum DiskHealth: UInt8, CaseIterable, Sendable {
 /// What a voter says about itself.
 package struct PollAnswer: Equatable, Sendable {
   package var nonce: UInt64
-  /// Its disk's identity, and the term and round of the state that the disk has synced.
+  /// Its disk's identity, and the ballot and round of the state that the disk has synced.
   package var identity: UInt64
-  package var accepted: Term
+  package var accepted: Ballot
   package var round: UInt64
-  /// The highest term that it has seen.
-  package var highest: Term
+  /// The highest ballot that it has seen.
+  package var highest: Ballot
   package var disk: DiskHealth
   /// Whether its disk holds its seat, in the latest state that it knows.
   package var holdsSeat: Bool
-  /// Whether it proposes in the highest term, and hears enough voters to finish a round.
+  /// Whether it proposes in the highest ballot, and hears enough voters to finish a round.
   package var isProposing: Bool
   /// The seats that have lately answered its own polls.
   package var heard: SeatSet
@@ -67,7 +67,8 @@ package struct PollAnswer: Equatable, Sendable {
   package var impasse: AgreementProblem?
 
   package init(
-    nonce: UInt64, identity: UInt64, accepted: Term, round: UInt64, highest: Term, disk: DiskHealth, holdsSeat: Bool,
+    nonce: UInt64, identity: UInt64, accepted: Ballot, round: UInt64, highest: Ballot, disk: DiskHealth,
+    holdsSeat: Bool,
     isProposing: Bool, heard: SeatSet, impasse: AgreementProblem? = nil
   ) {
     self.nonce = nonce
@@ -97,7 +98,7 @@ package struct VoterView: Equatable, Sendable {
 }
 
 /// A voter's leave to forward operations to this very process, for a short while by its own clock.
-package struct Ticket: Equatable, Sendable {
+package struct ForwardingToken: Equatable, Sendable {
   /// Drawn when the voter started.
   package var process: UInt64
   package var expires: Instant
@@ -122,21 +123,21 @@ package struct ForwardID: Equatable, Sendable {
 /// A batch on its way to a voter.
 package struct Forward: Equatable, Sendable {
   package var id: ForwardID
-  package var ticket: Ticket
+  package var forwardingToken: ForwardingToken
   /// How long the voter may take: whole milliseconds, up to `Settings.longestAgreementTimeout`.
   package var timeout: Duration
   package var operations: [AgreedOperation]
 
-  package init(id: ForwardID, ticket: Ticket, timeout: Duration, operations: [AgreedOperation]) {
+  package init(id: ForwardID, forwardingToken: ForwardingToken, timeout: Duration, operations: [AgreedOperation]) {
     self.id = id
-    self.ticket = ticket
+    self.forwardingToken = forwardingToken
     self.timeout = timeout
     self.operations = operations
   }
 }
 
 /// What came of some operations.
-package enum Verdict: Equatable, Sendable {
+package enum AgreedResults: Equatable, Sendable {
   /// They were carried out, beginning with this stamp.
   case applied(before: Stamp)
   case notApplied(AgreementProblem)

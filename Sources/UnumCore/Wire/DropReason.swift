@@ -15,17 +15,17 @@ package enum DropReason: String, CaseIterable, Sendable {
   case unsupported = "unsupported"
   /// It names another cluster.
   case cluster = "cluster"
-  /// It is sealed with a key that we do not have.
-  case sealed = "sealed"
+  /// It is encrypted with a key that we do not have.
+  case encrypted = "encrypted"
   /// It names an address that cannot be reached.
   case address = "address"
   /// It has an incarnation that no clock and no member can have made.
   case incarnation = "incarnation"
-  /// Its stamp, term or round is above the ceiling for members.
+  /// Its stamp, ballot or round is above the ceiling for members.
   case stamp = "stamp"
-  /// It is a notify above the ceiling for strangers.
+  /// It is a notify above the ceiling for unverified peers.
   case notify = "notify"
-  /// It came from a stranger when this second's limit was used up.
+  /// It came from an unverified peer when this second's limit was used up.
   case flood = "flood"
   /// It answers no request of ours, or comes from a node that we did not ask.
   case unsolicited = "unsolicited"
@@ -33,11 +33,11 @@ package enum DropReason: String, CaseIterable, Sendable {
   case notMember = "not_member"
   /// The list has no room for another member.
   case full = "full"
-  /// It is not sealed, and our seal requires that.
-  case unsealed = "unsealed"
-  /// Its seal is broken: somebody without the key made or changed it.
+  /// It is not encrypted, and our encryption requires that.
+  case unencrypted = "unencrypted"
+  /// Its encryption is broken: somebody without the key made or changed it.
   case forged = "forged"
-  /// It is sealed, and is a replay, or too old to check.
+  /// It is encrypted, and is a replay, or too old to check.
   case replayed = "replayed"
   /// It waited in the socket for too long, with many others (see `Backlog`).
   case stale = "stale"
@@ -53,7 +53,7 @@ extension DropReason {
     case .version: 3
     case .unsupported: 4
     case .cluster: 5
-    case .sealed: 6
+    case .encrypted: 6
     case .address: 7
     case .incarnation: 8
     case .stamp: 9
@@ -62,7 +62,7 @@ extension DropReason {
     case .unsolicited: 12
     case .notMember: 13
     case .full: 14
-    case .unsealed: 15
+    case .unencrypted: 15
     case .forged: 16
     case .replayed: 17
     case .stale: 18

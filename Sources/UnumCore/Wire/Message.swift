@@ -40,8 +40,8 @@ package struct Message: Equatable, Sendable {
   package struct Sender: Equatable, Sendable {
     package var address: Address
     package var incarnation: UInt64
-    /// It vouches for its stamp: a newcomer may start from that stamp (see `ReadinessGate`).
-    package var vouches: Bool
+    /// It is authoritative for its stamp: a newcomer may start from that stamp (see `ReadinessGate`).
+    package var isAuthoritative: Bool
     /// It asks for the receiver's own record in the answer.
     package var wantsIntroduction: Bool
     /// It does not know the value, because it cannot understand a seed that may hold it.
@@ -60,12 +60,12 @@ package struct Message: Equatable, Sendable {
     package var cookie: UInt64 = 0
 
     package init(
-      address: Address, incarnation: UInt64, vouches: Bool = true, wantsIntroduction: Bool = false,
+      address: Address, incarnation: UInt64, isAuthoritative: Bool = true, wantsIntroduction: Bool = false,
       isHeldBack: Bool = false
     ) {
       self.address = address
       self.incarnation = incarnation
-      self.vouches = vouches
+      self.isAuthoritative = isAuthoritative
       self.wantsIntroduction = wantsIntroduction
       self.isHeldBack = isHeldBack
     }

@@ -5,8 +5,8 @@
 package struct Peek: Sendable {
   /// Nil for a kind that this version does not know.
   package let kind: Message.Kind?
-  /// The sender vouches for its stamp.
-  package let vouches: Bool
+  /// The sender is authoritative for its stamp.
+  package let isAuthoritative: Bool
   /// The sender's incarnation.
   package let incarnation: UInt64
   /// The sender's stamp.
@@ -20,7 +20,7 @@ package struct Peek: Sendable {
   package init?(_ bytes: [UInt8]) {
     guard bytes.count >= Wire.addressOffset + 7 else { return nil }
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
-    vouches = bytes[Wire.flagsOffset] & Wire.vouchesFlag != 0
+    isAuthoritative = bytes[Wire.flagsOffset] & Wire.authoritativeFlag != 0
     incarnation = bytes.integer(at: Wire.incarnationOffset)
     stamp = Stamp(
       generation: bytes.integer(at: Wire.stampOffset),

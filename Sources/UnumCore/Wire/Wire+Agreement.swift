@@ -1,24 +1,24 @@
 // The body of a datagram of the kind `agreement`, byte by byte. Its first byte says which message it is:
 //
-//   1 prepare        term
-//   2 accept         term, state
-//   3 vote           8 bytes of identity, promised term, accepted term, state
+//   1 prepare        ballot
+//   2 accept         ballot, state
+//   3 vote           8 bytes of identity, promised ballot, accepted ballot, state
 //   4 commit         state
 //   5 submit         8 bytes each of identity, id and after; operations
-//   6 ticket wanted  nothing
-//   7 ticket         ticket; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one, or 0
-//   8 forward        8 bytes each of process and number; ticket; 4 bytes of timeout in ms; operations
+//   6 forwarding token wanted  nothing
+//   7 forwarding token         forwarding token; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one, or 0
+//   8 forward        8 bytes each of process and number; forwarding token; 4 bytes of timeout in ms; operations
 //   9 verdict        8 bytes each of process and number; 1 byte (0 applied, 1 not applied, 2 unknown); 1 byte of
-//                    `AgreementProblem`, or 0; the stamp before, or zeros; ticket
+//                    `AgreementProblem`, or 0; the stamp before, or zeros; forwarding token
 //  10 poll           8 bytes of nonce
-//  11 poll answer    8 bytes each of nonce, identity and round; accepted term, highest term; 1 byte of `DiskHealth`;
+//  11 poll answer    8 bytes each of nonce, identity and round; accepted ballot, highest ballot; 1 byte of `DiskHealth`;
 //                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it hears;
 //                    1 byte of `AgreementProblem`, or 0
 //
-//   term        8 bytes of counter; 1 of seat and 7 of chance
+//   ballot        8 bytes of counter; 1 of seat and 7 of chance
 //   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a stamp
 //   stamp       8 bytes each of generation and value
-//   ticket      8 bytes each of process and expiry; 1 byte of `AgreementProblem`, or 0
+//   forwarding token      8 bytes each of process and expiry; 1 byte of `AgreementProblem`, or 0
 //   operations  2 bytes, their number; for each 1 byte (bits 0-1: 0 read, 1 set, 2 add; bit 2: a condition follows),
 //               8 of argument unless it reads, and the condition's stamp
 
@@ -35,19 +35,19 @@ extension Wire {
 
   static func size(of message: AgreementMessage) -> Int {
     let sizeOf = { (state: AgreedState) in 1 + 8 * AgreedState.wordCount(seats: state.seats.count) }
-    let (word, pair, ticket) = (8, 16, 17)
+    let (word, pair, forwardingToken) = (8, 16, 17)
     switch message {
     case .prepare: return 1 + pair
     case .accept(_, let state): return 1 + pair + sizeOf(state)
     case .vote(let record): return 1 + word + 2 * pair + sizeOf(record.state)
     case .commit(let state): return 1 + sizeOf(state)
     case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
-    case .ticketWanted: return 1
+    case .forwardingTokenWanted: return 1
     case .poll: return 1 + word
     case .pollAnswer: return 1 + 3 * word + 2 * pair + 4
-    case .ticket(_, let view): return 1 + ticket + 2 + view.states.count
-    case .forward(let forward): return 1 + pair + ticket + 4 + 2 + size(of: forward.operations)
-    case .verdict: return 1 + pair + 2 + pair + ticket
+    case .forwardingToken(_, let view): return 1 + forwardingToken + 2 + view.states.count
+    case .forward(let forward): return 1 + pair + forwardingToken + 4 + 2 + size(of: forward.operations)
+    case .verdict: return 1 + pair + 2 + pair + forwardingToken
     }
   }
 }
@@ -55,9 +55,9 @@ extension Wire {
 extension WireEncoder {
   mutating func put(_ message: AgreementMessage) {
     switch message {
-    case .prepare(let term): begin(1, term.counter, term.proposer)
-    case .accept(let term, let state):
-      begin(2, term.counter, term.proposer)
+    case .prepare(let ballot): begin(1, ballot.counter, ballot.proposer)
+    case .accept(let ballot, let state):
+      begin(2, ballot.counter, ballot.proposer)
       put(state)
     case .vote(let record):
       let (promised, accepted) = (record.promised, record.accepted)
@@ -69,20 +69,20 @@ extension WireEncoder {
     case .submit(let identity, let batch):
       begin(5, identity, batch.id, batch.after)
       put(batch.operations)
-    case .ticketWanted: begin(6)
-    case .ticket(let ticket, let view):
+    case .forwardingTokenWanted: begin(6)
+    case .forwardingToken(let forwardingToken, let view):
       begin(7)
-      put(ticket)
+      put(forwardingToken)
       put(view)
     case .forward(let forward):
       begin(8, forward.id.process, forward.id.number)
-      put(forward.ticket)
+      put(forward.forwardingToken)
       put(UInt32(clamping: forward.timeout.microseconds / 1000))
       put(forward.operations)
-    case .verdict(let id, let verdict, let ticket):
+    case .verdict(let id, let verdict, let forwardingToken):
       begin(9, id.process, id.number)
       put(verdict)
-      put(ticket)
+      put(forwardingToken)
     case .poll(let nonce): begin(10, nonce)
     case .pollAnswer(let answer): put(answer)
     }
@@ -119,13 +119,13 @@ extension WireEncoder {
     put(stamp.value)
   }
 
-  private mutating func put(_ ticket: Ticket) {
-    put(ticket.process)
-    put(ticket.expires.microseconds)
-    put(ticket.problem?.rawValue ?? 0)
+  private mutating func put(_ forwardingToken: ForwardingToken) {
+    put(forwardingToken.process)
+    put(forwardingToken.expires.microseconds)
+    put(forwardingToken.problem?.rawValue ?? 0)
   }
 
-  private mutating func put(_ verdict: Verdict) {
+  private mutating func put(_ verdict: AgreedResults) {
     let none = Stamp(generation: 0, value: 0)
     let (number, problem, stamp): (UInt8, UInt8, Stamp) =
       switch verdict {
@@ -157,17 +157,19 @@ extension WireEncoder {
 extension WireDecoder {
   mutating func agreementMessage() throws(DecodeError) -> AgreementMessage {
     switch try integer(UInt8.self) {
-    case 1: .prepare(try term())
-    case 2: .accept(try term(), try state())
+    case 1: .prepare(try ballot())
+    case 2: .accept(try ballot(), try state())
     case 3: .vote(try voterRecord())
     case 4: .commit(try state())
     case 5: .submit(identity: try name(), Batch(id: try name(), after: try integer(), operations: try operations()))
-    case 6: .ticketWanted
-    case 7: .ticket(try ticket(), try voterView())
+    case 6: .forwardingTokenWanted
+    case 7: .forwardingToken(try forwardingToken(), try voterView())
     case 8:
       .forward(
-        Forward(id: try forwardID(), ticket: try ticket(), timeout: try timeout(), operations: try operations()))
-    case 9: .verdict(try forwardID(), try verdict(), try ticket())
+        Forward(
+          id: try forwardID(), forwardingToken: try forwardingToken(), timeout: try timeout(),
+          operations: try operations()))
+    case 9: .verdict(try forwardID(), try verdict(), try forwardingToken())
     case 10: .poll(nonce: try integer())
     case 11: .pollAnswer(try pollAnswer())
     default: throw DecodeError(.unsupported)
@@ -181,7 +183,9 @@ extension WireDecoder {
     return number
   }
 
-  private mutating func term() throws(DecodeError) -> Term { Term(counter: try integer(), proposer: try integer()) }
+  private mutating func ballot() throws(DecodeError) -> Ballot {
+    Ballot(counter: try integer(), proposer: try integer())
+  }
 
   private mutating func stamp() throws(DecodeError) -> Stamp { Stamp(generation: try integer(), value: try integer()) }
 
@@ -191,7 +195,7 @@ extension WireDecoder {
 
   private mutating func state() throws(DecodeError) -> AgreedState {
     let count = Int(try integer(UInt8.self))
-    guard count == 0 || Electorate.sizes.contains(count) else { throw DecodeError(.malformed) }
+    guard count == 0 || VoterSet.sizes.contains(count) else { throw DecodeError(.malformed) }
     var words: [UInt64] = []
     words.reserveCapacity(AgreedState.wordCount(seats: count))
     for _ in 0..<AgreedState.wordCount(seats: count) { words.append(try integer()) }
@@ -204,7 +208,7 @@ extension WireDecoder {
 
   private mutating func voterRecord() throws(DecodeError) -> VoterRecord {
     var record = VoterRecord(identity: try name())
-    (record.promised, record.accepted, record.state) = (try term(), try term(), try state())
+    (record.promised, record.accepted, record.state) = (try ballot(), try ballot(), try state())
     guard record.accepted <= record.promised else { throw DecodeError(.malformed) }
     return record
   }
@@ -218,8 +222,8 @@ extension WireDecoder {
     let nonce = try integer(UInt64.self)
     let identity = try name()
     let round = try integer(UInt64.self)
-    let accepted = try term()
-    let highest = try term()
+    let accepted = try ballot()
+    let highest = try ballot()
     let disk = DiskHealth(rawValue: try integer()) ?? .failed
     let flags = try integer(UInt8.self)
     return PollAnswer(
@@ -231,7 +235,7 @@ extension WireDecoder {
   /// A voter in a state of a later version does not vote.
   private mutating func voterView() throws(DecodeError) -> VoterView {
     let count = Int(try integer(UInt8.self))
-    guard Electorate.sizes.contains(count) else { throw DecodeError(.malformed) }
+    guard VoterSet.sizes.contains(count) else { throw DecodeError(.malformed) }
     var states: [VoterState] = []
     for _ in 0..<count { states.append(VoterState(rawValue: try integer()) ?? .away) }
     let proposer = Int(try integer(UInt8.self))
@@ -245,11 +249,11 @@ extension WireDecoder {
     return number == 0 ? nil : AgreementProblem(rawValue: number) ?? .timeout
   }
 
-  private mutating func ticket() throws(DecodeError) -> Ticket {
-    Ticket(process: try integer(), expires: Instant(microseconds: try integer()), problem: try problem())
+  private mutating func forwardingToken() throws(DecodeError) -> ForwardingToken {
+    ForwardingToken(process: try integer(), expires: Instant(microseconds: try integer()), problem: try problem())
   }
 
-  private mutating func verdict() throws(DecodeError) -> Verdict {
+  private mutating func verdict() throws(DecodeError) -> AgreedResults {
     switch (try integer(UInt8.self), try problem(), try stamp()) {
     case (0, nil, let stamp): .applied(before: stamp)
     case (1, let problem?, _): .notApplied(problem)

@@ -1,13 +1,13 @@
 // The format of a datagram, byte by byte. Integers are big-endian; nothing is aligned.
 //
-//   offset  size  clear header (part of the seal's associated data)
+//   offset  size  clear header (part of the encryption's associated data)
 //        0     1  version, 2: the oldest version that understands this datagram
-//        1     1  flags: bit 0 sealed
+//        1     1  flags: bit 0 encrypted
 //        2     8  hash of the cluster's name and voters (`Settings.clusterIdentity`)
 //                 body
 //       10     1  the highest version that the sender understands
 //       11     1  kind (`Message.Kind`); from 128 on critical
-//       12     1  sender's flags: bit 0 vouches, bit 1 wants an introduction, bit 2 held
+//       12     1  sender's flags: bit 0 is authoritative, bit 1 wants an introduction, bit 2 held
 //                 back (it does not know the value either), bits 3-4 how it
 //                 keeps the stamp: 0 in memory, 1 on its way to the disk, 2 on
 //                 the disk, 3 on its way, and D follows; bit 5 lossy
@@ -41,8 +41,8 @@
 //              Z  anything; we write zeros, up to the size that the answer may have
 //              4  CRC-32C of everything before it
 //
-// A datagram is at most 1,232 bytes, with 48 reserved for a seal: key id, boot id, counter, salt and tag, less the
-// checksum that the tag replaces. A sealed datagram has bit 0 of the flags set and is refused by a node without a key.
+// A datagram is at most 1,232 bytes, with 48 reserved for an encryption: key id, boot id, counter, salt and tag, less the
+// checksum that the tag replaces. An encrypted datagram has bit 0 of the flags set and is refused by a node without a key.
 //
 // Room to grow. A later version may add bits to each byte of flags (header, sender, pull, page, a record's state),
 // kinds, bytes after the known ones of a kind and of a record, and bytes after the records. A node ignores what it does
@@ -62,13 +62,13 @@ package enum Wire {
   package static let version: UInt8 = 2
   /// The largest datagram that may be sent: IPv6's minimum MTU (1,280) less the headers of IPv6 and UDP.
   package static let maximumSize = 1232
-  /// The bytes of each datagram that are reserved for the seal.
-  package static let sealSize = 48
-  /// The largest datagram that we make, unsealed.
-  package static let maximumPlainSize = maximumSize - sealSize
-  /// The size that every path lets through, unsealed: a packet of 576 bytes, which every host must accept (RFC 1122,
-  /// section 3.3.2), less the headers of IPv4 and UDP and the seal. See `PathSize`.
-  package static let safePlainSize = 576 - 28 - sealSize
+  /// The bytes of each datagram that are reserved for the encryption.
+  package static let encryptionOverhead = 48
+  /// The largest datagram that we make, unencrypted.
+  package static let maximumPlainSize = maximumSize - encryptionOverhead
+  /// The size that every path lets through, unencrypted: a packet of 576 bytes, which every host must accept (RFC 1122,
+  /// section 3.3.2), less the headers of IPv4 and UDP and the encryption. See `PathSize`.
+  package static let safePlainSize = 576 - 28 - encryptionOverhead
   /// The longest name of a member, in bytes of UTF-8: the longest DNS label is 63.
   package static let maximumName = 64
   /// How many digests an unfolded pull has.
@@ -99,7 +99,7 @@ package enum Wire {
   /// The offset of the sender's address.
   package static let addressOffset = headerSize + 67
   // The sender's flags.
-  static let vouchesFlag: UInt8 = 1
+  static let authoritativeFlag: UInt8 = 1
   static let introductionFlag: UInt8 = 2
   static let heldBackFlag: UInt8 = 4
   static let lossyFlag: UInt8 = 32
@@ -110,7 +110,7 @@ package enum Wire {
   package static let checksumSize = 4
   static let challengeSize = 8
   /// Bit 0 of the flags.
-  static let sealedFlag: UInt8 = 1
+  static let encryptedFlag: UInt8 = 1
   /// The bits of each byte of flags that a node must not ignore if it does not know them. Two are enough: one for the
   /// first such change, one for what nobody has thought of. More would take bits from changes that nodes may ignore,
   /// which are the majority.
@@ -118,7 +118,7 @@ package enum Wire {
   /// The first kind that a node must not read as `gossip` if it does not know it.
   static let firstCriticalKind: UInt8 = 128
   /// The size of a datagram that introduces its sender to a node that may not know it. It is as large as every path
-  /// lets through, because a stranger gets no more bytes than it sends, and this has to pay for three datagrams: the
+  /// lets through, because an unverified peer gets no more bytes than it sends, and this has to pay for three datagrams: the
   /// answer with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong. With
   /// names of the usual length it pays for a second ping as well.
   package static let introductionSize = safePlainSize

@@ -20,7 +20,7 @@ extension Wire {
       throw DecodeError(.cluster)
     }
     guard bytes.count >= headerSize + checksumSize else { throw DecodeError(.malformed) }
-    guard bytes[1] & sealedFlag == 0 else { throw DecodeError(.sealed) }
+    guard bytes[1] & encryptedFlag == 0 else { throw DecodeError(.encrypted) }
     try requireKnown(bytes[1])
     let end = bytes.count - checksumSize
     var trailer = WireDecoder(bytes, from: end, to: bytes.count)
@@ -62,7 +62,7 @@ struct WireDecoder {
     let nonce = try integer(UInt64.self)
     let cookie = try integer(UInt64.self)
     var sender = Message.Sender(
-      address: try address(), incarnation: incarnation, vouches: flags & Wire.vouchesFlag != 0,
+      address: try address(), incarnation: incarnation, isAuthoritative: flags & Wire.authoritativeFlag != 0,
       wantsIntroduction: flags & Wire.introductionFlag != 0, isHeldBack: flags & Wire.heldBackFlag != 0)
     sender.isLossy = flags & Wire.lossyFlag != 0
     let durability = flags >> Wire.durabilityShift & 3

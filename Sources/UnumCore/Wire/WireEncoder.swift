@@ -32,7 +32,7 @@ extension Wire {
   }
 
   private static func flags(of sender: Message.Sender) -> UInt8 {
-    (sender.vouches ? vouchesFlag : 0) | (sender.wantsIntroduction ? introductionFlag : 0)
+    (sender.isAuthoritative ? authoritativeFlag : 0) | (sender.wantsIntroduction ? introductionFlag : 0)
       | (sender.isHeldBack ? heldBackFlag : 0) | (sender.isLossy ? lossyFlag : 0)
       | (sender.storedGeneration == nil ? sender.durability.rawValue : storingWithGeneration) << durabilityShift
   }

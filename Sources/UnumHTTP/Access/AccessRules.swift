@@ -49,9 +49,9 @@ struct AccessRules: Equatable, Sendable {
   /// What a client may do.
   /// - Parameters:
   ///   - fields: the values of its Authorization fields.
-  ///   - isSealed: whether members must sign their notifies. Then anybody else's need a token, even if writes need none.
-  func rights(_ fields: [String] = [], isSealed: Bool = false) -> AccessRights {
-    open.subtracting(isSealed && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
+  ///   - isEncrypted: whether members must sign their notifies. Then anybody else's need a token, even if writes need none.
+  func rights(_ fields: [String] = [], isEncrypted: Bool = false) -> AccessRights {
+    open.subtracting(isEncrypted && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
   }
 
   /// What the token in these fields allows; nothing if there is none, or the node does not know it.
@@ -69,24 +69,24 @@ struct AccessRules: Equatable, Sendable {
 
   /// The answer to a client that lacks a right.
   /// - Parameter fields: the values of its Authorization fields.
-  func refusal(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> Refusal {
+  func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> HTTPProblem {
     let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
     let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
-    var refusal = Refusal(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
+    var problem = HTTPProblem(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
-      refusal.sentence =
-        "No member signed this with a key of this node; write with /set, or see `opensNotify`. " + refusal.sentence
+      problem.sentence =
+        "No member signed this with a key of this node; write with /set, or see `opensNotify`. " + problem.sentence
     }
     var challenge = "Bearer realm=\"unum\""
     if !rightsOfToken(in: fields).isEmpty {
-      (refusal.status, refusal.reason) = (.forbidden, "forbidden")
+      (problem.status, problem.reason) = (.forbidden, "forbidden")
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
     } else if !fields.isEmpty {
-      refusal.sentence = "This node does not know the token that came with this request. " + refusal.sentence
+      problem.sentence = "This node does not know the token that came with this request. " + problem.sentence
       challenge += ", error=\"invalid_token\""
     }
-    refusal.fields = ["WWW-Authenticate": challenge]
-    return refusal
+    problem.fields = ["WWW-Authenticate": challenge]
+    return problem
   }
 
   /// The token in the value of an Authorization field (RFC 6750, section 2.1); nil if it has none.

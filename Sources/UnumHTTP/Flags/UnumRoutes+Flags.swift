@@ -21,12 +21,12 @@ extension UnumRoutes {
   }
 
   /// Evaluates the flag that the path names, or else all of them.
-  func flags(_ call: Call) -> Reply {
-    let key = call.arguments.isEmpty ? nil : call.arguments.joined(separator: "/")
-    func failure(_ status: HTTPResponse.Status, _ code: String, _ details: String) -> Reply {
+  func flags(_ request: RouteRequest) -> RouteResponse {
+    let key = request.arguments.isEmpty ? nil : request.arguments.joined(separator: "/")
+    func failure(_ status: HTTPResponse.Status, _ code: String, _ details: String) -> RouteResponse {
       // A long key may be a token that somebody put in the wrong place.
       let shown = key.map { $0.utf8.count < AccessToken.shortest ? $0 : "…" }
-      return reply(Evaluation(shown, error: code, details), status)
+      return response(Evaluation(shown, error: code, details), status)
     }
     let flag = key.flatMap(Flag.named)
     guard key == nil || flag != nil else {
@@ -39,23 +39,25 @@ extension UnumRoutes {
     }
     let stamp = node.current
     let metadata = FlagMetadata(state: node.servingState, generation: stamp.generation)
-    let evaluation = (flag ?? .rollout).evaluate(stamp.value, for: call.body).with(metadata)
-    guard let flag else { return allFlags(call, of: stamp, metadata, rollout: evaluation) }
-    return prepared.reply(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {
-      reply(evaluation, evaluation.value == nil ? .badRequest : .ok)
+    let evaluation = (flag ?? .rollout).evaluate(stamp.value, for: request.body).with(metadata)
+    guard let flag else { return allFlags(request, of: stamp, metadata, rollout: evaluation) }
+    return prepared.response(.flag(flag, outcome: evaluation.outcome), at: stamp, in: metadata.state) {
+      response(evaluation, evaluation.value == nil ? .badRequest : .ok)
     }
   }
 
-  private func allFlags(_ call: Call, of stamp: Stamp, _ metadata: FlagMetadata, rollout: Evaluation) -> Reply {
+  private func allFlags(_ request: RouteRequest, of stamp: Stamp, _ metadata: FlagMetadata, rollout: Evaluation)
+    -> RouteResponse
+  {
     // A page keeps its tag when another user signs in, so the tag must cover all that the context decides.
     let tag = "\"\(stamp.text)-\(metadata.state.rawValue)-\(rollout.outcome)\""
-    var answer = Reply(status: .notModified)
-    if call.fields["if-none-match"]?.contains(tag) != true {
-      let stream = streamPath(for: call)
-      answer = prepared.reply(.allFlags(outcome: rollout.outcome, stream: stream), at: stamp, in: metadata.state) {
+    var answer = RouteResponse(status: .notModified)
+    if request.fields["if-none-match"]?.contains(tag) != true {
+      let stream = streamPath(for: request)
+      answer = prepared.response(.allFlags(outcome: rollout.outcome, stream: stream), at: stamp, in: metadata.state) {
         let flags = Flag.all.map { $0 == .rollout ? rollout : $0.evaluate(stamp.value, for: nil).with(metadata) }
         let streams = stream.map { [Evaluations.Stream(endpoint: ["requestUri": $0])] }
-        return reply(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
+        return response(Evaluations(flags: flags, metadata: metadata, eventStreams: streams), .ok)
       }
     }
     answer.fields.add("ETag", tag)
@@ -63,13 +65,13 @@ extension UnumRoutes {
   }
 
   /// Where a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
-  private func streamPath(for call: Call) -> String? {
+  private func streamPath(for request: RouteRequest) -> String? {
     guard allows(Route.watch.needed) else { return nil }
     // An application may have mounted the routes under a prefix.
-    return call.target.segments.dropLast(Route.flags.depth).map { "/" + $0 }.joined() + "/watch?flags"
+    return request.target.segments.dropLast(Route.flags.depth).map { "/" + $0 }.joined() + "/watch?flags"
   }
 
-  private func reply(_ answer: some Encodable, _ status: HTTPResponse.Status) -> Reply {
-    Reply(JSON.text(answer, keepsNames: true) + "\n", status: status, type: "application/json")
+  private func response(_ answer: some Encodable, _ status: HTTPResponse.Status) -> RouteResponse {
+    RouteResponse(JSON.text(answer, keepsNames: true) + "\n", status: status, type: "application/json")
   }
 }

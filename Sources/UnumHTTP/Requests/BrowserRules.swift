@@ -69,12 +69,12 @@ struct BrowserRules: Sendable {
 
   /// The fields that let an allowed site's page see an answer (CORS). They grant nothing else: `check` refuses that
   /// page's writes like any other's. Rejected: Hummingbird's middleware, which would cover an application's own routes.
-  func grants(for call: Call) -> ResponseFields {
-    guard !origins.isEmpty, [.get, .watch, .flags].contains(call.route) else { return ResponseFields() }
-    guard let origin = call.fields["origin"], Origin(origin).map(origins.contains) == true else {
+  func grants(for request: RouteRequest) -> ResponseFields {
+    guard !origins.isEmpty, [.get, .watch, .flags].contains(request.route) else { return ResponseFields() }
+    guard let origin = request.fields["origin"], Origin(origin).map(origins.contains) == true else {
       return ["Vary": "Origin"]
     }
-    guard call.method == .OPTIONS else {
+    guard request.method == .OPTIONS else {
       return [
         "Vary": "Origin", "Access-Control-Allow-Origin": origin,
         "Access-Control-Expose-Headers": "ETag, Retry-After, Unum-Cluster, Unum-State",
@@ -84,27 +84,27 @@ struct BrowserRules: Sendable {
     // GET and POST need no grant. Ten minutes spare nearly all preflights; each answer needs its own grant anyway.
     return [
       "Vary": "Origin, Access-Control-Request-Headers", "Access-Control-Allow-Origin": origin,
-      "Access-Control-Allow-Headers": call.fields["access-control-request-headers"] ?? "",
+      "Access-Control-Allow-Headers": request.fields["access-control-request-headers"] ?? "",
       "Access-Control-Max-Age": "600",
     ]
   }
 
   /// Refuses what a browser must not ask.
-  func check(_ call: Call) throws(Refusal) {
-    let fields = BrowserFields(call.fields)
+  func check(_ request: RouteRequest) throws(HTTPProblem) {
+    let fields = BrowserFields(request.fields)
     // Monitors that ask whether a node is ready often pose as browsers.
-    guard call.route == .livez || call.route == .readyz ? fields.isCertain : fields.mayBeBrowser else { return }
-    let host = call.fields["host"].flatMap(Authority.init)
+    guard request.route == .livez || request.route == .readyz ? fields.isCertain : fields.mayBeBrowser else { return }
+    let host = request.fields["host"].flatMap(Authority.init)
     guard let host, isOurs(host) else {
-      throw Refusal(
+      throw HTTPProblem(
         .misdirectedRequest, "other_host",
-        "This node does not answer browsers under the name \"\(ForeignText.visible(host?.host ?? ""))\": ask for its IP address "
+        "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": ask for its IP address "
           + "or localhost, or allow the name with the setting `allowedHosts`.")
     }
-    let writes = call.route.isWrite || call.route == .notify || call["seen"] != nil
+    let writes = request.route.isWrite || request.route == .notify || request["seen"] != nil
     // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.
-    guard fields.isBrowser, writes, call.method != .OPTIONS, let reason = reason(fields, host) else { return }
-    throw Refusal(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
+    guard fields.isBrowser, writes, request.method != .OPTIONS, let reason = reason(fields, host) else { return }
+    throw HTTPProblem(.forbidden, "forbidden", "Nothing was written: \(reason). Write with a program such as curl.")
   }
 
   /// Whether browsers may use this host name. Without this check, the owner of any name could point it here, and their
@@ -122,7 +122,7 @@ struct BrowserRules: Sendable {
       return "a browser sent this for a page of another site"
     }
     if let origin = fields.origin, !BrowserRules.isSame(origin, host) {
-      return "a browser sent this for a page of \(ForeignText.visible(origin))"
+      return "a browser sent this for a page of \(UntrustedText.visible(origin))"
     }
     return nil
   }

@@ -8,10 +8,10 @@ import Unum
 final class Client: Sendable {
   /// Nil if the server does not say.
   let address: Address?
-  /// Withdrawn once the client has closed its side, or the connection has ended.
-  let presence = Withdrawal()
-  /// How many seats it has in the waiting room: one while it waits.
-  let seats = NIOLockedValueBox(0)
+  /// Cancelled once the client has closed its side, or the connection has ended.
+  let disconnection = Cancellation()
+  /// How many slots it has in the waiting room: one while it waits.
+  let slots = NIOLockedValueBox(0)
   /// Whether it speaks TLS with `UnumServer`.
   let isSecure: Bool
   /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
@@ -24,13 +24,13 @@ final class Client: Sendable {
     (self.address, self.isSecure, self.avoidsTLS) = (address, isSecure, avoidsTLS)
   }
 
-  var isWaiting: Bool { seats.withLockedValue { $0 > 0 } }
+  var isWaiting: Bool { slots.withLockedValue { $0 > 0 } }
 
-  /// Runs something that takes long, and withdraws ``presence`` if the client leaves meanwhile.
+  /// Runs something that takes long, and cancels ``presence`` if the client leaves meanwhile.
   @concurrent func whileWatched<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
     guard let inbound else { return try await body() }
     return try await withThrowingTaskGroup(of: Void.self) { tasks in
-      tasks.addTask { [presence] in try? await inbound.run { presence.withdraw() } }
+      tasks.addTask { [disconnection] in try? await inbound.run { disconnection.cancel() } }
       defer { tasks.cancelAll() }
       return try await body()
     }

@@ -32,8 +32,8 @@ final class InboundWatch: Sendable {
   }
 
   /// Tells the client not to send another request, if the watch has begun or will do so during this answer.
-  func fields(for reply: Reply) -> ResponseFields {
-    guard reply.stream != nil || hasBegun.withLockedValue({ $0 }) else { return [:] }
+  func fields(for response: RouteResponse) -> ResponseFields {
+    guard response.stream != nil || hasBegun.withLockedValue({ $0 }) else { return [:] }
     // HTTP/2 forbids this field. A request does not say its version, but only HTTP/1 has it, or capitals in names.
     let isHTTP1 = request.headers.contains { $0.name == .connection || $0.name.rawName != $0.name.canonicalName }
     return isHTTP1 ? ["Connection": "close"] : [:]

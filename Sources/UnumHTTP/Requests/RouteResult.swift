@@ -4,13 +4,13 @@
 /// What a route makes of a request.
 enum RouteResult: Sendable {
   /// The rest of a route's work.
-  typealias Step = @Sendable () throws(Refusal) -> RouteResult
+  typealias Step = @Sendable () throws(HTTPProblem) -> RouteResult
 
   /// The answer.
-  case ready(Reply)
+  case ready(RouteResponse)
   /// Work for the node. The function starts it, and the node calls back once with the next step, on any thread. That is
   /// at once, unless it needs a disk or voters.
   case callback(@Sendable (_ resume: @escaping @Sendable (@escaping Step) -> Void) -> Void)
   /// Work that waits, or that takes too long for the event loop.
-  case task(@concurrent @Sendable () async throws(Refusal) -> RouteResult)
+  case task(@concurrent @Sendable () async throws(HTTPProblem) -> RouteResult)
 }

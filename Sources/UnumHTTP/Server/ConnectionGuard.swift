@@ -29,8 +29,8 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   /// What the decoder has delivered, and we have not started yet.
   private enum Entry {
-    case request(Arrival)
-    indirect case failure(Refusal)
+    case request(IncomingRequest)
+    indirect case failure(HTTPProblem)
   }
 
   /// What a connection is doing, and the sweep at which it began that. The lowest has least to lose.
@@ -58,7 +58,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   /// Whether the request that is being answered speaks HTTP/1.0, and whether the connection ends with its answer.
   private var isHTTP10 = false
   private var isLast = false
-  private var arriving: Arrival?
+  private var arriving: IncomingRequest?
   private var queue = CircularBuffer<Entry>(initialCapacity: 2)
   private var knownHost = ""
   /// The channel does not read by itself: we ask for each read, which also saves a trip through all handlers.
@@ -98,17 +98,17 @@ final class ConnectionGuard: ChannelDuplexHandler {
   func handlerRemoved(context: ChannelHandlerContext) {
     (self.context, wire) = (nil, nil)
     table.remove(self)
-    client.presence.withdraw()
+    client.disconnection.cancel()
     // A request that no task has taken may hold a place among the watchers.
     _ = handover.withLockedValue { $0.take() }
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     guard meter.takesMore else { return }
-    do throws(Refusal) {
+    do throws(HTTPProblem) {
       switch unwrapInboundIn(data) {
       case .head where meter.isOtherProtocol: throw .otherProtocol
-      case .head(let head): arriving = try Arrival(head, isSecure: client.isSecure, knownHost: &knownHost)
+      case .head(let head): arriving = try IncomingRequest(head, isSecure: client.isSecure, knownHost: &knownHost)
       case .body(let bytes): try add(bytes)
       case .end: if let request = arriving.take() { enqueue(.request(request)) }
       }
@@ -117,7 +117,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     }
   }
 
-  private func add(_ bytes: ByteBuffer) throws(Refusal) {
+  private func add(_ bytes: ByteBuffer) throws(HTTPProblem) {
     try arriving?.add(bytes)
     guard let body = arriving?.body, body.readableBytes > HTTPLimits.body else { return }
     table.charge(self, forBody: body.capacity)
@@ -130,7 +130,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
       requestBegan = requestBegan ?? table.tick
     }
     if meter.takesMore, meter.pending - (arriving?.body?.readableBytes ?? 0) > HTTPLimits.request {
-      enqueue(.failure(arriving == nil ? Refusal(.headerOverflow) : .bodyTooLong))
+      enqueue(.failure(arriving == nil ? HTTPProblem(.headerOverflow) : .bodyTooLong))
     }
     advance()
   }
@@ -138,15 +138,15 @@ final class ConnectionGuard: ChannelDuplexHandler {
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     if error is IOError { return context.close(promise: nil) }
     guard meter.takesMore, let error = error as? HTTPParserError, error != .invalidEOFState else { return }
-    enqueue(.failure(Refusal(error)))
+    enqueue(.failure(HTTPProblem(error)))
     advance()
   }
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if event as? ChannelEvent == .inputClosed {
-      // A client that is gone must not keep its seat, and one that has only finished sending still gets its answers.
+      // A client that is gone must not keep its slot, and one that has only finished sending still gets its answers.
       inputEnded = true
-      client.presence.withdraw()
+      client.disconnection.cancel()
     } else if !(event is ChannelShouldQuiesceEvent) {
       return context.fireUserInboundEventTriggered(event)
     } else {
@@ -189,7 +189,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
       while case .reading = phase, isWritable, let entry = queue.popFirst() {
         switch entry {
         case .request(let request): start(request, on: context.eventLoop)
-        case .failure(let refusal): refuse(refusal)
+        case .failure(let problem): refuse(problem)
         }
       }
       settle(context)
@@ -213,40 +213,42 @@ final class ConnectionGuard: ChannelDuplexHandler {
     send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
   }
 
-  private func start(_ request: Arrival, on loop: any EventLoop) {
+  private func start(_ request: IncomingRequest, on loop: any EventLoop) {
     phase = .answering
     isHTTP10 = request.isHTTP10
     isLast = request.isLast
     guard let route = request.route else {
-      let reply = Reply(.noSuchPath, Format(of: request.target, request.fields))
-      return answer(table.routes.finished(reply, of: nil, after: .zero), isHead: request.method == .HEAD)
+      let response = RouteResponse(.noSuchPath, Format(of: request.target, request.fields))
+      return answer(table.routes.finished(response, of: nil, after: .zero), isHead: request.method == .HEAD)
     }
-    let call = Call(
+    let request = RouteRequest(
       route, request.method, request.target, argumentCount: request.target.segments.count - route.depth,
       fields: request.fields, body: request.body, client: client)
-    guard call.route.isWrite, table.hasStalled else { return proceed(call, with: table.routes.handle(call), on: loop) }
+    guard request.route.isWrite, table.hasStalled else {
+      return proceed(request, with: table.routes.handle(request), on: loop)
+    }
     // The client of a write that we read late may have given up, and written something else on another node. Then the
     // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
     loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
       guard context != nil, case .answering = phase else { return }
-      if inputEnded { refuse(.stalled) } else { proceed(call, with: table.routes.handle(call), on: loop) }
+      if inputEnded { refuse(.stalled) } else { proceed(request, with: table.routes.handle(request), on: loop) }
       advance()
     }
   }
 
-  private func proceed(_ call: Call, with result: RouteResult, on loop: any EventLoop) {
+  private func proceed(_ request: RouteRequest, with result: RouteResult, on loop: any EventLoop) {
     switch result {
-    case .ready(let reply) where reply.stream == nil:
-      answer(table.routes.finished(reply, to: call), isHead: call.isHead)
+    case .ready(let response) where response.stream == nil:
+      answer(table.routes.finished(response, to: request), isHead: request.isHead)
     case .callback(let start):
       let connection = NIOLoopBound(self, eventLoop: loop)
       start { step in
-        guard !loop.inEventLoop else { return connection.value.resume(call, with: step, on: loop) }
-        loop.execute { connection.value.resume(call, with: step, on: loop) }
+        guard !loop.inEventLoop else { return connection.value.resume(request, with: step, on: loop) }
+        loop.execute { connection.value.resume(request, with: step, on: loop) }
       }
     case .ready, .task:
       guard let context else { return }
-      handover.withLockedValue { $0 = (call, result) }
+      handover.withLockedValue { $0 = (request, result) }
       // Hummingbird needs a request to answer, but not its content.
       context.fireChannelRead(wrapInboundOut(.head(HTTPRequestHead(version: .http1_1, method: .GET, uri: "/"))))
       context.fireChannelRead(wrapInboundOut(.end(nil)))
@@ -254,17 +256,17 @@ final class ConnectionGuard: ChannelDuplexHandler {
     }
   }
 
-  private func resume(_ call: Call, with step: RouteResult.Step, on loop: any EventLoop) {
-    proceed(call, with: table.routes.resume(call, with: step), on: loop)
+  private func resume(_ request: RouteRequest, with step: RouteResult.Step, on loop: any EventLoop) {
+    proceed(request, with: table.routes.resume(request, with: step), on: loop)
     advance()
   }
 
   // MARK: To the client
 
-  private func answer(_ reply: consuming Reply, isHead: Bool) {
+  private func answer(_ response: consuming RouteResponse, isHead: Bool) {
     guard case .answering = phase else { return }
-    if let connection = connectionField(isStream: false) { reply.fields.add("Connection", connection) }
-    send(reply.bytes(isHead: isHead))
+    if let connection = connectionField(isStream: false) { response.fields.add("Connection", connection) }
+    send(response.bytes(isHead: isHead))
     finishAnswer()
   }
 
@@ -326,10 +328,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
     if isLast { closeAfterWrites() }
   }
 
-  private func refuse(_ refusal: Refusal) {
-    var reply = table.routes.finished(Reply(refusal, .text), of: nil, after: nil)
-    reply.fields.add("Connection", "close")
-    send(reply.bytes(isHead: false))
+  private func refuse(_ problem: HTTPProblem) {
+    var response = table.routes.finished(RouteResponse(problem, .text), of: nil, after: nil)
+    response.fields.add("Connection", "close")
+    send(response.bytes(isHead: false))
     closeAfterWrites()
   }
 

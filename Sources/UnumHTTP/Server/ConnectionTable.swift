@@ -70,7 +70,7 @@ final class ConnectionTable {
   }
 
   /// Those that wait for a change have a limit of their own.
-  private var ordinary: Int { connections.count - routes.room.count }
+  private var ordinary: Int { connections.count - routes.watchers.count }
 
   /// Whether there is no room, and the machine at this address has more than its share.
   func isCrowded(by address: Address?) -> Bool {

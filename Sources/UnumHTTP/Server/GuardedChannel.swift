@@ -12,7 +12,7 @@ import NIOSSL
 import Unum
 
 /// Where a connection's guard leaves the request that Hummingbird's task is to finish.
-typealias Handover = NIOLockedValueBox<(call: Call, result: RouteResult)?>
+typealias Handover = NIOLockedValueBox<(request: RouteRequest, result: RouteResult)?>
 
 /// Sets up and serves the connections of one server.
 struct GuardedChannel {
@@ -92,8 +92,10 @@ struct GuardedChannel {
       maxHeaderFieldCount: HTTPLimits.fieldCount)
     return HTTP1Channel(
       responder: { (_, writer: consuming ResponseWriter, _) in
-        guard let (call, result) = handover.withLockedValue({ $0.take() }) else { throw ChannelError.ioOnClosedChannel }
-        let response = await routes.response(to: call, from: result)
+        guard let (request, result) = handover.withLockedValue({ $0.take() }) else {
+          throw ChannelError.ioOnClosedChannel
+        }
+        let response = await routes.response(to: request, from: result)
         try await writer.write(response: response.head, body: response.body)
       }, configuration: HTTP1Channel.Configuration(httpDecoderConfiguration: limits))
   }

@@ -70,22 +70,22 @@ struct HTTPLimits: Sendable {
 }
 
 /// The answers when a limit is exceeded, or the input is not a request at all.
-extension Refusal {
-  static let targetTooLong = Refusal(
+extension HTTPProblem {
+  static let targetTooLong = HTTPProblem(
     .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
-  static let bodyTooLong = Refusal(
+  static let bodyTooLong = HTTPProblem(
     .contentTooLarge, "too_large",
     "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; POST /set needs only the value, and "
       + "flags only the targetingKey.")
   static let tooManyBodies = notNow(
     "overloaded", "This node is receiving as many large bodies as it may; send yours again, or a smaller one.")
-  static let tooSlow = Refusal(
+  static let tooSlow = HTTPProblem(
     .requestTimeout, "too_slow", "The request did not arrive in full within \(HTTPLimits.requestSeconds) seconds.")
   static let evicted = notNow(
     "overloaded", "This node has as many connections open as it may; those that waited longest were closed.")
   static let stalled = notNow(
     "stalled", "This node stalled while your write waited, and did not apply it; send it again.")
-  static let otherProtocol = Refusal(
+  static let otherProtocol = HTTPProblem(
     .httpVersionNotSupported, "bad_request",
     "This server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF.")
 

@@ -26,9 +26,9 @@ struct Adversary {
 
   private var generator: Generator
 
-  /// - Parameter seed: the run's seed. The concern stays "strangers", because another name would change the lies of
+  /// - Parameter seed: the run's seed. The concern stays "unverified peers", because another name would change the lies of
   ///   every seed.
-  init(seed: UInt64) { generator = Generator(seed: seed, for: "strangers") }
+  init(seed: UInt64) { generator = Generator(seed: seed, for: "unverifiedPeers") }
 
   // MARK: Noise and lies
 
@@ -48,7 +48,7 @@ struct Adversary {
     let wall = targets.wall(of: host)
     let claimed = generator.chance(0.5) ? victim : source
     let sender = Message.Sender(
-      address: claimed, incarnation: wall + UInt64(generator.below(1_000_000)), vouches: generator.chance(0.5),
+      address: claimed, incarnation: wall + UInt64(generator.below(1_000_000)), isAuthoritative: generator.chance(0.5),
       wantsIntroduction: generator.chance(0.5))
     let stamp = Stamp(generation: wall, value: Int64(generator.below(1000)))
     var message = Message(
@@ -94,7 +94,7 @@ struct Adversary {
     let incarnation = targets.incarnations.highest(of: address) + (generator.chance(0.5) ? 1 : ahead)
     let source = targets.address(of: liar)
     let own = source == address ? incarnation : targets.incarnations.highest(of: source)
-    var sender = Message.Sender(address: source, incarnation: own, vouches: false)
+    var sender = Message.Sender(address: source, incarnation: own, isAuthoritative: false)
     sender.cookie = cookie
     var message = Message(sender: sender, stamp: .initial, digest: generator.next(), body: .gossip)
     message.rumours = [
@@ -110,7 +110,7 @@ struct Adversary {
   private mutating func ghosts(to host: Int, as liar: Int, cookie: UInt64, _ targets: Targets) -> Datagram {
     let source = targets.address(of: liar)
     var sender = Message.Sender(
-      address: source, incarnation: max(1, targets.incarnations.highest(of: source)), vouches: false)
+      address: source, incarnation: max(1, targets.incarnations.highest(of: source)), isAuthoritative: false)
     sender.cookie = cookie
     var message = Message(sender: sender, stamp: .initial, digest: generator.next(), body: .gossip)
     message.rumours = (0..<12).map { _ in
@@ -133,30 +133,31 @@ struct Adversary {
     let voters = targets.hosts[host].settings.voters
     let seat = voters?.seat(of: Host.name(voter)) ?? 0
     let message = Message(
-      sender: Message.Sender(address: claimed, incarnation: incarnation, vouches: false), stamp: .initial,
+      sender: Message.Sender(address: claimed, incarnation: incarnation, isAuthoritative: false), stamp: .initial,
       digest: generator.next(), body: .agreement(agreement(from: seat, of: voters?.names.count ?? 1, knowing: record)))
     return Datagram(bytes: Wire.encode(message, cluster: targets.cluster(of: host)), source: source)
   }
 
   private mutating func agreement(from seat: Int, of seats: Int, knowing record: VoterRecord) -> AgreementMessage {
-    let term = Term(counter: record.promised.counter + 1, seat: seat, random: generator.next())
+    let ballot = Ballot(counter: record.promised.counter + 1, seat: seat, random: generator.next())
     var next = record
-    next.promised = term
+    next.promised = ballot
     if !next.state.seats.isEmpty { next.state.round += 1 }
     next.state.stamp.generation += 1
     let operations = [AgreedOperation(.set(-1))]
-    let ticket = Ticket(process: generator.next(), expires: Instant(microseconds: 1))
+    let forwardingToken = ForwardingToken(process: generator.next(), expires: Instant(microseconds: 1))
     let id = ForwardID(process: generator.next(), number: 1)
     let view = VoterView(states: Array(repeating: .diskFailed, count: seats), proposer: nil)
     let answer = PollAnswer(
       nonce: generator.next(), identity: record.identity, accepted: record.accepted, round: record.state.round,
-      highest: term, disk: .failed, holdsSeat: true, isProposing: true, heard: SeatSet())
+      highest: ballot, disk: .failed, holdsSeat: true, isProposing: true, heard: SeatSet())
     let messages: [AgreementMessage] = [
-      .prepare(term), .accept(term, next.state), .vote(next), .commit(next.state),
+      .prepare(ballot), .accept(ballot, next.state), .vote(next), .commit(next.state),
       .submit(identity: record.identity, Batch(id: 1, after: record.state.round, operations: operations)),
-      .ticketWanted, .ticket(ticket, view), .poll(nonce: generator.next()), .pollAnswer(answer),
-      .forward(Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)),
-      .verdict(id, .applied(before: next.state.stamp), ticket),
+      .forwardingTokenWanted, .forwardingToken(forwardingToken, view), .poll(nonce: generator.next()),
+      .pollAnswer(answer),
+      .forward(Forward(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)),
+      .verdict(id, .applied(before: next.state.stamp), forwardingToken),
     ]
     return generator.pick(messages)
   }
@@ -180,7 +181,8 @@ struct Adversary {
     let incarnation = isHost ? max(1, targets.incarnations.highest(of: source)) : targets.wall(of: host)
     let body = body(of: flood.content, sent: sent)
     let isLong = flood.content == .introductions
-    let sender = Message.Sender(address: claimed, incarnation: incarnation, vouches: false, wantsIntroduction: isLong)
+    let sender = Message.Sender(
+      address: claimed, incarnation: incarnation, isAuthoritative: false, wantsIntroduction: isLong)
     var message = Message(
       sender: sender, stamp: .initial, digest: generator.next(), nonce: generator.next(), body: body)
     if isLong { message.paddedSize = Wire.introductionSize }
@@ -249,7 +251,7 @@ struct Adversary {
   }
 
   /// Whether only the adversary sends from this address or claims it.
-  static func isStranger(_ address: Address) -> Bool {
+  static func isUnverifiedPeer(_ address: Address) -> Bool {
     isSource(address) || UInt32(truncatingIfNeeded: address.low) & 0xFFC0_0000 == 0x6440_0000
   }
 }

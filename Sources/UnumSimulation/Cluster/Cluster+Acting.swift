@@ -89,7 +89,7 @@ extension Cluster {
 
   /// The generation this far below the highest that a host accepts from outside.
   private func generation(_ below: Int64, belowTheCeilingOf host: Int) -> UInt64 {
-    let ceiling = Ceiling(wall: readClock(of: host).wall, released: hosts[host].settings.released).forStrangers
+    let ceiling = Ceiling(wall: readClock(of: host).wall, released: hosts[host].settings.released).forUnverifiedPeers
     return UInt64(clamping: Int64(clamping: ceiling) - below)
   }
 
@@ -243,9 +243,9 @@ extension Cluster {
     hosts[host].stampSince = time
     hosts[host].deadline = .distantFuture
     nodes[host] = makeNode(on: host, restored: restored)
-    hosts[host].seal = hosts[host].keys.map { keys in
+    hosts[host].encryption = hosts[host].keys.map { keys in
       let boot = BootID(high: UInt64(host), low: UInt64(hosts[host].process))
-      return Seal(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
+      return Encryption(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
     }
     replays?.processStarted(on: host)
     let isImpostor = hosts[host].advertised != nil
@@ -308,7 +308,7 @@ extension Cluster {
     invariants.noteForgery(as: hosts[liar].address)
     var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, targets)
     // A member that lies has the key.
-    forgery.bytes = sealed(forgery.bytes, by: liar)
+    forgery.bytes = encrypted(forgery.bytes, by: liar)
     transmit(forgery, to: host)
   }
 

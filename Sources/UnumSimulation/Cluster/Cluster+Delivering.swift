@@ -7,7 +7,7 @@ extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
     case .send(let ours, let to):
-      let bytes = sealed(hosts[host].speaksLaterVersion ? LaterVersion.rewritten(ours) : ours, by: host)
+      let bytes = encrypted(hosts[host].speaksLaterVersion ? LaterVersion.rewritten(ours) : ours, by: host)
       hosts[host].sent.add(bytes: bytes.count)
       transmit(bytes, from: mappings.source(of: host, at: hosts[host].address, to: to), host, to: to)
     case .notify(.member(let member, let http), let stamp, let lineage):
@@ -69,26 +69,26 @@ extension Cluster {
     }
   }
 
-  // MARK: Seals
+  // MARK: Encrypts
 
   /// A datagram as a host's process sends it.
-  mutating func sealed(_ plain: [UInt8], by host: Int) -> [UInt8] {
-    hosts[host].seal?.seal(plain, salt: 0) ?? plain
+  mutating func encrypted(_ plain: [UInt8], by host: Int) -> [UInt8] {
+    hosts[host].encryption?.encrypt(plain, salt: 0) ?? plain
   }
 
   /// A process tells its node about a datagram that it has read, as `Agent.received` does.
   mutating func take(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
     let effects = handle(opened(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
-    if hosts[host].seal != nil, effects.contains(.confirmFresh) { hosts[host].seal?.prove(bytes, at: time) }
+    if hosts[host].encryption != nil, effects.contains(.confirmFresh) { hosts[host].encryption?.prove(bytes, at: time) }
   }
 
   /// The event that the process gives its node for this datagram.
   private mutating func opened(_ bytes: [UInt8], from source: Address, on host: Int) -> Event {
     let isFromHere = source == hosts[host].address
     do throws(DecodeError) {
-      let plain = try hosts[host].seal?.open(bytes, isFromHere: isFromHere, at: time) ?? bytes
-      if hosts[host].seal?.ring.mode == .require, !SealedDatagram.isSealed(bytes) {
-        breaks(.sealsHold, host, "it requires seals, and took a datagram without one")
+      let plain = try hosts[host].encryption?.open(bytes, isFromHere: isFromHere, at: time) ?? bytes
+      if hosts[host].encryption?.ring.mode == .require, !EncryptedDatagram.isEncrypted(bytes) {
+        breaks(.encryptionHolds, host, "it requires encrypts, and took a datagram without one")
       }
       return .received(plain, from: source)
     } catch {
@@ -97,9 +97,9 @@ extension Cluster {
   }
 
   /// Checks that a dropped datagram changed nothing. `before` is the node's state before the drop.
-  mutating func check(_ before: SealCheck, of host: Int, after reason: DropReason) {
-    guard SealCheck(of: nodes[host]).hasLearnt(since: before) else { return }
-    breaks(.sealsHold, host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
+  mutating func check(_ before: EncryptionCheck, of host: Int, after reason: DropReason) {
+    guard EncryptionCheck(of: nodes[host]).hasLearnt(since: before) else { return }
+    breaks(.encryptionHolds, host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
   }
 
   // MARK: HTTP

@@ -49,7 +49,7 @@ extension Cluster {
     queue.add(.coreIsFree(id), at: time + used + processor.perTurn)
   }
 
-  /// One read of a socket, as `Inlet` does it.
+  /// One read of a socket, as `DatagramHandler` does it.
   /// - Returns: how many datagrams the node had to handle.
   private mutating func readSocket(of host: Int) -> Int {
     let batch = Array(hosts[host].socket.prefix(Backlog.batchSize))

@@ -6,7 +6,7 @@ extension Cluster {
   /// Makes this a cluster with voters, before any process starts.
   mutating func appoint(_ roles: Roles) {
     self.roles = roles
-    for host in hosts.indices { hosts[host].settings.voters = roles.electorate }
+    for host in hosts.indices { hosts[host].settings.voters = roles.voterSet }
     invariants.voting = VotingRules(initial: roles.initial, hosts: hosts.count, hosts[0].settings)
     for host in roles.voters { addDisk(to: host) }
   }
@@ -84,7 +84,7 @@ extension Cluster {
     }
   }
 
-  /// Hands a node a stranger's message about agreement. Its timers run first, so the message is to blame for whatever
+  /// Hands a node an unverified peer's message about agreement. Its timers run first, so the message is to blame for whatever
   /// follows.
   mutating func forgeVote(to host: Int, as voter: Int) {
     guard let record = votes(on: voter) else { return }
@@ -94,7 +94,8 @@ extension Cluster {
     let forgery = adversary.forgedVote(to: host, as: voter, knowing: record, targets)
     let effects = handle(.received(forgery.bytes, from: forgery.source), on: host, moreFollow: true)
     if effects.contains(where: \.takesPartInAgreement) || before != (nodes[host].votes, nodes[host].agreement) {
-      breaks(.strangersHaveNoVote, host, "acts on a message about agreement from \(forgery.source), without a cookie")
+      breaks(
+        .unverifiedPeersHaveNoVote, host, "acts on a message about agreement from \(forgery.source), without a cookie")
     }
     if hosts[host].activity == .running { handle(.timePassed, on: host) }
   }

@@ -139,7 +139,7 @@ package struct Cluster {
     if case .moved = event { hosts[host].isRenumbered = false }
     let now = readClock(of: host)
     let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
-    let before: SealCheck? = if case .dropped = event { nodes.read(host, SealCheck.init) } else { nil }
+    let before: EncryptionCheck? = if case .dropped = event { nodes.read(host, EncryptionCheck.init) } else { nil }
     var effects: [Effect] = []
     if let brought = changed(event, for: host) {
       record(brought, on: host, at: now, moreFollow: moreFollow)

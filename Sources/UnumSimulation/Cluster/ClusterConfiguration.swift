@@ -16,7 +16,7 @@ package struct ClusterConfiguration: Sendable {
   package var roles: Roles?
   /// How far the clock of each host is ahead; no entry means that it is right.
   package var clockOffsets: [Duration] = []
-  /// The keys that all hosts seal with.
+  /// The keys that all hosts encryption with.
   package var keys: KeyRing<SimulatedKey>?
   /// Whether `ReplayCheck` can run the processes again. It takes memory for each host.
   package var isRecorded = false

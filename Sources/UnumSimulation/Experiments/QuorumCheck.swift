@@ -19,7 +19,7 @@ struct QuorumCheck {
     var generator = Generator(seed: seed, for: "quorum")
     var voters = roles.voters.filter(cluster.running.contains)
     generator.shuffle(&voters)
-    let quorum = Array(voters.prefix(roles.electorate.majority))
+    let quorum = Array(voters.prefix(roles.voterSet.majority))
     let followers = roles.followers.filter(cluster.running.contains)
     var check = QuorumCheck(groups: [voters])
     switch generator.below(8) {
@@ -64,7 +64,7 @@ struct QuorumCheck {
   private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
-      // Only voters that wait at the same time can take each other's terms away.
+      // Only voters that wait at the same time can take each other's ballots away.
       cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestAgreementTimeout))
     }
     VotingCheck.checkAdds(on: voters, timeout: Settings.longestAgreementTimeout, &cluster)

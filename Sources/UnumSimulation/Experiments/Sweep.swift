@@ -46,7 +46,7 @@ package struct Sweep: Sendable {
       trial.isIntroduced = trial.hosts > 3 && shape.chance(0.5)
     }
     if shape.chance(0.3) { trial.disks = (0..<trial.hosts).filter { _ in shape.chance(0.5) } }
-    // These clusters begin to seal when their keys first change.
+    // These clusters begin to encrypt when their keys first change.
     if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
     trial.sharesName = shape.chance(0.15)
     trial.hasWrongClocks = shape.chance(0.15)
@@ -74,7 +74,7 @@ package struct Sweep: Sendable {
     if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
     var order = Array(0..<hosts)
     shape.shuffle(&order)
-    let voters = Electorate.sizes.last { $0 <= min(wanted, hosts) } ?? 1
+    let voters = VoterSet.sizes.last { $0 <= min(wanted, hosts) } ?? 1
     var roles = Roles(voters: Array(order.prefix(voters)), hosts: hosts)
     if shape.chance(0.3) { roles.initial = Stamp(generation: 1 << UInt64(shape.below(50)), value: 7) }
     roles.sparesMajority = shape.chance(0.8)
@@ -127,7 +127,7 @@ package struct Sweep: Sendable {
   package mutating func run(_ trial: Trial) { count(trial, trial.run()) }
 
   /// Counts the outcome of a trial.
-  package mutating func count(_ trial: Trial, _ outcome: Trial.Outcome) {
+  package mutating func count(_ trial: Trial, _ outcome: Trial.Summary) {
     trials += 1
     steps += outcome.trace.steps
     tally.add(outcome.tally)

@@ -1,5 +1,5 @@
 // What hours do to a cluster, in a minute: nodes forget the dead, a node rejoins after sleeping until the others forgot
-// it, and one that stayed away for as long returns as a stranger.
+// it, and one that stayed away for as long returns as an unverified peer.
 //
 // A trial whose settings let nodes forget within seconds goes through this after its faults. Rejected: real hours in
 // each trial (a quiet hour of five nodes takes as long as fifteen trials), and leaving it to chance during the faults,

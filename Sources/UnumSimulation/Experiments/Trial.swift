@@ -18,7 +18,7 @@ package struct Trial: Sendable {
   package var roles: Roles?
   /// How long the cluster has to come up before the first fault.
   package var grace = Duration.seconds(3)
-  /// The keys that the hosts seal with, until they rotate.
+  /// The keys that the hosts encryption with, until they rotate.
   package var keys: KeyRing<SimulatedKey>?
   /// How many of the first hosts have no seeds; the seeds of the others name them.
   package var seedless = 0
@@ -44,7 +44,7 @@ package struct Trial: Sendable {
   }
 
   /// The outcome of a trial.
-  package struct Outcome: Sendable {
+  package struct Summary: Sendable {
     /// The rule that was broken; nil when all held.
     package var violation: Violation?
     /// How long the cluster took to come together after the faults.
@@ -65,7 +65,7 @@ package struct Trial: Sendable {
   ///   - ignored: rules that are left out.
   package func run(
     telling: Trace.Telling? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
-  ) -> Outcome {
+  ) -> Summary {
     var cluster = Cluster(configuration, telling: telling, mutation: mutation, ignoring: ignored)
     let start = cluster.time + grace
     if isIntroduced { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
@@ -82,7 +82,7 @@ package struct Trial: Sendable {
     QuiescenceCheck.run(on: &cluster)
     QuorumCheck.run(on: &cluster, seed: seed)
     ReplayCheck.run(on: &cluster)
-    return Outcome(
+    return Summary(
       violation: cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time), settling: settling,
       trace: cluster.trace, membershipLog: cluster.membershipLog,
       time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))

@@ -11,7 +11,7 @@ package struct VotingTally: Equatable, Sendable {
   package private(set) var unknown = 0
   /// How often the proposer changed, and how often a seat was vacated or filled.
   package private(set) var takeovers = 0
-  package private(set) var reseatings = 0
+  package private(set) var reconfigurations = 0
   /// Clusters that had too few seated disks after the faults.
   package private(set) var lost = 0
 
@@ -19,7 +19,7 @@ package struct VotingTally: Equatable, Sendable {
 
   init(of cluster: borrowing Cluster, hasMajority: Bool) {
     guard let voting = cluster.invariants.voting else { return }
-    (takeovers, reseatings) = (voting.ledger.takeovers, voting.ledger.reseatings)
+    (takeovers, reconfigurations) = (voting.ledger.takeovers, voting.ledger.reconfigurations)
     lost = hasMajority ? 0 : 1
     // The others stand for commits.
     for entry in voting.history.entries where entry.start > 0 {
@@ -38,7 +38,7 @@ package struct VotingTally: Equatable, Sendable {
     notApplied += other.notApplied
     unknown += other.unknown
     takeovers += other.takeovers
-    reseatings += other.reseatings
+    reconfigurations += other.reconfigurations
     lost += other.lost
   }
 }

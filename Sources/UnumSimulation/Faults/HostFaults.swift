@@ -132,7 +132,7 @@ enum HostFaults {
   }
 
   /// Keys that change in three steps, as operators change them, each at its own time on each host. The first time, a
-  /// cluster that has a key begins to seal with it; then it gets new ones.
+  /// cluster that has a key begins to encrypt with it; then it gets new ones.
   private static func planRotations(_ episodes: inout Episodes) {
     var key = SimulatedKey.first
     var isFirst = true

@@ -45,8 +45,8 @@ enum PathFaults {
 
   /// Everywhere, or between some hosts and the others.
   private static func smallPaths(_ episodes: inout Episodes) -> [Impairment] {
-    // Every path lets through the size that a node falls back to, plus its seal.
-    let least = Wire.safePlainSize + Wire.sealSize
+    // Every path lets through the size that a node falls back to, plus its encryption.
+    let least = Wire.safePlainSize + Wire.encryptionOverhead
     let size = least + episodes.generator.below(1201 - least)
     let (some, others) = split(&episodes)
     let all = some + others

@@ -16,7 +16,7 @@ enum VoterFaults {
       }
     case .turmoil: episodes.plan(every: 3, lasting: 1) { $0.addTurmoil(roles, from: $1, to: $2) }
     case .powerCut:
-      // The first votes are those of the founding.
+      // The first votes are those of the bootstrap.
       if episodes.generator.chance(0.7) {
         episodes.addAmbush(roles, wiping: 0.6, from: Instant(microseconds: 0), to: episodes.end)
       }

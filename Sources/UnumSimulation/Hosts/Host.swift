@@ -52,10 +52,10 @@ package struct Host: Sendable {
   var isGone = false
   /// Its process speaks a made-up later version of the wire format.
   var speaksLaterVersion = false
-  /// The keys that its process has, and that the next one starts with; nil if datagrams are not sealed.
+  /// The keys that its process has, and that the next one starts with; nil if datagrams are not encrypted.
   package internal(set) var keys: KeyRing<SimulatedKey>?
-  /// The seal of its process.
-  var seal: Seal<SimulatedKey>?
+  /// The encryption of its process.
+  var encryption: Encryption<SimulatedKey>?
   /// The process was asked to leave.
   package internal(set) var isLeaving = false
   /// The deadline that its wake-up was set for, so that its lateness is drawn once.
@@ -93,7 +93,7 @@ package struct Host: Sendable {
   /// An operator has changed the file of keys and sent the process a signal.
   mutating func take(_ keys: KeyRing<SimulatedKey>) {
     self.keys = keys
-    seal?.use(keys)
+    encryption?.use(keys)
   }
 
   package var address: Address { Host.address(inSlot: slot) }

@@ -18,5 +18,5 @@ package struct Roles: Sendable {
     followers = (0..<hosts).filter { !voters.contains($0) }
   }
 
-  package var electorate: Electorate { Electorate(voters.map(Host.name), initial: initial) }
+  package var voterSet: VoterSet { VoterSet(voters.map(Host.name), initial: initial) }
 }

@@ -1,10 +1,10 @@
-// The seals of simulated nodes. They are the real ones (`UnumCore/Seal`), with a toy cipher that only fools simulated
+// The encrypts of simulated nodes. They are the real ones (`UnumCore/Encryption`), with a toy cipher that only fools simulated
 // nodes: trials are about who has which key when, and not about cryptography.
 
 package import UnumCore
 
 /// A key of a simulated cluster.
-package struct SimulatedKey: SealKey {
+package struct SimulatedKey: EncryptionKey {
   package let number: UInt64
 
   /// The key that trials start with.
@@ -23,16 +23,17 @@ package struct SimulatedKey: SealKey {
 private struct ToyCipher: ProcessKey {
   let key: SecretKey
 
-  func seal(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
+  func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool {
     let hidden = masked(body)
     datagram += hidden + tag(hidden[...], datagram[...])
     return true
   }
 
   func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
-    let hidden = datagram[SealedDatagram.bodyOffset...].dropLast(SealedDatagram.tagSize)
+    let hidden = datagram[EncryptedDatagram.bodyOffset...].dropLast(EncryptedDatagram.tagSize)
     plain += masked(hidden)
-    return datagram.suffix(SealedDatagram.tagSize).elementsEqual(tag(hidden, datagram[..<SealedDatagram.bodyOffset]))
+    return datagram.suffix(EncryptedDatagram.tagSize).elementsEqual(
+      tag(hidden, datagram[..<EncryptedDatagram.bodyOffset]))
   }
 
   /// Scrambles a body, so that a node that mistakes it for a plain one cannot understand it.

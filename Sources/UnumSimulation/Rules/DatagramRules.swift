@@ -1,11 +1,11 @@
-// What a process sends: no datagram is too long or goes nowhere, and no stranger triggers more bytes than it sent, to
+// What a process sends: no datagram is too long or goes nowhere, and no unverified peer triggers more bytes than it sent, to
 // whatever address.
 
 internal import UnumCore
 
 /// The rules of the datagrams of one process.
 struct DatagramRules {
-  /// The bytes that strangers sent in the last ten seconds and that no datagram to a stranger has used up, oldest
+  /// The bytes that unverified peers sent in the last ten seconds and that no datagram to an unverified peer has used up, oldest
   /// first.
   private var credit: [(bytes: Int, at: Duration)] = []
   /// How long the process has run. Time spent paused does not count, because afterwards the process still pings
@@ -37,10 +37,10 @@ struct DatagramRules {
       if !address.isReachable { findings.broken(.datagramSize, "a datagram to \(address)") }
       if address == source, DatagramRules.isAnswer(kind) { left -= bytes.count }
       if left < 0 { findings.broken(.noAmplification, "\(-left) bytes more in answer than came") }
-      guard Adversary.isStranger(address) else { continue }
+      guard Adversary.isUnverifiedPeer(address) else { continue }
       let missing = pay(bytes.count)
       if missing > 0 {
-        findings.broken(.noAmplification, "\(missing) bytes more to strangers than they sent in ten seconds")
+        findings.broken(.noAmplification, "\(missing) bytes more to unverified peers than they sent in ten seconds")
       }
     }
   }
@@ -59,7 +59,7 @@ struct DatagramRules {
     return cost
   }
 
-  /// Whether a datagram to a stranger answers what it sent just now. A ping or a notice that is due at the same time
+  /// Whether a datagram to an unverified peer answers what it sent just now. A ping or a notice that is due at the same time
   /// was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
   private static func isAnswer(_ kind: Message.Kind?) -> Bool {
     switch kind {

@@ -59,7 +59,7 @@ struct IncarnationRules {
     else { return }
     let after = node.claim(about: before.address)
     // A node that slept for longer than the tombstone lifetime forgets everybody as it wakes up, and then hears a
-    // stranger.
+    // unverified peer.
     if after == nil, slept(step) { return }
     if let after, after.incarnation > word.incarnation { return }
     if let after, after.incarnation == word.incarnation, after.state == .alive { return }

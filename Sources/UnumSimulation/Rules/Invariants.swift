@@ -23,7 +23,7 @@ struct Invariants {
     var countedVoters: Int?
     var answers = AnswerRules()
     var stamps: StampRules
-    var vouching = VouchingRule()
+    var vouching = AuthorityRule()
     var datagrams = DatagramRules()
     var reached = ReachedRule()
     var traffic = TrafficRule()
@@ -62,7 +62,7 @@ struct Invariants {
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
       countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
-      vouching: VouchingRule(from: time, settings),
+      vouching: AuthorityRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       authorship: AuthorshipRule(settings),

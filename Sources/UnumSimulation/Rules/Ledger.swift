@@ -1,17 +1,17 @@
 // What the voters have decided: the truth with which we compare what nodes show and answer.
 //
-// It asks no node. A state is committed when the disks of a majority of its own seats have synced it in one term, or
-// all of them if it is the founding. That may be long before any node knows, and it stays true when a disk is wiped.
+// It asks no node. A state is committed when the disks of a majority of its own seats have synced it in one ballot, or
+// all of them if it is the bootstrap. That may be long before any node knows, and it stays true when a disk is wiped.
 
 internal import UnumCore
 
 /// Every vote that a disk has synced, and the rules about them.
 struct Ledger {
-  private struct Ballot: Hashable {
-    var term: Term
+  private struct ProposalID: Hashable {
+    var ballot: Ballot
     var round: UInt64
 
-    func hash(into hasher: inout Hasher) { hasher.combine(term.proposer ^ round) }
+    func hash(into hasher: inout Hasher) { hasher.combine(ballot.proposer ^ round) }
   }
 
   private struct Proposal {
@@ -21,27 +21,27 @@ struct Ledger {
     var isCommitted = false
   }
 
-  private var proposals: [Ballot: Proposal] = [:]
+  private var proposals: [ProposalID: Proposal] = [:]
   /// Who holds the seats in the proposals of each round.
   private var seatings: [UInt64: Set<[UInt64]>] = [:]
   /// What each disk has, by its identity.
   private var records: [UInt64: VoterRecord] = [:]
   private var seated: Set<UInt64> = []
   private var stamps: Set<Stamp>
-  /// The committed state of the highest round; nil before the founding.
+  /// The committed state of the highest round; nil before the bootstrap.
   private(set) var last: AgreedState?
   /// The greatest committed stamp.
   private(set) var stamp: Stamp
-  private var lastTerm: Term?
-  /// How often a commit came from another term than the one before, and how often it changed who holds a seat.
+  private var lastBallot: Ballot?
+  /// How often a commit came from another ballot than the one before, and how often it changed who holds a seat.
   private(set) var takeovers = 0
-  private(set) var reseatings = 0
+  private(set) var reconfigurations = 0
 
   init(initial: Stamp) { (stamps, stamp) = ([initial], initial) }
 
   func isCommitted(_ stamp: Stamp) -> Bool { stamps.contains(stamp) }
 
-  /// Whether any round after the founding gives this disk a seat.
+  /// Whether any round after the bootstrap gives this disk a seat.
   func hasSeated(_ disk: UInt64) -> Bool { seated.contains(disk) }
 
   /// The newest state that any of these disks has.
@@ -64,48 +64,51 @@ struct Ledger {
       findings.broken(.votesAreKept, "goes back on a promise or a vote, from round \(old.state.round)")
     }
     guard record.state.round > 0 else { return false }
-    let ballot = Ballot(term: record.accepted, round: record.state.round)
-    if proposals[ballot] == nil { checkSeats(of: record.state, in: ballot, &findings) }
-    var proposal = proposals[ballot] ?? Proposal(state: record.state)
+    let id = ProposalID(ballot: record.accepted, round: record.state.round)
+    if proposals[id] == nil { checkSeats(of: record.state, in: id, &findings) }
+    var proposal = proposals[id] ?? Proposal(state: record.state)
     if proposal.state != record.state {
-      findings.broken(.decisionsAreFinal, "one term has two proposals for round \(ballot.round)")
+      findings.broken(.decisionsAreFinal, "one ballot has two proposals for round \(id.round)")
     }
     if !proposal.disks.contains(record.identity) { proposal.disks.append(record.identity) }
     if !proposal.isCommitted, Ledger.isQuorum(proposal.disks, of: proposal.state) {
       proposal.isCommitted = true
-      commit(proposal.state, in: ballot.term, &findings)
+      commit(proposal.state, in: id.ballot, &findings)
     }
-    proposals[ballot] = proposal
+    proposals[id] = proposal
     return proposal.isCommitted && stamps.insert(proposal.state.stamp).inserted
   }
 
-  /// A slow disk may complete a quorum long after a later term has built on that state.
-  private mutating func commit(_ state: AgreedState, in term: Term, _ findings: inout Findings) {
-    let (old, oldTerm) = (last ?? state, lastTerm ?? term)
+  /// A slow disk may complete a quorum long after a later ballot has built on that state.
+  private mutating func commit(_ state: AgreedState, in ballot: Ballot, _ findings: inout Findings) {
+    let (old, oldBallot) = (last ?? state, lastBallot ?? ballot)
     let isLater = state.round > old.round
-    let fits = isLater ? state.stamp >= old.stamp && term >= oldTerm : state.stamp <= old.stamp && term <= oldTerm
+    let fits =
+      isLater ? state.stamp >= old.stamp && ballot >= oldBallot : state.stamp <= old.stamp && ballot <= oldBallot
     if state.round == old.round ? state != old : !fits {
       findings.broken(
         .decisionsAreFinal, "round \(state.round) decides \(state.stamp) after round \(old.round) with \(old.stamp)")
     }
     stamp = max(stamp, state.stamp)
     guard isLater || last == nil else { return }
-    if term != oldTerm { takeovers += 1 }
-    if state.holders != old.holders { reseatings += 1 }
+    if ballot != oldBallot { takeovers += 1 }
+    if state.holders != old.holders { reconfigurations += 1 }
     last = state
-    lastTerm = term
+    lastBallot = ballot
   }
 
   /// Any quorum of a state must meet any quorum of the next. Schedules that break this and also lose a write are too
   /// rare to wait for, so we check the cause.
-  private mutating func checkSeats(of state: AgreedState, in ballot: Ballot, _ findings: inout Findings) {
+  private mutating func checkSeats(of state: AgreedState, in id: ProposalID, _ findings: inout Findings) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }
     seated.formUnion(state.holders)
-    if last == nil { findings.broken(.seatsChangeSafely, "round \(state.round) begins before the founding is decided") }
-    guard let before = proposals[Ballot(term: ballot.term, round: state.round - 1)] else {
+    if last == nil {
+      findings.broken(.seatsChangeSafely, "round \(state.round) begins before the bootstrap is decided")
+    }
+    guard let before = proposals[ProposalID(ballot: id.ballot, round: state.round - 1)] else {
       if seatings[state.round - 1]?.contains(state.holders) != true {
-        findings.broken(.seatsChangeSafely, "round \(state.round) changes a seat, and is the first of its term")
+        findings.broken(.seatsChangeSafely, "round \(state.round) changes a seat, and is the first of its ballot")
       }
       return
     }

@@ -22,7 +22,7 @@ struct ReachedRule {
     if step.time - since >= .seconds(1) { (since, sent, all) = (step.time, [:], 0) }
     if case .received(let bytes, let source) = step.event {
       answers(source)
-      if let sender = Peek(bytes)?.sender, !Adversary.isStranger(sender) { answers(sender) }
+      if let sender = Peek(bytes)?.sender, !Adversary.isUnverifiedPeer(sender) { answers(sender) }
     }
     for effect in step.effects {
       switch effect {
@@ -34,8 +34,8 @@ struct ReachedRule {
         // The operator named the seeds.
         guard !answered.contains(address), Peek(bytes)?.kind != .join else { continue }
         sent[address, default: 0] += bytes.count
-        // Each of a thousand strangers may trigger a challenge to an address of its own.
-        if !Adversary.isStranger(address) { all += bytes.count }
+        // Each of a thousand unverified peers may trigger a challenge to an address of its own.
+        if !Adversary.isUnverifiedPeer(address) { all += bytes.count }
         if sent[address, default: 0] > ReachedRule.perAddress || all > ReachedRule.perNode {
           let bytes = sent[address, default: 0]
           findings.broken(
@@ -49,7 +49,7 @@ struct ReachedRule {
   /// An address that somebody mentions gets two pings and then a pause of a second. A member that only others reach
   /// gets one from each probe and one a second while it is suspect, with the accusation, and some in the name of
   /// others. An address that a flood claims gets the most: six verifying pings and, where two slots of
-  /// `StrangerShares` meet, eight challenges, of 190 bytes each.
+  /// `SourceRateLimiter` meet, eight challenges, of 190 bytes each.
   private static let perAddress = 2700
   /// A hundred such addresses in a burst and a hundred a second after it, with two pings of some 120 bytes each.
   private static let perNode = 50_000

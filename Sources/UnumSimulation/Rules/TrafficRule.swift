@@ -27,7 +27,7 @@ struct TrafficRule {
     for effect in step.effects { if case .send = effect { sent += 1 } }
     if settings.voters != nil { checkAgreement(step, &findings) }
     // A ping-req allows a ping, a nack and an answer; a newcomer's join allows an ack and three pings; and whatever a
-    // stranger sends, we may ask who it is.
+    // unverified peer sends, we may ask who it is.
     let forCopies = awaited.map { step.time - $0 < .seconds(2) } ?? false ? TrafficRule.forCopies : 0
     guard sent - agreeing.sent > limit(members: members) + 4 * requests + forCopies else { return }
     findings.broken(.trafficIsBounded, "\(sent) datagrams in a second, \(requests) requests")
@@ -67,7 +67,7 @@ struct TrafficRule {
       settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst + settings.newsRate
       + settings.newsBurst
     let seeds = settings.seeds.count * 11 * 16
-    return pushes + 4 * settings.strangerRate + seeds + times(settings.period) * probe
+    return pushes + 4 * settings.unverifiedPeerRate + seeds + times(settings.period) * probe
       + members * (times(settings.suspectPingInterval) + TrafficRule.forEvidence) + 64
   }
 }

@@ -28,15 +28,15 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
-    /// No process vouches for its stamp, or accepts a write, before it has heard a process that vouches, or has waited
+    /// No process is authoritative for its stamp, or accepts a write, before it has heard a process that is authoritative, or has waited
     /// long enough for one. So nobody writes behind the back of members that can be reached.
-    case vouchesForWhatIsKnown
+    case authorityIsEarned
     /// A node that accepts a client's write knows every stamp that a member within reach has held for longer than
     /// spreading takes. One that has restarted without seeds may not: the others have to find it first.
     case writesAreOnTop
     /// No datagram is longer than its kind may be, or goes where none can arrive.
     case datagramSize
-    /// A stranger gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
+    /// An unverified peer gets no more bytes than it sent, and cannot make nodes send more than that to anybody else.
     case noAmplification
     /// An address that has never answered a process gets no notify from it and hardly any datagrams, no matter who
     /// mentions the address.
@@ -72,9 +72,9 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// If a majority is confirmed, more than half of all hosts held the write. So two sides of a partition never both
     /// confirm one.
     case majorityIsTrue
-    /// A datagram that a seal rejects changes no value and adds no member. A node that requires seals accepts nothing
+    /// A datagram that an encryption rejects changes no value and adds no member. A node that requires encrypts accepts nothing
     /// without one.
-    case sealsHold
+    case encryptionHolds
     /// No node says twice that it is ready, or leaves without being asked.
     case lifeIsOrdered
 
@@ -84,13 +84,13 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case onlyCommittedIsShown
     /// No disk goes back on a promise or a vote.
     case votesAreKept
-    /// A term has one proposer and one state for each round, and no commit contradicts another.
+    /// A ballot has one proposer and one state for each round, and no commit contradicts another.
     case decisionsAreFinal
-    /// Nothing follows the founding before all voters have it. Then a round vacates or fills one seat at most, on top
-    /// of a commit of its own term; and it vacates a seat only if a quorum has stored that commit without it.
+    /// Nothing follows the bootstrap before all voters have it. Then a round vacates or fills one seat at most, on top
+    /// of a commit of its own ballot; and it vacates a seat only if a quorum has stored that commit without it.
     case seatsChangeSafely
-    /// A stranger's message about agreement changes nothing, and gets no vote in answer.
-    case strangersHaveNoVote
+    /// An unverified peer's message about agreement changes nothing, and gets no vote in answer.
+    case unverifiedPeersHaveNoVote
     /// Each operation is answered within its timeout, not counting the time in which its process was stopped.
     case answeredInTime
     /// One order of all operations explains all answers and commits, and agrees with the order in time.
@@ -100,7 +100,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// A write gets a higher generation than its node showed when the client asked, and a read no lower stamp. This
     /// holds even after a disk was restored from a copy.
     case neverBelowShown
-    /// A voter that knows of a write, or has just started in a founded cluster, is not ready before its disk has had a seat.
+    /// A voter that knows of a write, or has just started in a bootstrapped cluster, is not ready before its disk has had a seat.
     case readyOnlyWithSeat
 
     // After the faults, within a bound.

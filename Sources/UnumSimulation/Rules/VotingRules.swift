@@ -23,7 +23,7 @@ struct VotingRules {
   private var waiting: [[Waiting]]
   /// Counts starts, answers and commits. Virtual time would not order those of one microsecond.
   private var clock = 0
-  /// The process of each host, and the one that began each term, by the `clock` of its start.
+  /// The process of each host, and the one that began each ballot, by the `clock` of its start.
   private var processes: [Int]
   private var authors: [[UInt64]: Int] = [:]
   private let cluster: UInt64
@@ -70,7 +70,7 @@ struct VotingRules {
       switch effect {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _): if let stamp = Peek(bytes)?.stamp, stamp != step.stamp { checkShown(stamp, &findings) }
-      case .storeVotes(let votes, _) where votes.promised > votes.accepted: checkTerms(in: step, &findings)
+      case .storeVotes(let votes, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
       case .answer(let request, let answer): end(request, with: answer, step, &findings)
       default: break
       }
@@ -88,7 +88,7 @@ struct VotingRules {
     findings.broken(.onlyCommittedIsShown, "shows \(stamp), and the disks have decided \(ledger.stamp)")
   }
 
-  /// A voter that has never had a seat may be ready only if it has waited in vain for a sign of the founding. We look
+  /// A voter that has never had a seat may be ready only if it has waited in vain for a sign of the bootstrap. We look
   /// when its timers run, which a node may put off while more datagrams wait.
   private mutating func checkUnready(_ step: Step, _ findings: inout Findings) {
     for case .readiness(let state) in step.effects {
@@ -99,14 +99,14 @@ struct VotingRules {
     if isYoung || step.stamp > history.initial { findings.broken(.readyOnlyWithSeat, "is ready, and never had a seat") }
   }
 
-  /// Two processes with one term rarely get as far as two proposals for one round, so we check the cause. Decoding is
+  /// Two processes with one ballot rarely get as far as two proposals for one round, so we check the cause. Decoding is
   /// slow, so we look only at steps that store a promise, as a proposer does when it begins.
-  private mutating func checkTerms(in step: Step, _ findings: inout Findings) {
+  private mutating func checkBallots(in step: Step, _ findings: inout Findings) {
     for case .send(let bytes, _) in step.effects {
-      guard case .agreement(.prepare(let term))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
-      let author = authors.updateValue(processes[step.host], forKey: [term.counter, term.proposer])
+      guard case .agreement(.prepare(let ballot))? = try? Wire.decode(bytes, cluster: cluster).body else { continue }
+      let author = authors.updateValue(processes[step.host], forKey: [ballot.counter, ballot.proposer])
       if author ?? processes[step.host] != processes[step.host] {
-        findings.broken(.decisionsAreFinal, "begins term \(term.counter), which another process began before")
+        findings.broken(.decisionsAreFinal, "begins ballot \(ballot.counter), which another process began before")
       }
     }
   }

@@ -25,8 +25,8 @@ enum Operation: String, CaseIterable {
   /// A member's datagram with news of another member, among a hundred and among a thousand: merged, relayed.
   case change100 = "change-100"
   case change1000 = "change-1000"
-  /// A ping, sealed by one node and opened by another.
-  case seal
+  /// A ping, encrypted by one node and opened by another.
+  case encryption
 
   func run(_ count: Int) {
     switch self {
@@ -35,7 +35,7 @@ enum Operation: String, CaseIterable {
     case .write: CoreOperations.writes(count, members: 100)
     case .change100: CoreOperations.changes(count, members: 100)
     case .change1000: CoreOperations.changes(count, members: 1000)
-    case .seal: Seals.exchange(count)
+    case .encryption: Encryptions.exchange(count)
     }
   }
 }

@@ -9,39 +9,39 @@ extension FuzzInput {
   /// - Parameter seats: how many voters there are. Now and then a message disagrees.
   mutating func agreement(seats: Int = 3, near clock: UInt64) -> AgreementMessage {
     switch below(11) {
-    case 0: return .prepare(term(near: clock))
-    case 1: return .accept(term(near: clock), state(seats: seats, near: clock))
+    case 0: return .prepare(ballot(near: clock))
+    case 1: return .accept(ballot(near: clock), state(seats: seats, near: clock))
     case 2:
       var record = VoterRecord(identity: FuzzInput.disk(below(8)))
-      record.promised = term(near: clock)
-      record.accepted = min(term(near: clock), record.promised)
+      record.promised = ballot(near: clock)
+      record.accepted = min(ballot(near: clock), record.promised)
       record.state = flag() ? state(seats: seats, near: clock) : .blank
       return .vote(record)
     case 3: return .commit(state(seats: seats, near: clock))
     case 4:
       let batch = Batch(id: UInt64(byte()) + 1, after: count(near: clock), operations: operations(near: clock))
       return .submit(identity: FuzzInput.disk(below(8)), batch)
-    case 5: return .ticketWanted
-    case 6: return .ticket(ticket(), view(seats: seats))
-    case 7: return .forward(forward(ticket(), near: clock))
+    case 5: return .forwardingTokenWanted
+    case 6: return .forwardingToken(forwardingToken(), view(seats: seats))
+    case 7: return .forward(forward(forwardingToken(), near: clock))
     case 9: return .poll(nonce: UInt64(byte()))
     case 10: return .pollAnswer(pollAnswer(near: clock))
-    default: return .verdict(forwardID(), verdict(near: clock), ticket())
+    default: return .verdict(forwardID(), verdict(near: clock), forwardingToken())
     }
   }
 
-  /// A round, or the counter of a term.
+  /// A round, or the counter of a ballot.
   mutating func count(near clock: UInt64) -> UInt64 {
     let choice = byte()
     return choice < 224 ? UInt64(choice % 16) : number(near: clock)
   }
 
-  private mutating func term(near clock: UInt64) -> Term {
-    Term(counter: count(near: clock), seat: below(6), random: UInt64(below(2)) << 8)
+  private mutating func ballot(near clock: UInt64) -> Ballot {
+    Ballot(counter: count(near: clock), seat: below(6), random: UInt64(below(2)) << 8)
   }
 
   private mutating func state(seats: Int, near clock: UInt64) -> AgreedState {
-    let (round, size) = (max(count(near: clock), 1), byte() < 240 ? seats : Electorate.sizes[below(3)])
+    let (round, size) = (max(count(near: clock), 1), byte() < 240 ? seats : VoterSet.sizes[below(3)])
     var state = AgreedState(
       round: round, stamp: stamp(near: clock), seats: (0..<size).map { Seat(holder: FuzzInput.disk($0), round: 1) })
     for _ in 0..<below(3) {
@@ -63,28 +63,30 @@ extension FuzzInput {
     return Array(repeating: first, count: count)
   }
 
-  mutating func forward(_ ticket: Ticket, near clock: UInt64) -> Forward {
+  mutating func forward(_ forwardingToken: ForwardingToken, near clock: UInt64) -> Forward {
     Forward(
-      id: forwardID(), ticket: ticket, timeout: .milliseconds(below(8) * 500), operations: operations(near: clock))
+      id: forwardID(), forwardingToken: forwardingToken, timeout: .milliseconds(below(8) * 500),
+      operations: operations(near: clock))
   }
 
   mutating func view(seats: Int) -> VoterView {
-    let size = byte() < 240 ? seats : Electorate.sizes[below(3)]
+    let size = byte() < 240 ? seats : VoterSet.sizes[below(3)]
     let states = (0..<size).map { _ in VoterState.allCases[below(VoterState.allCases.count)] }
     return VoterView(states: states, proposer: flag() ? below(size) : nil)
   }
 
   mutating func pollAnswer(near clock: UInt64) -> PollAnswer {
     PollAnswer(
-      nonce: UInt64(byte()), identity: FuzzInput.disk(below(8)), accepted: term(near: clock), round: count(near: clock),
-      highest: term(near: clock), disk: DiskHealth.allCases[below(DiskHealth.allCases.count)], holdsSeat: flag(),
+      nonce: UInt64(byte()), identity: FuzzInput.disk(below(8)), accepted: ballot(near: clock),
+      round: count(near: clock),
+      highest: ballot(near: clock), disk: DiskHealth.allCases[below(DiskHealth.allCases.count)], holdsSeat: flag(),
       isProposing: flag(), heard: SeatSet(bits: byte()))
   }
 
   mutating func forwardID() -> ForwardID { ForwardID(process: UInt64(below(4)), number: UInt64(byte())) }
 
-  mutating func ticket() -> Ticket {
-    Ticket(
+  mutating func forwardingToken() -> ForwardingToken {
+    ForwardingToken(
       process: UInt64(byte()), expires: Instant(microseconds: flag() ? integer() : 0), problem: flag() ? problem() : nil
     )
   }
@@ -93,7 +95,7 @@ extension FuzzInput {
     AgreementProblem.allCases[below(AgreementProblem.allCases.count)]
   }
 
-  mutating func verdict(near clock: UInt64) -> Verdict {
+  mutating func verdict(near clock: UInt64) -> AgreedResults {
     switch below(3) {
     case 0: .applied(before: stamp(near: clock))
     case 1: .notApplied(problem())

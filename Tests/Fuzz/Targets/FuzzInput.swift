@@ -56,7 +56,7 @@ struct FuzzInput {
     case 0: return 0
     case 1...4: return clock &+ UInt64(byte())
     case 5: return clock &- UInt64(byte())
-    case 6: return ceiling.forStrangers &- 2 &+ UInt64(below(4))
+    case 6: return ceiling.forUnverifiedPeers &- 2 &+ UInt64(below(4))
     case 7: return ceiling.forMembers &- 2 &+ UInt64(below(4))
     case 8: return Wire.maximumGeneration &- 1 &+ UInt64(below(3))
     case 9: return Wire.maximumIncarnation &- 2 &+ UInt64(below(4))
@@ -91,7 +91,8 @@ struct FuzzInput {
     let bits = byte()
     var message = Message(
       sender: Message.Sender(
-        address: sender, incarnation: bits & 4 == 0 ? FuzzInput.wall : number(near: clock), vouches: bits & 1 == 0,
+        address: sender, incarnation: bits & 4 == 0 ? FuzzInput.wall : number(near: clock),
+        isAuthoritative: bits & 1 == 0,
         wantsIntroduction: bits & 2 != 0),
       stamp: stamp(near: clock), digest: bits & 8 == 0 ? 0 : integer(), nonce: nonce ?? integer(),
       body: body(near: clock))

@@ -18,8 +18,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case pages
   /// Options, variables, hosts and addresses.
   case options
-  /// Sealed datagrams, and what clients send as a token.
-  case seals
+  /// Encrypted datagrams, and what clients send as a token.
+  case encryption
 
   /// Runs the code under test on these bytes.
   package func run(_ bytes: [UInt8]) throws(BrokenRule) {
@@ -30,7 +30,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .voters: try VotersTarget.run(bytes)
     case .pages: try PagesTarget.run(bytes)
     case .options: try OptionsTarget.run(bytes)
-    case .seals: try SealsTarget.run(bytes)
+    case .encryption: try EncryptionTarget.run(bytes)
     }
   }
 }

@@ -49,7 +49,7 @@ struct NodeRules {
     if case .notified(_, _, _, let request) = event {
       try expect(!unanswered.contains(request), "a notify waits for its answer")
     }
-    try checkAnswersToStrangers(event, before, effects)
+    try checkAnswersToUnverifiedPeers(event, before, effects)
     // As in the simulation: a few effects for each change, one for each member, two for each record that came.
     let bound = 64 + 4 * max(before.members, node.context.members.count) + 2 * event.records + 2 * owed
     try expect(effects.count <= bound, "\(effects.count) effects of \(event)")
@@ -122,9 +122,9 @@ struct NodeRules {
     }
   }
 
-  /// A stranger that knows no nonce of ours gets no more bytes than it sent, at the address from which it sent them.
+  /// An unverified peer that knows no nonce of ours gets no more bytes than it sent, at the address from which it sent them.
   /// (The verifying ping goes to where it claims to be, and is paid for by what is left.)
-  private func checkAnswersToStrangers(_ event: Event, _ before: Before, _ effects: [Effect]) throws(BrokenRule) {
+  private func checkAnswersToUnverifiedPeers(_ event: Event, _ before: Before, _ effects: [Effect]) throws(BrokenRule) {
     guard case .received(let bytes, let source) = event, !before.isFromMember,
       let message = try? Wire.decode(bytes, cluster: FuzzInput.cluster), !nonces.contains(message.nonce)
     else { return }
@@ -133,7 +133,7 @@ struct NodeRules {
     where answer.count <= Wire.kindOffset || Message.Kind(rawValue: answer[Wire.kindOffset])?.isRequest == false {
       size += answer.count
     }
-    try expect(size <= bytes.count, "\(size) bytes in answer to a stranger's \(bytes.count)")
+    try expect(size <= bytes.count, "\(size) bytes in answer to an unverified peer's \(bytes.count)")
   }
 }
 

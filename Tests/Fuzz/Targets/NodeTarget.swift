@@ -1,4 +1,4 @@
-// A whole node, and a history that the fuzzer writes: datagrams of members and of strangers, answers to real requests
+// A whole node, and a history that the fuzzer writes: datagrams of members and of unverified peers, answers to real requests
 // of the node, clients, clocks that jump. After each event, the rules of a node are checked from outside.
 //
 // Checksums and the cluster's hash are correct, and answers carry the nonces of requests, or no input would ever get

@@ -30,7 +30,7 @@ enum OptionsTarget {
     do {
       try checkConfiguration(try GivenOptions(flags: flags, environment: environment).resolve())
     } catch let error as ConfigurationError {
-      let line = ForeignText.visible(error.description, limit: .max)
+      let line = UntrustedText.visible(error.description, limit: .max)
       try expect(!line.contains(where: \.isNewline), "an error of several lines: \(line)")
       try expect(line.utf8.count < Limits.errorLine, "an error of \(line.utf8.count) bytes")
     } catch let error as BrokenRule {
@@ -93,7 +93,7 @@ enum OptionsTarget {
 
   private static func checkLabel(_ label: String) throws(BrokenRule) {
     try expect((1...Wire.maximumName).contains(label.utf8.count), "a label of \(label.utf8.count) bytes")
-    try expect(ForeignText.isVisible(label), "control characters in \(label)")
+    try expect(UntrustedText.isVisible(label), "control characters in \(label)")
   }
 
   /// Reads one text as an address, and as the bytes of one.

@@ -1,4 +1,4 @@
-// A node in a cluster with voters, and a history that the fuzzer writes: what voters, other members and strangers say,
+// A node in a cluster with voters, and a history that the fuzzer writes: what voters, other members and unverified peers say,
 // what clients ask, and when the disk answers.
 //
 // Voters that lie can break agreement, so nothing here says that they agree; the simulation checks that. These rules are
@@ -18,7 +18,7 @@ enum VotersTarget {
 private struct VoterHistory {
   private var input: FuzzInput
   private var node: Node
-  private let voters: Electorate
+  private let voters: VoterSet
   private let cluster: UInt64
   private let members: [Record]
   /// One bit for each member that answers no pings.
@@ -36,7 +36,7 @@ private struct VoterHistory {
     let bits = input.byte()
     let names = Array(["a", "b", "c", "d", "e"].prefix([3, 3, 5, 1][Int(bits & 3)]))
     var settings = Settings()
-    voters = Electorate(names)
+    voters = VoterSet(names)
     (settings.voters, settings.sentinels, settings.startsAlone) = (voters, 0, true)
     (cluster, synced) = (Hash.of(settings.clusterIdentity), VoterRecord(identity: FuzzInput.disk(0)))
     if bits & 4 == 0 {
@@ -81,7 +81,7 @@ private struct VoterHistory {
     case 3, 4, 5: try sync()
     case 6, 7, 8, 9, 10: try answer()
     case 11, 12, 13: try hear(anything(), from: members[input.below(members.count)])
-    case 14: try hearStranger()
+    case 14: try hearUnverifiedPeer()
     default: try unusualStep()
     }
   }
@@ -116,13 +116,13 @@ private struct VoterHistory {
     var (record, state) = (synced, synced.state)
     record.identity = disk
     switch message {
-    case .prepare(let term): record.promised = max(term, record.accepted)
-    case .accept(let term, let state): (record.promised, record.accepted, record.state) = (term, term, state)
+    case .prepare(let ballot): record.promised = max(ballot, record.accepted)
+    case .accept(let ballot, let state): (record.promised, record.accepted, record.state) = (ballot, ballot, state)
     case .commit(let state):
       return .submit(identity: disk, Batch(id: 1, after: state.round, operations: input.operations(near: now.wall)))
     case .vote(let vote):
       state.round += 1
-      return .accept(Term(counter: vote.promised.counter + 1, seat: seat, random: 0), state)
+      return .accept(Ballot(counter: vote.promised.counter + 1, seat: seat, random: 0), state)
     case .submit(let identity, let batch):
       guard !state.seats.isEmpty else { return anything() }
       state.round = max(state.round, batch.after) + 1
@@ -136,9 +136,10 @@ private struct VoterHistory {
           highest: record.promised, disk: .working, holdsSeat: true, isProposing: input.flag(),
           heard: SeatSet(bits: .max)))
     case .pollAnswer: return .poll(nonce: 1)
-    case .ticketWanted: return .ticket(input.ticket(), input.view(seats: voters.names.count))
-    case .ticket(let ticket, _), .verdict(_, _, let ticket): return .forward(input.forward(ticket, near: now.wall))
-    case .forward(let forward): return .verdict(forward.id, input.verdict(near: now.wall), input.ticket())
+    case .forwardingTokenWanted: return .forwardingToken(input.forwardingToken(), input.view(seats: voters.names.count))
+    case .forwardingToken(let forwardingToken, _), .verdict(_, _, let forwardingToken):
+      return .forward(input.forward(forwardingToken, near: now.wall))
+    case .forward(let forward): return .verdict(forward.id, input.verdict(near: now.wall), input.forwardingToken())
     }
     return .vote(record)
   }
@@ -157,10 +158,11 @@ private struct VoterHistory {
   }
 
   /// Somebody who is no member, or claims a member's address without its cookie.
-  private mutating func hearStranger() throws(BrokenRule) {
+  private mutating func hearUnverifiedPeer() throws(BrokenRule) {
     let (before, stamp, message) = (node.consensus, node.stamp, anything())
     try handle(datagram(.agreement(message), from: FuzzInput.member(input.below(8)), cookie: 1), moreFollow: true)
-    try expect(node.consensus == before && node.stamp == stamp, "a stranger has changed something with \(message)")
+    try expect(
+      node.consensus == before && node.stamp == stamp, "an unverified peer has changed something with \(message)")
     try handle(.timePassed)
   }
 

@@ -49,14 +49,14 @@ enum WireTarget {
       try expect(identity != Seat.vacant && batch.id != 0, "\(message) was decoded")
       try checkLimits(batch.operations)
     case .forward(let forward): try checkLimits(forward.operations)
-    case .ticket(_, let view): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
-    case .prepare, .poll, .pollAnswer, .ticketWanted, .verdict: break
+    case .forwardingToken(_, let view): try expect(view.proposer ?? 0 < view.states.count, "\(view) was decoded")
+    case .prepare, .poll, .pollAnswer, .forwardingTokenWanted, .verdict: break
     }
   }
 
   /// A seat without a round would not be read back from the disk.
   private static func checkLimits(_ state: AgreedState) throws(BrokenRule) {
-    try expect((state.round == 0 ? [0] : Electorate.sizes).contains(state.seats.count), "\(state) was decoded")
+    try expect((state.round == 0 ? [0] : VoterSet.sizes).contains(state.seats.count), "\(state) was decoded")
     try expect(state.seats.allSatisfy { 0 < $0.round && $0.round <= state.round }, "\(state) was decoded")
   }
 

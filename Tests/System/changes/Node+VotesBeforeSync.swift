@@ -15,7 +15,7 @@ extension Node {
     return effects
   }
 
-  /// The founding is written, or the cluster would not come back at all.
+  /// The bootstrap is written, or the cluster would not come back at all.
   private static func isPutOff(_ effect: Effect) -> Bool {
     switch effect {
     case .storeVotes(_, let stamp), .store(let stamp, _): stamp.generation % 10_000 >= 5

@@ -62,21 +62,21 @@ import Testing
   }
 
   @Test func `in a flood no challenge goes to our own machine`() {
-    var stage = Stage { $0.strangerRate = 1 }
+    var stage = Stage { $0.unverifiedPeerRate = 1 }
     var effects: [Effect] = []
     for _ in 1...20 { effects += Self.sendJoin(&stage, claiming: Self.loopback, from: Peer(9).address) }
     #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
   }
 
-  /// A member makes an implausible claim about another, so we ping that one, and a stranger claims to be it.
+  /// A member makes an implausible claim about another, so we ping that one, and an unverified peer claims to be it.
   @Test(arguments: [false, true])
-  func `a stranger's short claim does not cut short a request of our own`(isDisturbed: Bool) {
+  func `an unverified peer's short claim does not cut short a request of our own`(isDisturbed: Bool) {
     var stage = Stage()
     stage.join([Peer(1), Peer(2)], answering: false)
     let asked = stage.receive(from: Peer(1), rumours: [Peer(2).record(incarnation: Stage.wall + 172_800_000_000)])
-    var stranger = Peer(2)
-    stranger.cookie = 1
-    if isDisturbed { stage.receive(.gossip, from: stranger, source: Peer(9).address) }
+    var unverifiedPeer = Peer(2)
+    unverifiedPeer.cookie = 1
+    if isDisturbed { stage.receive(.gossip, from: unverifiedPeer, source: Peer(9).address) }
     let pings = (asked + stage.pass(.milliseconds(700))).sent(.ping, to: Peer(2).address).filter {
       $0.message.sender.wantsIntroduction
     }

@@ -1,4 +1,4 @@
-// How a node answers datagrams that it cannot understand: with its ten-byte header, within the strangers' rate limit.
+// How a node answers datagrams that it cannot understand: with its ten-byte header, within the unverified peers' rate limit.
 
 import Testing
 
@@ -15,16 +15,16 @@ import Testing
 
   @Test func `a node that we cannot understand gets only our header, and a bare header gets no answer`() {
     var stage = Stage()
-    let stranger = Peer(7).address
+    let unverifiedPeer = Peer(7).address
     for bytes in [Self.longOtherVersion, Self.otherCluster] {
-      let answers = Self.datagrams(stage.handle(.received(bytes, from: stranger)), to: stranger)
+      let answers = Self.datagrams(stage.handle(.received(bytes, from: unverifiedPeer)), to: unverifiedPeer)
       #expect(answers == [[Wire.version, 0] + Stage.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
-      #expect(stage.handle(.received(Header(cluster: 1).answer(to: bytes), from: stranger)) == [])
+      #expect(stage.handle(.received(Header(cluster: 1).answer(to: bytes), from: unverifiedPeer)) == [])
     }
     for header in [Header(version: 9, cluster: Stage.cluster), Header(cluster: 1), Header(cluster: Stage.cluster)] {
-      #expect(stage.handle(.received(header.bytes, from: stranger)) == [])
+      #expect(stage.handle(.received(header.bytes, from: unverifiedPeer)) == [])
     }
-    #expect(stage.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: stranger)) == [])
+    #expect(stage.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: unverifiedPeer)) == [])
     #expect(stage.status.counters.dropped(.version) == 2)
     #expect(stage.status.counters.dropped(.cluster) == 4)
     #expect(stage.status.counters.dropped(.malformed) == 2)
@@ -40,13 +40,13 @@ import Testing
     #expect(stage.member(Peer(1))?.status == .alive)
   }
 
-  @Test func `a flood of foreign datagrams is answered within the strangers' rate limit`() {
+  @Test func `a flood of foreign datagrams is answered within the unverified peers' rate limit`() {
     var stage = Stage()
     var answers = 0
     for number in 0..<5_000 {
       let source = Address(ipv4: 0x6440_0000 | UInt32(number), port: 7946)
       answers += Self.datagrams(stage.handle(.received(Self.longOtherVersion, from: source)), to: source).count
     }
-    #expect(answers > 10 && answers <= 2 * stage.node.settings.strangerRate, "\(answers)")
+    #expect(answers > 10 && answers <= 2 * stage.node.settings.unverifiedPeerRate, "\(answers)")
   }
 }

@@ -16,7 +16,7 @@ import Testing
     return sent[0]
   }
 
-  @Test func `a stranger that verifies us is listed once it answers the challenge in our ack`() throws {
+  @Test func `an unverified peer that verifies us is listed once it answers the challenge in our ack`() throws {
     var stage = Stage.settled(2)
     let challenge = try #require(try Self.answer(&stage).message.challenge)
     stage.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
@@ -29,7 +29,7 @@ import Testing
     #expect(stage.status.counters.dropped(.unsolicited) == 1)
   }
 
-  @Test func `a stranger that asks nothing, and a member that we have reached, get no challenge`() {
+  @Test func `an unverified peer that asks nothing, and a member that we have reached, get no challenge`() {
     var stage = Stage.settled(2)
     var restarted = Peer(1)
     restarted.cookie += 1

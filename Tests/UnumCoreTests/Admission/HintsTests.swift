@@ -134,7 +134,7 @@ import Testing
     }
   }
 
-  /// Its sender answers our nonce, and so is no stranger; for each outdated record of ourselves we owe it ours.
+  /// Its sender answers our nonce, and so is no unverified peer; for each outdated record of ourselves we owe it ours.
   @Test func `the longest possible datagram draws no answer that is too long`() throws {
     var stage = Stage()
     let asked = stage.receive(
@@ -164,7 +164,7 @@ import Testing
     #expect(stage.pass(.seconds(2)).sent(.notice, to: source).count == 1)
   }
 
-  /// It knows nobody, and to it our short datagrams are a stranger's. A long ping pays for its requests.
+  /// It knows nobody, and to it our short datagrams are an unverified peer's. A long ping pays for its requests.
   @Test func `a member that restarted with its clock set back learns about us from a long ping`() {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(1) }

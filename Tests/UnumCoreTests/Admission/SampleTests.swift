@@ -213,7 +213,7 @@ import Testing
       effects += stage.pass(.seconds(3))
     }
     let context = stage.node.context
-    #expect(stage.node.detector.sentinels.monitored == Sentinels.choose(context))
+    #expect(stage.node.detector.sentinels.monitored == ConnectionMonitor.choose(context))
     #expect(context.ringNeighbour(1) == others.last?.address && !context.isPresumed(others[399].address))
     #expect(others.count { context.isPresumed($0.address) } > 360)
     // Nothing was posted to a member before its answer.
@@ -233,7 +233,8 @@ import Testing
     stage.answering += Self.crowd
     stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
     #expect(stage.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
-    let ghost = try #require(Self.presumed(stage).first { !Sentinels.choose(stage.node.context).contains($0.address) })
+    let ghost = try #require(
+      Self.presumed(stage).first { !ConnectionMonitor.choose(stage.node.context).contains($0.address) })
     stage.answering.removeAll { $0 == ghost }
     var effects: [Effect] = []
     while stage.member(ghost)?.status != .dead, stage.time < 100_000_000 { effects += stage.pass(.milliseconds(100)) }

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 @Suite struct AcceptorTests {
-  private let higher = Term(counter: 4, seat: 2, random: 0)
+  private let higher = Ballot(counter: 4, seat: 2, random: 0)
   private let next = Booth.state(round: 6, stamp: Stamp(generation: 4, value: 46))
   private let atStart = Booth.record(Booth.disk(0))
 
@@ -25,27 +25,27 @@ import Testing
     #expect(second.votes == [accepted] && second.letters.map(\.to) == [Peer(2).address] && second.storedVotes.isEmpty)
   }
 
-  @Test func `a lower term is told the promise, and changes nothing`() {
+  @Test func `a lower ballot is told the promise, and changes nothing`() {
     var booth = Booth.seated()
     let promised = booth.hear(.prepare(higher), from: 2).votes
     #expect(promised.map(\.promised) == [higher])
-    for message in [AgreementMessage.prepare(Booth.term), .accept(Booth.term, next)] {
+    for message in [AgreementMessage.prepare(Booth.ballot), .accept(Booth.ballot, next)] {
       let effects = booth.hear(message, from: 1)
       #expect(effects.votes == promised && effects.storedVotes.isEmpty)
     }
   }
 
-  @Test func `a late round does not replace a newer one, but a higher term does`() {
+  @Test func `a late round does not replace a newer one, but a higher ballot does`() {
     var booth = Booth.seated()
-    booth.hear(.accept(Booth.term, Booth.state(round: 7)), from: 1)
-    #expect(booth.hear(.accept(Booth.term, next), from: 1).votes.map(\.state.round) == [7])
+    booth.hear(.accept(Booth.ballot, Booth.state(round: 7)), from: 1)
+    #expect(booth.hear(.accept(Booth.ballot, next), from: 1).votes.map(\.state.round) == [7])
     #expect(
       booth.hear(.accept(higher, next), from: 2).votes == [Booth.record(100, promised: higher, accepted: higher, next)])
   }
 
   @Test func `a stamp is shown when it is committed, not when it is stored`() {
     var booth = Booth.seated()
-    let stored = booth.hear(.accept(Booth.term, next), from: 1)
+    let stored = booth.hear(.accept(Booth.ballot, next), from: 1)
     #expect(stored.published.isEmpty && stored.sent.allSatisfy { $0.message.stamp == Booth.stamp })
     #expect(stored.contains(.storeVotes(Booth.record(100, next), Booth.stamp)))
     #expect(booth.hear(.commit(next), from: 1).published == [next.stamp])
@@ -53,10 +53,10 @@ import Testing
 
   @Test func `the shown stamp goes to the disk with the next round, or by itself when none comes`() {
     var booth = Booth.seated()
-    booth.hear(.accept(Booth.term, next), from: 1)
+    booth.hear(.accept(Booth.ballot, next), from: 1)
     #expect((booth.hear(.commit(next), from: 1) + booth.pass(50)).storedVotes.isEmpty)
     let last = Booth.state(round: 7, stamp: Stamp(generation: 5, value: 47))
-    #expect(booth.hear(.accept(Booth.term, last), from: 1).contains(.storeVotes(Booth.record(100, last), next.stamp)))
+    #expect(booth.hear(.accept(Booth.ballot, last), from: 1).contains(.storeVotes(Booth.record(100, last), next.stamp)))
     #expect((booth.hear(.commit(last), from: 1) + booth.pass(99)).storedVotes.isEmpty)
     #expect(booth.pass(1).contains(.storeVotes(Booth.record(100, last), last.stamp)))
     #expect(booth.pass(1000).storedVotes.isEmpty)
@@ -64,7 +64,7 @@ import Testing
 
   @Test func `a voter whose stored stamp is not committed asks for a round, once its proposer is gone`() {
     var booth = Booth.seated()
-    booth.hear(.accept(Booth.term, next), from: 1)
+    booth.hear(.accept(Booth.ballot, next), from: 1)
     #expect(booth.pass(5000).batches.isEmpty)
     let effects = booth.bury(Peer(1)) + booth.pass(30)
     #expect(effects.prepares.count == 1)
@@ -106,13 +106,13 @@ import Testing
     ]
   }
 
-  @Test func `a stranger changes nothing and gets no ticket, even with a voter's name or address`() {
+  @Test func `an unverified peer changes nothing and gets no forwarding token, even with a voter's name or address`() {
     var booth = Booth.seated()
     var forger = Peer(2)
     forger.cookie += 1
     let before = booth.stage.node.consensus?.voter
-    for stranger in [Peer(50, named: "p2"), forger] {
-      let effects = (everything + [.ticketWanted]).flatMap { booth.hear($0, from: stranger) }
+    for unverifiedPeer in [Peer(50, named: "p2"), forger] {
+      let effects = (everything + [.forwardingTokenWanted]).flatMap { booth.hear($0, from: unverifiedPeer) }
       #expect(effects.letters.isEmpty && effects.storedVotes.isEmpty && effects.published.isEmpty)
     }
     #expect(booth.stage.node.consensus?.voter == before)
@@ -133,14 +133,14 @@ import Testing
     #expect(booth.hear(.prepare(higher), from: successor).storedVotes.isEmpty)
   }
 
-  @Test func `terms, rounds and generations above the ceiling are refused, and so is what fits other voters`() {
+  @Test func `ballots, rounds and generations above the ceiling are refused, and so is what fits other voters`() {
     var booth = Booth.seated()
     let above = booth.stage.node.context.ceiling.forMembers + 1
-    let (tooHigh, noSeat) = (Term(counter: above, seat: 2, random: 0), Term(counter: 4, seat: 3, random: 0))
+    let (tooHigh, noSeat) = (Ballot(counter: above, seat: 2, random: 0), Ballot(counter: 4, seat: 3, random: 0))
     let states = [
       Booth.state(round: above), Booth.state(round: 6, stamp: Stamp(generation: above, value: 0)), Booth.state(size: 5),
     ]
-    var wrong: [AgreementMessage] = [tooHigh, noSeat, Term(counter: 4, seat: 1, random: 0)].flatMap {
+    var wrong: [AgreementMessage] = [tooHigh, noSeat, Ballot(counter: 4, seat: 1, random: 0)].flatMap {
       [.prepare($0), .accept($0, next)]
     }
     wrong += [tooHigh, noSeat].map { .vote(Booth.record(102, promised: $0)) }
@@ -150,7 +150,7 @@ import Testing
     let view = VoterView(states: [.voting], proposer: nil)
     wrong += [
       .pollAnswer(answer), .submit(identity: 102, Batch(id: 1, after: above, operations: [])),
-      .ticket(Ticket(process: 1, expires: .distantFuture), view),
+      .forwardingToken(ForwardingToken(process: 1, expires: .distantFuture), view),
     ]
     let before = booth.stage.node.consensus?.voter
     for message in wrong { booth.hear(message, from: 2) }
@@ -158,13 +158,13 @@ import Testing
     #expect(booth.stage.node.counters.dropped(.stamp) == UInt64(wrong.count))
   }
 
-  @Test func `a term at the ceiling is not the last`() throws {
+  @Test func `a ballot at the ceiling is not the last`() throws {
     var (booth, other) = (Booth.seated(), Booth.seated())
     let ceiling = booth.stage.node.context.ceiling.forMembers
-    booth.hear(.prepare(Term(counter: ceiling, seat: 2, random: 0)), from: 2)
+    booth.hear(.prepare(Ballot(counter: ceiling, seat: 2, random: 0)), from: 2)
     booth.ask(.add(1))
-    let term = Term(counter: try booth.takeOver().counter, seat: 2, random: 0)
+    let ballot = Ballot(counter: try booth.takeOver().counter, seat: 2, random: 0)
     other.pass(20)
-    #expect(term.counter == ceiling + 1 && other.hear(.prepare(term), from: 2).votes.map(\.promised) == [term])
+    #expect(ballot.counter == ceiling + 1 && other.hear(.prepare(ballot), from: 2).votes.map(\.promised) == [ballot])
   }
 }

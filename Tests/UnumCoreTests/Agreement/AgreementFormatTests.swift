@@ -5,8 +5,8 @@ import Testing
 @testable import UnumCore
 
 @Suite struct AgreementFormatTests {
-  private static let term = Term(counter: 7, seat: 1, random: 0x900)
-  private static let ticket = Ticket(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
+  private static let ballot = Ballot(counter: 7, seat: 1, random: 0x900)
+  private static let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
   private static let id = ForwardID(process: 6, number: 1)
   private static let operations = [AgreedOperation(.read), .init(.set(7)), .init(.add(-1), if: Booth.stamp)]
   private static let state = Booth.state(size: 1).next(batch: 11)
@@ -14,37 +14,49 @@ import Testing
   private static let fullest = VoterRecord(identity: 0xFEED, words: [9, 8, 7, 6, 99] + (10..<37).map { $0 })
 
   private static let answer = PollAnswer(
-    nonce: 12, identity: 100, accepted: Booth.term, round: 5, highest: term, disk: .hung, holdsSeat: true,
+    nonce: 12, identity: 100, accepted: Booth.ballot, round: 5, highest: ballot, disk: .hung, holdsSeat: true,
     isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
 
   private static func forward(_ operations: [AgreedOperation]) -> Forward {
-    Forward(id: id, ticket: ticket, timeout: .seconds(2), operations: operations)
+    Forward(id: id, forwardingToken: forwardingToken, timeout: .seconds(2), operations: operations)
   }
 
   private static func words(_ words: Int64...) -> [UInt8] { words.flatMap(\.bigEndianBytes) }
 
   /// Each message, and its bytes as the head of `Wire+Agreement.swift` describes them.
   private static let golden: [(message: AgreementMessage, parts: [[UInt8]])] = {
-    let (termBytes, stateBytes) = (words(7, 1 << 56 | 9), [1] + words(6, 3, 45, 100, 6, 11, 3, 45))
-    let (ticketBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 1], words(7), [6], words(-1, 3, 45)])
+    let (ballotBytes, stateBytes) = (words(7, 1 << 56 | 9), [1] + words(6, 3, 45, 100, 6, 11, 3, 45))
+    let (forwardingTokenBytes, list) = (words(8, 9) + [3], [[0, 3, 0, 1], words(7), [6], words(-1, 3, 45)])
     return [
-      (.prepare(term), [[1], termBytes]),
-      (.accept(term, state), [[2], termBytes, stateBytes]),
-      (.vote(Booth.record(100, promised: term, state)), [[3], words(100), termBytes, words(3, 1 << 56), stateBytes]),
+      (.prepare(ballot), [[1], ballotBytes]),
+      (.accept(ballot, state), [[2], ballotBytes, stateBytes]),
+      (
+        .vote(Booth.record(100, promised: ballot, state)),
+        [[3], words(100), ballotBytes, words(3, 1 << 56), stateBytes]
+      ),
       (.vote(VoterRecord(identity: 100)), [[3], words(100, 0, 0, 0, 0), [0], words(0, 0, 0)]),
       (.commit(state), [[4], stateBytes]),
       (.submit(identity: 100, Batch(id: 11, after: 5, operations: operations)), [[5], words(100, 11, 5)] + list),
-      (.ticketWanted, [[6]]),
+      (.forwardingTokenWanted, [[6]]),
       (
-        .ticket(ticket, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0)),
-        [[7], ticketBytes, [3, 0, 4, 5, 1]]
+        .forwardingToken(forwardingToken, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0)),
+        [[7], forwardingTokenBytes, [3, 0, 4, 5, 1]]
       ),
-      (.forward(forward(operations)), [[8], words(6, 1), ticketBytes, [0, 0, 7, 208]] + list),
-      (.verdict(id, .applied(before: Booth.stamp), ticket), [[9], words(6, 1), [0, 0], words(3, 45), ticketBytes]),
-      (.verdict(id, .notApplied(.noMajority), ticket), [[9], words(6, 1), [1, 1], words(0, 0), ticketBytes]),
-      (.verdict(id, .unknown(.timeout), ticket), [[9], words(6, 1), [2, 5], words(0, 0), ticketBytes]),
+      (.forward(forward(operations)), [[8], words(6, 1), forwardingTokenBytes, [0, 0, 7, 208]] + list),
+      (
+        .verdict(id, .applied(before: Booth.stamp), forwardingToken),
+        [[9], words(6, 1), [0, 0], words(3, 45), forwardingTokenBytes]
+      ),
+      (
+        .verdict(id, .notApplied(.noMajority), forwardingToken),
+        [[9], words(6, 1), [1, 1], words(0, 0), forwardingTokenBytes]
+      ),
+      (
+        .verdict(id, .unknown(.timeout), forwardingToken),
+        [[9], words(6, 1), [2, 5], words(0, 0), forwardingTokenBytes]
+      ),
       (.poll(nonce: 12), [[10], words(12)]),
-      (.pollAnswer(answer), [[11], words(12, 100, 5, 3, 1 << 56), termBytes, [1, 1, 6, 6]]),
+      (.pollAnswer(answer), [[11], words(12, 100, 5, 3, 1 << 56), ballotBytes, [1, 1, 6, 6]]),
     ]
   }()
 
@@ -56,7 +68,7 @@ import Testing
 
   /// What a node makes of a sound datagram with these bytes for its kind.
   private func decode(_ body: [UInt8]) -> Result<AgreementMessage?, DecodeError> {
-    let frame = Wire.encode(Peer(1).message(.agreement(.ticketWanted)), cluster: Stage.cluster)
+    let frame = Wire.encode(Peer(1).message(.agreement(.forwardingTokenWanted)), cluster: Stage.cluster)
     var bytes = Array(frame.prefix(Wire.addressOffset + 7)) + UInt16(body.count).bigEndianBytes + body + [0]
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
     return Result { () throws(DecodeError) in
@@ -82,7 +94,7 @@ import Testing
       + Array(repeating: AgreedOperation(.read), count: 21)
     #expect(Wire.size(of: full) == Wire.batchRoom)
     let longest: [AgreementMessage] = [
-      .vote(Self.fullest), .accept(Self.term, Self.fullest.state), .commit(Self.fullest.state),
+      .vote(Self.fullest), .accept(Self.ballot, Self.fullest.state), .commit(Self.fullest.state),
       .submit(identity: .max, Batch(id: .max, after: .max, operations: full)),
       .forward(Self.forward(full)),
     ]
@@ -111,12 +123,12 @@ import Testing
     ]
     let tooMany = Array(repeating: AgreedOperation(.read), count: Wire.batchRoom + 1)
     let wrong: [AgreementMessage] = [
-      .vote(VoterRecord(identity: Seat.vacant)), .vote(Booth.record(100, accepted: Self.term)),
+      .vote(VoterRecord(identity: Seat.vacant)), .vote(Booth.record(100, accepted: Self.ballot)),
       .submit(identity: Seat.vacant, Batch(id: 1, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 0, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 1, after: 0, operations: tooMany)),
-      .forward(Self.forward(tooMany)), .ticket(Self.ticket, VoterView(states: [], proposer: nil)),
-      .ticket(Self.ticket, VoterView(states: [.voting], proposer: 1)),
+      .forward(Self.forward(tooMany)), .forwardingToken(Self.forwardingToken, VoterView(states: [], proposer: nil)),
+      .forwardingToken(Self.forwardingToken, VoterView(states: [.voting], proposer: 1)),
     ]
     for message in wrong + states.map({ .commit(AgreedState(round: UInt64($0), stamp: .initial, seats: $1)) }) {
       #expect(refusal(encode(message)) == .malformed, "\(message)")
@@ -129,10 +141,10 @@ import Testing
 
   @Test func `a later version's message or operation is refused, and its problem is still a problem`() throws {
     #expect(refusal([12]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 3]) == .unsupported)
-    let ticket = Ticket(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
+    let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
     #expect(
       try decode([7] + Self.words(8, 9) + [200, 1, 200, 0]).get()
-        == .ticket(ticket, VoterView(states: [.away], proposer: nil)))
+        == .forwardingToken(forwardingToken, VoterView(states: [.away], proposer: nil)))
   }
 
   // MARK: The disk

@@ -43,7 +43,7 @@ import Testing
     #expect(one.ask(.read).polls != other.ask(.read).polls)
   }
 
-  @Test(arguments: ["round", "term", "disk"])
+  @Test(arguments: ["round", "ballot", "disk"])
   func `if the others differ, the read goes through a round`(difference: String) throws {
     var (booth, nonce) = try reading()
     var effects: [Effect] = []
@@ -51,7 +51,7 @@ import Testing
       #expect(effects.batches.isEmpty)
       var answer = Booth.answer(seat, nonce: nonce, state)
       switch (difference, seat) {
-      case ("term", _): answer.accepted.counter -= 1
+      case ("ballot", _): answer.accepted.counter -= 1
       case ("disk", 1): answer.identity = 777
       default: answer.round -= 1
       }
@@ -76,10 +76,10 @@ import Testing
     #expect(again.polls == [nonce] && again.allLetters.map(\.to) == [2, 3, 4].map { Peer($0).address })
   }
 
-  @Test func `the founding answers no read, because it may be unfinished`() throws {
-    let founding = Booth.state(round: 1, stamp: .initial)
-    var booth = Booth(founding)
-    for seat in [1, 2] { booth.report(Booth.answer(seat, founding), from: Peer(seat)) }
+  @Test func `the bootstrap answers no read, because it may be unfinished`() throws {
+    let bootstrap = Booth.state(round: 1, stamp: .initial)
+    var booth = Booth(bootstrap)
+    for seat in [1, 2] { booth.report(Booth.answer(seat, bootstrap), from: Peer(seat)) }
     #expect((booth.ask(.read) + booth.pass(1500)).answers.isEmpty)
   }
 
@@ -96,9 +96,9 @@ import Testing
   @Test func `a voter answers a poll at once, with what its disk has synced`() {
     var booth = Booth.seated()
     booth.stage.syncsAtOnce = false
-    booth.hear(.accept(Booth.term, Booth.state(round: 6)), from: 1)
+    booth.hear(.accept(Booth.ballot, Booth.state(round: 6)), from: 1)
     let expected = PollAnswer(
-      nonce: 7, identity: Booth.disk(0), accepted: Booth.term, round: 5, highest: Booth.term, disk: .working,
+      nonce: 7, identity: Booth.disk(0), accepted: Booth.ballot, round: 5, highest: Booth.ballot, disk: .working,
       holdsSeat: true, isProposing: false, heard: SeatSet(bits: 0b111))
     #expect(booth.hear(.poll(nonce: 7), from: 2).pollAnswers == [expected])
   }
@@ -106,7 +106,7 @@ import Testing
   @Test func `a confirmed poll shows a stamp whose commit was lost`() {
     var booth = Booth.seated()
     let next = Booth.state(round: 6, stamp: Stamp(generation: 4, value: 46))
-    booth.hear(.accept(Booth.term, next), from: 1)
+    booth.hear(.accept(Booth.ballot, next), from: 1)
     booth.report(Booth.answer(2, next), from: Peer(2))
     let effects = booth.pass(1100)
     #expect(effects.published == [next.stamp] && effects.batches.isEmpty)
@@ -150,8 +150,8 @@ import Testing
     var booth = Booth.seated()
     booth.stage.pollAnswers = [:]
     booth.pass(3000)
-    booth.promise(Booth.term, from: 1)
-    booth.promise(Booth.term, from: 2, disk: 777)
+    booth.promise(Booth.ballot, from: 1)
+    booth.promise(Booth.ballot, from: 2, disk: 777)
     booth.pass(3000)
     #expect(booth.states == [.voting, .voting, .cutOff])
   }
@@ -170,7 +170,7 @@ import Testing
   }
 
   @Test(arguments: [DiskHealth.hung, .failed])
-  func `a voter begins no term until a majority has working disks`(disk: DiskHealth) {
+  func `a voter begins no ballot until a majority has working disks`(disk: DiskHealth) {
     var booth = Booth()
     for seat in [1, 2] {
       var answer = Booth.answer(seat)
@@ -209,7 +209,7 @@ import Testing
   @Test func `a voter reports the impasse that its proposer has found, until the next commit`() {
     var booth = Booth.seated()
     var answers = [Booth.answer(1), Booth.answer(2)]
-    for index in answers.indices { (answers[index].highest, answers[index].impasse) = (Booth.term, .belowKnown) }
+    for index in answers.indices { (answers[index].highest, answers[index].impasse) = (Booth.ballot, .belowKnown) }
     booth.report(answers[1], from: Peer(2))
     #expect(booth.status?.problem == nil)
     booth.report(answers[0], from: Peer(1))
@@ -219,9 +219,9 @@ import Testing
   }
 
   @Test func `a proposer learns from a poll that it has been replaced`() throws {
-    var (booth, term, _) = try Booth.proposing()
+    var (booth, ballot, _) = try Booth.proposing()
     var answer = Booth.answer(1)
-    answer.highest = Term(counter: term.counter + 1, seat: 1, random: 0)
+    answer.highest = Ballot(counter: ballot.counter + 1, seat: 1, random: 0)
     booth.report(answer, from: Peer(1))
     #expect(booth.status?.proposer == "p1" && booth.ask(.add(1)).proposals.isEmpty)
   }

@@ -61,8 +61,8 @@ import Testing
   @Test func `a batch whose receipt went with the seat is not tried again`() throws {
     var booth = Booth.seated()
     let applied = state.next(applying: try #require(booth.ask(.add(1)).batches.first))
-    let reseated = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
-    let effects = booth.hear(.commit(reseated), from: 1)
+    let reconfigured = applied.next(holder: Seat.vacant, batch: 0).next(batch: 0)
+    let effects = booth.hear(.commit(reconfigured), from: 1)
     #expect(effects.outcomes == [.unknown(.noSeat)] && (effects + booth.pass(100)).batches.isEmpty)
   }
 
@@ -123,7 +123,7 @@ import Testing
 
   @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
     var stage = Stage(seed: 1, name: "p0", restored: Booth.stamp, votes: Booth.record(Booth.disk(0))) {
-      $0.voters = Electorate(["p0", "p1", "p2"])
+      $0.voters = VoterSet(["p0", "p1", "p2"])
     }
     #expect(stage.handle(.operationRequested(AgreedOperation(.add(1)), RequestID(1))).answers.isEmpty)
     #expect(stage.pass(.seconds(2)).outcomes == [.notApplied(.noMajority)])
@@ -155,7 +155,7 @@ import Testing
 
   // MARK: The takeover timeout
 
-  /// The milliseconds until the voter begins a term.
+  /// The milliseconds until the voter begins a ballot.
   private func patience(of booth: inout Booth) throws -> Int64 {
     let start = booth.stage.time
     _ = try booth.takeOver()
@@ -171,15 +171,15 @@ import Testing
     #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 } && Set(waits).count > 3)
   }
 
-  /// Another voter begins the next term.
+  /// Another voter begins the next ballot.
   @discardableResult
-  private func depose(_ booth: inout Booth) throws -> Term {
-    let term = Term(counter: try #require(booth.status?.term) + 1, seat: 1, random: 0)
-    booth.hear(.prepare(term), from: 1)
-    return term
+  private func depose(_ booth: inout Booth) throws -> Ballot {
+    let ballot = Ballot(counter: try #require(booth.status?.ballot) + 1, seat: 1, random: 0)
+    booth.hear(.prepare(ballot), from: 1)
+    return ballot
   }
 
-  @Test func `the timeout doubles with each term that decides nothing, far beyond a slow round`() throws {
+  @Test func `the timeout doubles with each ballot that decides nothing, far beyond a slow round`() throws {
     var booth = Booth()
     for least: Int64 in [20, 80, 320, 1280, 5120, 20_480] {
       #expect((least...least * 3 / 2).contains(try patience(of: &booth)))
@@ -190,9 +190,9 @@ import Testing
   @Test(arguments: ["says so", "is gone", "is heard by nobody"])
   func `a long timeout is cut short when it is known that nobody proposes`(proposer: String) throws {
     var booth = Booth()
-    let term = try (0..<12).map { _ in try depose(&booth) }[11]
+    let ballot = try (0..<12).map { _ in try depose(&booth) }[11]
     var (first, second) = (Booth.answer(1), Booth.answer(2))
-    (first.highest, first.isProposing, second.heard) = (term, false, SeatSet(bits: 0b101))
+    (first.highest, first.isProposing, second.heard) = (ballot, false, SeatSet(bits: 0b101))
     booth.stage.pollAnswers[Peer(1).address] = nil
     // Another voter still hears it.
     #expect(booth.pass(10_000).prepares.isEmpty)
@@ -205,12 +205,12 @@ import Testing
     #expect(effects.prepares.count == 1)
   }
 
-  @Test func `a voter begins no term and answers no read before it has heard what the cluster holds`() {
+  @Test func `a voter begins no ballot and answers no read before it has heard what the cluster holds`() {
     var stage = Stage(seed: 1, name: "p0", restored: Booth.stamp, votes: Booth.record(Booth.disk(0))) {
-      $0.voters = Electorate(["p0", "p1", "p2"])
+      $0.voters = VoterSet(["p0", "p1", "p2"])
     }
     var peer = Peer(1)
-    peer.vouches = false
+    peer.isAuthoritative = false
     stage.pollAnswers[peer.address] = Booth.answer(1, Booth.state())
     stage.join([peer])
     var effects = [AgreedOperation(.read), AgreedOperation(.add(1))].enumerated().flatMap {
@@ -226,10 +226,10 @@ import Testing
     var booth = Booth.seated()
     let later = Booth.state(round: 15, stamp: Stamp(generation: 13, value: 55))
     booth.gossip(later.stamp)
-    let term = try booth.takeOver()
-    booth.promise(term, from: 1)
+    let ballot = try booth.takeOver()
+    booth.promise(ballot, from: 1)
     booth.pass(20_000)
-    booth.store(try #require(booth.promise(term, from: 2, later).proposals.first), in: term, from: 2)
+    booth.store(try #require(booth.promise(ballot, from: 2, later).proposals.first), in: ballot, from: 2)
     try depose(&booth)
     booth.ask(.add(1))
     #expect(try patience(of: &booth) <= 30)

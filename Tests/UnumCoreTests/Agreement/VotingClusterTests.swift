@@ -8,7 +8,7 @@ import Testing
   /// These voters and the follower f, three seconds after their start.
   private func cluster(_ voters: [String] = ["a", "b", "c"], initial: Stamp = .initial) -> Harness {
     var harness = Harness()
-    harness.change = { $0.voters = Electorate(voters, initial: initial) }
+    harness.change = { $0.voters = VoterSet(voters, initial: initial) }
     for name in voters + ["f"] { harness.start(name, seeds: name == "a" ? [] : ["a"]) }
     harness.run(.seconds(3))
     return harness
@@ -178,9 +178,9 @@ import Testing
     #expect(harness["b"].agreement?.voters[1].state == .voting)
   }
 
-  @Test func `readiness needs neither the founding nor a quorum`() {
+  @Test func `readiness needs neither the bootstrap nor a quorum`() {
     var harness = Harness()
-    harness.change = { $0.voters = Electorate(["a", "b", "c"]) }
+    harness.change = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.start("a")
     harness.run(.seconds(3))
     #expect(harness["a"].readinessState == .ready(.first))
@@ -192,13 +192,13 @@ import Testing
   }
 
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {
-    let identities = [nil, Electorate(["a"]), Electorate(["b"]), Electorate(["a"], initial: Booth.stamp)].map {
+    let identities = [nil, VoterSet(["a"]), VoterSet(["b"]), VoterSet(["a"], initial: Booth.stamp)].map {
       voters in
       var settings = Settings()
       settings.voters = voters
       return settings.clusterIdentity
     }
     #expect(Set(identities).count == 4 && identities[0] == Settings().cluster)
-    #expect(Electorate(["c", "a", "b"]) == Electorate(["a", "b", "c"]))
+    #expect(VoterSet(["c", "a", "b"]) == VoterSet(["a", "b", "c"]))
   }
 }

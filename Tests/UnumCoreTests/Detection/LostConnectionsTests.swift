@@ -7,7 +7,7 @@ import Testing
 @Suite struct LostConnectionsTests {
   /// As if it were behind a proxy that closes each connection after an answer.
   @Test func `a member that cannot keep a connection gets one more and more rarely`() throws {
-    var sentinels = Sentinels.monitoring()
+    var sentinels = ConnectionMonitor.monitoring()
     let restless = try #require(sentinels.monitored.first)
     sentinels.lostConnection(to: restless, Context.withPeers(5, at: .seconds(1)))
     var turns: [Int] = []

@@ -1,4 +1,4 @@
-// What `Sentinels` decides after a connection ends, without a node. `SentinelTests` has the same part in a node.
+// What `ConnectionMonitor` decides after a connection ends, without a node. `SentinelTests` has the same part in a node.
 
 import Testing
 
@@ -6,8 +6,8 @@ import Testing
 
 @Suite struct SentinelInquiryTests {
   /// How often the sentinels ping a member before they decide, if its port gives this answer.
-  private func inquiry(isOpen: Bool?) throws -> (pings: Int, Sentinels.Decisions) {
-    var sentinels = Sentinels.monitoring()
+  private func inquiry(isOpen: Bool?) throws -> (pings: Int, ConnectionMonitor.Decisions) {
+    var sentinels = ConnectionMonitor.monitoring()
     let member = try #require(sentinels.monitored.first)
     sentinels.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
     var pings = 0
@@ -24,7 +24,7 @@ import Testing
         return (pings, decisions)
       }
     }
-    return (pings, Sentinels.Decisions())
+    return (pings, ConnectionMonitor.Decisions())
   }
 
   @Test func `a silent member is accused after three pings if its port refuses, and otherwise probed sooner`() throws {
@@ -37,7 +37,7 @@ import Testing
   }
 
   @Test func `the last ping to a far member has time for its round trip, and the others do not wait`() throws {
-    var (sentinels, context, outbox) = (Sentinels.monitoring(), Context.withPeers(5, at: .seconds(1)), Outbox())
+    var (sentinels, context, outbox) = (ConnectionMonitor.monitoring(), Context.withPeers(5, at: .seconds(1)), Outbox())
     let member = try #require(sentinels.monitored.first)
     let index = try #require(context.members.index(of: member))
     context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }
@@ -50,7 +50,7 @@ import Testing
   }
 
   @Test func `a member that answers is not asked again`() throws {
-    var sentinels = Sentinels.monitoring()
+    var sentinels = ConnectionMonitor.monitoring()
     let context = Context.withPeers(5, at: .seconds(1))
     let member = try #require(sentinels.monitored.last)
     sentinels.lostConnection(to: member, context)

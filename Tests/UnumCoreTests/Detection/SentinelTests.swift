@@ -35,7 +35,7 @@ import Testing
       context = Context(
         identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
         now: context.now, members: context.members)
-      let chosen = Sentinels.choose(context)
+      let chosen = ConnectionMonitor.choose(context)
       #expect(Set(chosen).count == min(3, count - 1) && !chosen.contains(Peer(own).address))
       for address in chosen { monitors[address, default: 0] += 1 }
     }
@@ -48,7 +48,7 @@ import Testing
     var changed = 0
     for own in 0..<49 {
       func choice(_ context: Context) -> [Address] {
-        Sentinels.choose(
+        ConnectionMonitor.choose(
           Context(
             identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
             now: context.now, members: context.members))

@@ -314,15 +314,15 @@ import Testing
     #expect(antiEntropy.notBefore > start + .seconds(10))
   }
 
-  @Test func `a stranger's pull is answered where it came from, and not at the address that it claims`() {
+  @Test func `an unverified peer's pull is answered where it came from, and not at the address that it claims`() {
     var stage = Stage()
     let buckets = [UInt64](repeating: 1, count: Wire.buckets)
     let effects = stage.receive(.pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
     #expect(effects.sent(.page).map(\.to) == [Peer(77).address])
   }
 
-  /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for the seal.
-  @Test func `a pull of the maximum size is answered with a page that leaves room for the seal`() {
+  /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for the encryption.
+  @Test func `a pull of the maximum size is answered with a page that leaves room for the encryption`() {
     var stage = Stage.settled(60)
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.

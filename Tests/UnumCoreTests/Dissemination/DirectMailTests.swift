@@ -70,7 +70,7 @@ import Testing
     #expect((3...5).contains(probes))
   }
 
-  /// Only a member sends direct mail to all. A stranger could otherwise keep us from passing its stamp on.
+  /// Only a member sends direct mail to all. An unverified peer could otherwise keep us from passing its stamp on.
   @Test func `direct mail from a process that is not listed yet goes on at once`() {
     var stage = Self.stage()
     var writer = Self.others[3]

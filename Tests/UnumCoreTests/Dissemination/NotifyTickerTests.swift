@@ -38,16 +38,16 @@ import Testing
     effects.count { if case .notify = $0 { true } else { false } }
   }
 
-  @Test func `a stamp above the ceiling for strangers is posted, and accepted by those that already hold it`() {
+  @Test func `a stamp above the ceiling for unverified peers is posted, and accepted by those that already hold it`() {
     var stage = Stage.settled(2)
     var peer = Peer(1)
-    peer.stamp = Stamp(generation: stage.node.context.ceiling.forStrangers + 60_000_000, value: 1)
+    peer.stamp = Stamp(generation: stage.node.context.ceiling.forUnverifiedPeers + 60_000_000, value: 1)
     func answers(to stamp: Stamp) -> [Answer] { stage.handle(.notified(stamp, by: "it", RequestID(1))).answers }
-    #expect(answers(to: peer.stamp) == [.aboveCeiling(stage.node.context.ceiling.forStrangers)])
+    #expect(answers(to: peer.stamp) == [.aboveCeiling(stage.node.context.ceiling.forUnverifiedPeers)])
     #expect(stage.receive(from: peer).published == [peer.stamp])
     #expect(answers(to: peer.stamp) == [.accepted(peer.stamp)])
     let greater = Stamp(generation: peer.stamp.generation, value: 2)
-    #expect(answers(to: greater) == [.aboveCeiling(stage.node.context.ceiling.forStrangers)])
+    #expect(answers(to: greater) == [.aboveCeiling(stage.node.context.ceiling.forUnverifiedPeers)])
     #expect(Self.notifies(stage.pass(.seconds(2))) == 2)
   }
 

@@ -90,7 +90,7 @@ import Testing
     #expect(most < 1.2)
   }
 
-  @Test func `members are found whatever order they came in, and strangers are not`() {
+  @Test func `members are found whatever order they came in, and unverified peers are not`() {
     var generator = Generator(seed: 2)
     var numbers = Array(1...200)
     generator.shuffle(&numbers)

@@ -90,8 +90,8 @@ import Testing
       stage.node.context.members.answered(
         at: index, after: .milliseconds(400), at: stage.node.context.time + .seconds(second))
     }
-    let stranger = MemberEntry(record: Peer(9).record(), since: start)
-    #expect(stage.node.context.timeoutMultiplier(for: stranger) > 2)
+    let unverifiedPeer = MemberEntry(record: Peer(9).record(), since: start)
+    #expect(stage.node.context.timeoutMultiplier(for: unverifiedPeer) > 2)
     // The node also waits longer for a page from a slow member.
     var (antiEntropy, outbox) = (AntiEntropy(at: start, stage.node.settings), Outbox())
     antiEntropy.met(Peer(1).address, stage.node.context, into: &outbox)

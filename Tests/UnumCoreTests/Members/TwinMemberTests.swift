@@ -15,7 +15,7 @@ private struct Said {
 
 @Suite struct TwinMemberTests {
   /// The member that claims are about, one that makes them, one that only exists, and somebody who is not a member.
-  private static let (subject, sayer, third, stranger) = (Peer(1), Peer(2), Peer(3), Peer(9))
+  private static let (subject, sayer, third, unverifiedPeer) = (Peer(1), Peer(2), Peer(3), Peer(9))
   private static let first = Int(subject.incarnation)
   private static let limit = Int(Stage.wall) + TwinValue.day
 
@@ -30,8 +30,8 @@ private struct Said {
       for state in 0...3 {
         for sayer in sayers where sayer != .itself || state == 0 || state == 3 {
           let claim = TwinClaim(incarnation: incarnation, state: state)
-          // A member may name anybody as the accuser; a stranger's claim never counts, whoever it names.
-          let named: [Address?] = sayer == .member ? [third.address, stranger.address] : [third.address]
+          // A member may name anybody as the accuser; an unverified peer's claim never counts, whoever it names.
+          let named: [Address?] = sayer == .member ? [third.address, unverifiedPeer.address] : [third.address]
           let accusers = claim.accuses ? named : [nil]
           all += accusers.map { Said(claim: claim, sayer: sayer, accuser: $0) }
         }
@@ -56,7 +56,7 @@ private struct Said {
     return (stage, TwinMember(held: TwinClaim(incarnation: first, state: state)))
   }
 
-  /// How a node lists a member, in the twin's terms.
+  /// How a node lists a member, as the twin has it.
   private static func held(_ peer: Peer, by stage: Stage) -> TwinClaim? {
     let number: [MemberStatus: Int] = [.alive: 0, .suspect: 1, .dead: 2, .left: 3, .replaced: 2]
     return stage.member(peer).flatMap { member in
@@ -65,7 +65,8 @@ private struct Said {
   }
 
   private static func say(_ said: Said, of about: Peer, to stage: inout Stage) -> [Effect] {
-    var peer = [TwinSender.itself: subject, .member: sayer, .stranger: stranger][said.sayer] ?? stranger
+    var peer =
+      [TwinSender.itself: subject, .member: sayer, .unverifiedPeer: unverifiedPeer][said.sayer] ?? unverifiedPeer
     if said.sayer == .itself { peer.incarnation = UInt64(said.claim.incarnation) }
     let record = about.record(
       state(said.claim.state), incarnation: UInt64(said.claim.incarnation), accuser: said.accuser)
@@ -146,7 +147,7 @@ private struct Said {
 
   @Test func `a node and its twin have the same incarnation after any two claims about the node`() {
     let own = Int(Stage.wall)
-    let said = Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member, .stranger])
+    let said = Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member, .unverifiedPeer])
     var (start, _) = Self.stage(holding: nil)
     start.pass(.seconds(1))
     for one in said {

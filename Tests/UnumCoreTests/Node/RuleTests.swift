@@ -23,8 +23,8 @@ import Testing
   @Test func `an accuser who is not alive confirms nothing`() {
     var stage = Stage.settled(5)
     stage.accuse(Peer(1), by: Peer(2))
-    let stranger = Peer(99).address
-    stage.receive(from: Peer(3), rumours: [Peer(1).record(.suspect, accuser: stranger)])
+    let unverifiedPeer = Peer(99).address
+    stage.receive(from: Peer(3), rumours: [Peer(1).record(.suspect, accuser: unverifiedPeer)])
     #expect(stage.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
   }
 
@@ -156,10 +156,10 @@ import Testing
 
   @Test func `no notify that is accepted can make the value unwritable`() {
     var generator = Generator(seed: 4)
-    let ceiling = Ceiling(wall: Stage.wall, released: Settings().released).forStrangers
+    let ceiling = Ceiling(wall: Stage.wall, released: Settings().released).forUnverifiedPeers
     var stage = Stage()
     stage.pass(.seconds(2))
-    let top = Ceiling(wall: stage.now.wall, released: Settings().released).forStrangers
+    let top = Ceiling(wall: stage.now.wall, released: Settings().released).forUnverifiedPeers
     let generations =
       [0, 1, ceiling - 1, top, top + 1, top + 2, 1 << 53, .max] + (0..<40).map { _ in generator.next() >> 8 }
     for generation in generations {

@@ -22,7 +22,7 @@ import Testing
     var stage = Stage(wall: Stage.wall + years * Self.year)
     stage.join(peers)
     stage.pass(.seconds(2))
-    let lie = Stamp(generation: stage.node.context.ceiling.forStrangers, value: 666)
+    let lie = Stamp(generation: stage.node.context.ceiling.forUnverifiedPeers, value: 666)
     #expect(stage.handle(.notified(lie, by: "liar", RequestID(1))).published == [lie])
     return (stage, lie)
   }
@@ -166,7 +166,7 @@ import Testing
     right.stamp = Stamp(generation: 7, value: 70)
     stage.join([right])
     stage.pass(.seconds(2))
-    let lie = Stamp(generation: stage.node.context.ceiling.forStrangers, value: 666)
+    let lie = Stamp(generation: stage.node.context.ceiling.forUnverifiedPeers, value: 666)
     _ = stage.handle(.notified(lie, by: "liar", RequestID(1)))
     stage.wallAtStart = Stage.wall
     _ = stage.handle(.timePassed)

@@ -6,7 +6,7 @@ import Testing
 @testable import UnumCore
 
 @Suite struct OwnWritesTests {
-  private typealias Verdict = OwnWrites.Verdict
+  private typealias Losses = OwnWrites.Losses
 
   /// A register after so many writes of one value.
   private func register(_ count: Int, of value: Int64, onTopOf other: Register? = nil) -> Register {
@@ -23,18 +23,18 @@ import Testing
     for others in 1...8 {
       var loser = register(count, of: 1, onTopOf: base)
       let lost = others < count ? [] : stamps(21...20 + UInt64(count), 1)
-      #expect(loser.hear(register(others, of: 2, onTopOf: base)) == Verdict(overwritten: lost), "against \(others)")
+      #expect(loser.hear(register(others, of: 2, onTopOf: base)) == Losses(overwritten: lost), "against \(others)")
     }
   }
 
   @Test func `a write on top of ours overwrites nothing, even eight generations later`() {
     var own = register(30, of: 1)
-    for _ in 0..<5 { #expect(own.hear(register(8, of: 9, onTopOf: own)) == Verdict()) }
+    for _ in 0..<5 { #expect(own.hear(register(8, of: 9, onTopOf: own)) == Losses()) }
   }
 
   @Test func `nine generations later we cannot tell`() {
     var own = register(30, of: 1)
-    #expect(own.hear(register(9, of: 9, onTopOf: own)) == Verdict(unknown: 30))
+    #expect(own.hear(register(9, of: 9, onTopOf: own)) == Losses(unknown: 30))
   }
 
   @Test func `a write stays an ancestor however old it gets, until a stamp comes without its lineage`() {
@@ -44,25 +44,25 @@ import Testing
       own.hear(later.stamp, later.lineage)
     }
     #expect(own.ownWrites.unknown == 0 && own.ancestry.contains(Stamp(generation: 30, value: 1)) == nil)
-    #expect(own.hear(Stamp(generation: own.stamp.generation + 1, value: 9)) == Verdict(unknown: 30))
+    #expect(own.hear(Stamp(generation: own.stamp.generation + 1, value: 9)) == Losses(unknown: 30))
   }
 
   @Test func `a lineage names nine of our writes at most, and those before them are unknown`() {
     var own = register(20, of: 1)
-    #expect(own.hear(register(20, of: 2)) == Verdict(overwritten: stamps(12...20, 1), unknown: 11))
+    #expect(own.hear(register(20, of: 2)) == Losses(overwritten: stamps(12...20, 1), unknown: 11))
   }
 
   @Test func `a verdict is given once, and stays when the overwritten write comes back`() {
     var own = register(3, of: 1)
     let branch = register(2, of: 5, onTopOf: own)
-    #expect(own.hear(register(3, of: 9)) == Verdict(overwritten: stamps(1...3, 1)))
-    #expect(own.hear(branch) == Verdict() && own.hear(register(50, of: 9)) == Verdict())
+    #expect(own.hear(register(3, of: 9)) == Losses(overwritten: stamps(1...3, 1)))
+    #expect(own.hear(branch) == Losses() && own.hear(register(50, of: 9)) == Losses())
     #expect(own.ownWrites.overwritten == 3 && own.ownWrites.unknown == 0)
   }
 
   @Test func `two nodes that write one value in one generation lose nothing by it`() {
     var own = Register(after: [5, 6], onTopOf: Register(after: [7, 1]))
-    #expect(own.hear(Register(after: [7, 2, 5, 8])) == Verdict(overwritten: stamps(4...4, 6)))
+    #expect(own.hear(Register(after: [7, 2, 5, 8])) == Losses(overwritten: stamps(4...4, 6)))
   }
 
   /// Lineages that name some of what was really held, in any order, are what a liar would try.

@@ -14,17 +14,18 @@ import Testing
 
   @Test func `the ceiling never falls while the clock rises`() {
     for (earlier, later) in zip(Self.walls, Self.walls.dropFirst()) {
-      #expect(ceiling(earlier).forStrangers <= ceiling(later).forStrangers)
+      #expect(ceiling(earlier).forUnverifiedPeers <= ceiling(later).forUnverifiedPeers)
       #expect(ceiling(earlier).forMembers <= ceiling(later).forMembers)
       #expect(ceiling(earlier).forHearsay <= ceiling(later).forHearsay)
     }
     // A million a second is faster than anyone writes.
-    #expect(ceiling(Self.released + 1_000_000).forStrangers - ceiling(Self.released).forStrangers == 1_000_000)
+    #expect(
+      ceiling(Self.released + 1_000_000).forUnverifiedPeers - ceiling(Self.released).forUnverifiedPeers == 1_000_000)
   }
 
-  @Test func `a stranger's highest stamp leaves room for writes, even on a clock two years behind`() {
+  @Test func `an unverified peer's highest stamp leaves room for writes, even on a clock two years behind`() {
     for wall in Self.walls {
-      let room = ceiling(wall).forMembers - ceiling(wall).forStrangers
+      let room = ceiling(wall).forMembers - ceiling(wall).forUnverifiedPeers
       #expect(room == 731 * 86_400_000_000)
     }
   }
@@ -40,7 +41,7 @@ import Testing
 
   @Test func `a notify above the ceiling changes nothing and is answered with the ceiling`() {
     var stage = Stage.settled(2)
-    let ceiling = Ceiling(wall: stage.now.wall, released: 0).forStrangers
+    let ceiling = Ceiling(wall: stage.now.wall, released: 0).forUnverifiedPeers
     let above = stage.handle(.notified(Stamp(generation: ceiling + 1, value: 5), by: "liar", RequestID(1)))
     #expect(above.answers == [.aboveCeiling(ceiling)])
     #expect(above.published.isEmpty && stage.status.stamp == .initial)

@@ -12,7 +12,8 @@ import Testing
   /// A message of this kind with a different value in each field.
   static func message(_ body: Message.Body, _ rumours: [Record] = [], paddedSize: Int = 0) -> Message {
     var message = Message(
-      sender: .init(address: v4, incarnation: 0x0102_0304_0506_0708, vouches: true, wantsIntroduction: paddedSize > 0),
+      sender: .init(
+        address: v4, incarnation: 0x0102_0304_0506_0708, isAuthoritative: true, wantsIntroduction: paddedSize > 0),
       stamp: Stamp(generation: 0x11, value: -2), digest: 0x2122_2324_2526_2728, nonce: 0x3132_3334_3536_3738,
       body: body,
       rumours: rumours)
@@ -35,7 +36,7 @@ import Testing
     ("gossip", message(.gossip, [records[0]])),
     ("pull", message(.pull(after: v4, buckets: (0..<16).map { $0 }))), ("page", message(.page(more: true), records)),
     ("notice", message(.notice(.taken))), ("direct_mail", message(.directMail)),
-    ("agreement", message(.agreement(.ticketWanted))),
+    ("agreement", message(.agreement(.forwardingTokenWanted))),
   ]
 
   private static let golden: [(name: String, bytes: String)] = [
@@ -157,12 +158,12 @@ import Testing
 
   @Test func `a peek agrees with the decoder, and finds nothing in a datagram that is too short`() {
     for (name, message) in Self.messages {
-      for vouches in [true, false] {
+      for isAuthoritative in [true, false] {
         var message = message
-        message.sender.vouches = vouches
+        message.sender.isAuthoritative = isAuthoritative
         let bytes = Wire.encode(message, cluster: 1)
         let peek = Peek(bytes)
-        #expect(peek?.kind == message.body.kind && peek?.vouches == vouches, "\(name)")
+        #expect(peek?.kind == message.body.kind && peek?.isAuthoritative == isAuthoritative, "\(name)")
         #expect(peek?.incarnation == message.sender.incarnation)
         #expect(Peek(Array(bytes.prefix(20))) == nil)
       }

@@ -40,7 +40,7 @@ import Testing
     .pull(after: v6, buckets: (0..<64).map { $0 * 0x0101_0101 }),
     .pull(after: nil, buckets: .init(repeating: 7, count: 32)),
     .pull(after: v4, buckets: .init(repeating: .max, count: 16)), .page(more: false), .page(more: true),
-    .notice(.unreachable), .notice(.taken), .agreement(.prepare(Term(counter: .max, proposer: .max))),
+    .notice(.unreachable), .notice(.taken), .agreement(.prepare(Ballot(counter: .max, proposer: .max))),
   ]
 
   /// One message with each body, with the boundary values of the header in turn.
@@ -51,7 +51,7 @@ import Testing
       [[], Array(records.prefix(1)), body.kind == .pull ? [] : Array(records.suffix(1))].map { rumours in
         var message = Message(
           sender: .init(
-            address: address, incarnation: number, vouches: generation == 0, wantsIntroduction: number != 1,
+            address: address, incarnation: number, isAuthoritative: generation == 0, wantsIntroduction: number != 1,
             isHeldBack: number == 1),
           stamp: Stamp(generation: generation, value: value), digest: number &- 1, nonce: .max &* generation,
           body: body,
@@ -77,7 +77,7 @@ import Testing
   }
 
   /// The same bytes with the correct checksum.
-  private static func sealed(_ bytes: [UInt8]) -> [UInt8] {
+  private static func encrypted(_ bytes: [UInt8]) -> [UInt8] {
     let body = bytes.dropLast(4)
     let checksum = Checksum.crc32c(body)
     return body + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }
@@ -87,7 +87,7 @@ import Testing
   private static func forged(_ message: Message = small, _ change: (inout [UInt8]) -> Void) -> [UInt8] {
     var bytes = Wire.encode(message, cluster: cluster)
     change(&bytes)
-    return sealed(bytes)
+    return encrypted(bytes)
   }
 
   /// Expects this refusal for a message with changed bytes.
@@ -179,7 +179,8 @@ import Testing
     for message in Self.messages where message.body.kind != .pull {
       let bytes = Wire.encode(message, cluster: Self.cluster)
       for length in 14..<bytes.count {
-        #expect(Self.dropReason(Self.sealed(Array(bytes[..<length]))) != nil, "\(message.body.kind) cut to \(length)")
+        #expect(
+          Self.dropReason(Self.encrypted(Array(bytes[..<length]))) != nil, "\(message.body.kind) cut to \(length)")
       }
     }
   }
@@ -204,7 +205,7 @@ import Testing
     #expect(Self.dropReason([UInt8](repeating: 1, count: Wire.maximumSize + 1)) == .oversized)
     #expect(Self.dropReason([UInt8](repeating: 0, count: 1 << 16)) == .oversized)
     Self.check(.version) { $0[0] = 3 }
-    Self.check(.sealed) { $0[1] = 1 }
+    Self.check(.encrypted) { $0[1] = 1 }
     Self.check(.cluster) { $0[2] ^= 1 }
     #expect(Self.dropReason(Wire.encode(Self.small, cluster: Hash.of("other"))) == .cluster)
     #expect(Self.dropReason(bytes.dropLast() + [bytes[bytes.count - 1] ^ 1]) == .corrupted)
@@ -264,7 +265,7 @@ import Testing
       var bytes = Array(Wire.encode(Self.small, cluster: Self.cluster)[..<11])
       bytes.append(UInt8(1 + generator.below(11)))
       bytes += [UInt8(generator.below(4)), 0, 0] + random + [0, 0, 0, 0]
-      if let message = try? Wire.decode(Self.sealed(bytes), cluster: Self.cluster) {
+      if let message = try? Wire.decode(Self.encrypted(bytes), cluster: Self.cluster) {
         #expect(try Wire.decode(Wire.encode(message, cluster: Self.cluster), cluster: Self.cluster) == message)
       }
     }

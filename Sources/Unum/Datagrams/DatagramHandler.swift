@@ -1,0 +1,76 @@
+// Hands the datagrams that NIO reads from a socket to the node, as plain bytes with their source, unless they have
+// waited for too long (see `Backlog`).
+
+import NIOCore
+import UnumCore
+
+/// The end of the channel's pipeline, which hands on datagrams. Whatever they contain, nothing here throws or closes.
+final class DatagramHandler: ChannelInboundHandler {
+  typealias InboundIn = AddressedEnvelope<ByteBuffer>
+
+  private let receiver: ([UInt8], Address, Bool) -> Void
+  private let dropped: (Address) -> Void
+  private let isSelfTest: ([UInt8]) -> Bool
+  private let noteError: () -> Void
+  private let closed: () -> Void
+  /// What the present read has brought so far.
+  private var batch: [AddressedEnvelope<ByteBuffer>] = []
+  private var backlog = Backlog()
+  /// The last datagram read. It is handed on when the next one, or the end of this read, shows whether more follow.
+  private var last: (bytes: [UInt8], sender: Address)?
+
+  init(
+    receiver: @escaping ([UInt8], Address, Bool) -> Void, dropped: @escaping (Address) -> Void,
+    isSelfTest: @escaping ([UInt8]) -> Bool, noteError: @escaping () -> Void, closed: @escaping () -> Void
+  ) {
+    self.receiver = receiver
+    self.dropped = dropped
+    self.isSelfTest = isSelfTest
+    self.noteError = noteError
+    self.closed = closed
+  }
+
+  func handlerAdded(context: ChannelHandlerContext) {
+    // The kernel notes times of arrival only after somebody has asked for one.
+    _ = context.channel.withSocket(Sockets.ageOfLastDatagram)
+  }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    batch.append(unwrapInboundIn(data))
+    if batch.count == Backlog.batchSize { takeBatch(from: context.channel) }
+  }
+
+  func channelReadComplete(context: ChannelHandlerContext) {
+    if !batch.isEmpty { takeBatch(from: context.channel) }
+    handOn(moreFollow: false)
+  }
+
+  private func takeBatch(from channel: any Channel) {
+    let isStale = backlog.isStale(
+      count: batch.count, age: channel.withSocket(Sockets.ageOfLastDatagram) ?? .zero, at: .sinceBoot)
+    defer { batch.removeAll(keepingCapacity: true) }
+    for envelope in batch {
+      guard let sender = Address(envelope.remoteAddress) else { continue }
+      if isStale { dropped(sender) } else { take(Array(envelope.data.readableBytesView), from: sender) }
+    }
+  }
+
+  private func take(_ bytes: [UInt8], from sender: Address) {
+    guard !isSelfTest(bytes) else { return }
+    handOn(moreFollow: true)
+    last = (bytes, sender)
+  }
+
+  private func handOn(moreFollow: Bool) {
+    guard let (bytes, sender) = last.take() else { return }
+    receiver(bytes, sender, moreFollow)
+  }
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) { noteError() }
+
+  func channelInactive(context: ChannelHandlerContext) {
+    // After an error that closes it, NIO does not say that the read is complete.
+    channelReadComplete(context: context)
+    closed()
+  }
+}

@@ -1,0 +1,75 @@
+// The encryption of a running node, which several threads use: the protocol's loop for datagrams, and other threads for
+// status requests.
+
+import NIOConcurrencyHelpers
+import NIOCore
+package import UnumCore
+
+/// The encryption of one node. Without keys it lets everything through as it is.
+package final class DatagramEncryption: Sendable {
+  private let encryption: NIOLockedValueBox<Encryption<ClusterKey>?>
+  private let ownHosts: NIOLockedValueBox<Set<Address>>
+
+  package init(_ keys: KeyRing<ClusterKey>?, cluster: String) {
+    var system = SystemRandomNumberGenerator()
+    let boot = BootID(high: system.next(), low: system.next())
+    ownHosts = NIOLockedValueBox(keys == nil ? [] : DatagramEncryption.findOwnHosts())
+    encryption = NIOLockedValueBox(keys.map { Encryption($0, cluster: Hash.of(cluster), boot: boot) })
+  }
+
+  /// Switches to these keys. A node that started without keys cannot get any.
+  func change(_ keys: KeyRing<ClusterKey>) { encryption.withLockedValue { $0?.use(keys) } }
+
+  /// The datagrams, encrypted for sending.
+  package func encrypted(_ datagrams: [(bytes: [UInt8], to: Address)]) -> [(bytes: [UInt8], to: Address)] {
+    encryption.withLockedValue { encryption in
+      guard encryption != nil else { return datagrams }
+      var system = SystemRandomNumberGenerator()
+      // One salt for the whole batch is safe: counters differ, and a clone of this process would repeat these nonces
+      // only for the same bytes.
+      let salt: UInt32 = system.next()
+      return datagrams.compactMap { bytes, target in
+        encryption?.encrypt(bytes, salt: salt).map { ($0, target) }
+      }
+    }
+  }
+
+  /// A received datagram as the protocol reads it, or the reason to drop it.
+  package func opened(_ bytes: [UInt8], from source: Address) -> Result<[UInt8], DecodeError> {
+    encryption.withLockedValue { encryption in
+      guard encryption != nil else { return .success(bytes) }
+      do throws(DecodeError) {
+        return .success(
+          try encryption?.open(
+            bytes, isFromHere: isOwn(source), at: .sinceBoot) ?? bytes)
+      } catch {
+        return .failure(error)
+      }
+    }
+  }
+
+  /// Looks at the machine's addresses again. One that it has lost may be somebody else's by now.
+  func addressesChanged() {
+    let hosts = DatagramEncryption.findOwnHosts()
+    ownHosts.withLockedValue { $0 = hosts }
+  }
+
+  private func isOwn(_ source: Address) -> Bool {
+    source.isLoopback || ownHosts.withLockedValue { $0.contains(source.with(port: 0)) }
+  }
+
+  /// Notes that this datagram, which the node has handled, answered one of the node's requests.
+  func prove(_ bytes: [UInt8]) { encryption.withLockedValue { $0?.prove(bytes, at: .sinceBoot) } }
+
+  /// Adds the key that encrypted each member's last datagram, and the key that this node encrypts with.
+  func addKeys(to members: inout [Member]) { encryption.withLockedValue { $0?.keysInUse }?.add(to: &members) }
+
+  /// This machine's addresses that cannot be spoofed from the network, without ports. The kernel drops spoofed packets
+  /// for loopback and IPv4 addresses, but accepts them for other IPv6 addresses. So a node that finds only itself
+  /// there, or behind a gateway, waits three seconds before it is ready.
+  private static func findOwnHosts() -> Set<Address> {
+    let devices = (try? System.enumerateDevices()) ?? []
+    let all = devices.compactMap { $0.address.flatMap { Address($0) }?.with(port: 0) }
+    return Set(all.filter { $0.isIPv4 || $0.isLoopback })
+  }
+}

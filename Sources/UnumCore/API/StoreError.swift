@@ -1,0 +1,104 @@
+// The one error of nodes and clients. Its code says whether anything was written, because that decides what to do next.
+//
+// A code's raw value is the `reason` in an HTTP error, so the server and the client need no table of their own. The
+// message is stored and not derived from the code, so that a client can pass on a node's own words.
+
+/// Why a read, a write or a watch failed, or could not be confirmed.
+public struct StoreError: Error, CustomStringConvertible {
+  /// The kinds of failure. Nothing was written unless a case says so; see ``wasWritten``.
+  public enum Code: String, Sendable, CaseIterable {
+    /// An argument cannot be used, such as an address or a timeout.
+    case invalid = "bad_request"
+    /// To wait for a majority, the nodes must know the cluster's size, or have voters.
+    case noSize = "no_size"
+    /// Adding, conditions, linearizable reads and their timeouts need voters.
+    case noVoters = "no_voters"
+    /// The present stamp, ``StoreError/current``, is not the one that the write depends on.
+    case conditionFailed = "condition_failed"
+    /// The sum with the value of ``StoreError/current`` does not fit into 64 bits.
+    case overflow
+    /// A cluster with voters merges no stamp that is ahead of theirs, which is ``StoreError/current``.
+    case notAgreed = "not_agreed"
+    /// A node refused the client's request for another reason, such as its token.
+    case refused
+    /// The client's task was cancelled.
+    case cancelled
+
+    /// The node is starting or stopping, or cannot know the value, or its disk has failed.
+    case notReady = "not_ready"
+    /// Too many writes are waiting already.
+    case overloaded
+    /// The generation would be above the limit, which follows the clock and rises by a million each second.
+    case aboveCeiling = "above_ceiling"
+    /// No quorum of the voters has answered lately with a working disk.
+    case noMajority = "no_majority"
+    /// The voters have never all met, which they must do once.
+    case notBootstrapped = "not_bootstrapped"
+    /// The voter has a new disk, and the others have not admitted it yet.
+    case noSeat = "no_seat"
+    /// Too many voters have lost their disks. An operator must step in.
+    case disksLost = "disks_lost"
+    /// The voters did not answer in time.
+    case timeout
+    /// The voters that answer hold an older stamp than nodes have shown.
+    case belowKnown = "below_known"
+    /// None of the client's addresses could serve the request.
+    case unavailable
+
+    /// The value is written, and goes on spreading, but too few members were known to hold it in time.
+    case tooFewCopies = "too_few_copies"
+    /// The value was written, and a concurrent write has replaced it.
+    case overwritten
+    /// The value may have been written, or may still be, even after a read has not shown it. Only a write with a
+    /// condition is safe to repeat, with the same condition: any other could undo somebody else's, or count twice.
+    case unknown
+
+    /// Whether the value was written in spite of the error; nil if nobody can tell.
+    public var wasWritten: Bool? { self == .unknown ? nil : self == .tooFewCopies || self == .overwritten }
+
+    /// Whether nothing was written, and the same request may succeed later or at another node.
+    public var isRetryable: Bool {
+      switch self {
+      case .notReady, .overloaded, .aboveCeiling, .noMajority, .notBootstrapped, .noSeat, .disksLost, .timeout,
+        .belowKnown,
+        .unavailable:
+        true
+      case .invalid, .noSize, .noVoters, .conditionFailed, .overflow, .notAgreed, .refused, .cancelled, .tooFewCopies,
+        .overwritten, .unknown:
+        false
+      }
+    }
+  }
+
+  /// What kind of failure it is.
+  public var code: Code
+  /// What happened, and what to do. It may quote what a server sent, so escape it before it reaches a terminal.
+  public var description: String
+  /// The present stamp, if that is the reason.
+  public var current: Stamp?
+  /// What is known about the copies of a write that waited for them.
+  public var receipt: Receipt?
+  /// The errors that led to this one, such as what each of a client's addresses did.
+  public var causes: [any Error]
+  /// The highest generation that was allowed, with `aboveCeiling` from a node.
+  package var ceiling: UInt64?
+
+  /// Makes an error from its parts.
+  public init(
+    _ code: Code, _ description: String, current: Stamp? = nil, receipt: Receipt? = nil, causes: [any Error] = []
+  ) {
+    self.code = code
+    self.description = description
+    self.current = current
+    self.receipt = receipt
+    self.causes = causes
+  }
+}
+
+extension StoreError: Equatable {
+  /// Compares all but the causes.
+  public static func == (left: StoreError, right: StoreError) -> Bool {
+    left.code == right.code && left.description == right.description && left.current == right.current
+      && left.receipt == right.receipt
+  }
+}

@@ -1,0 +1,147 @@
+// How much attention unverified peers get, divided into shares, so that a flood uses up only the flooder's share.
+//
+//   known       datagrams from a seed's, an address book entry's or a dead member's address: these heal partitions
+//   unknown     datagrams from anywhere else: newcomers, and senders that pretend to be one
+//   pings       pings from anywhere: everybody who hears of us asks us, and an answer costs little
+//   hearsay     addresses that we verify because a member mentions them; an answer gives the share back
+//   challenges  newcomers that find no room in the share for unknown senders
+//   proven      addresses that answered a challenge
+//   foreign     nodes of another version or another cluster, which get a header of ours
+//
+// Answers to our nonces need no share. A source can be forged, so the share for unknown senders is not safe from a
+// flood that seems to come from everywhere. But a forger can't answer datagrams that we send to the address that it
+// forges. So we challenge a newcomer that arrives when its share is used up: for its `join` of 500 bytes we send a ping
+// of 190 bytes to the address that it claims, with a keyed hash of that address and the time as its nonce. That costs
+// us no memory, so we can send many challenges. A newcomer that answers it, with its record, is a member; forged
+// addresses do not get that far, so each machine has its share. SYN cookies do the same for TCP (Bernstein 1996).
+//
+// A member that mentions others uses up its share only for those that do not answer. So an honest member can introduce
+// a thousand others in a moment, and a liar is cut off after about a hundred.
+//
+// Rejected: one share for all (3,000 small datagrams a second kept newcomers out for minutes), admitting only sources
+// that come twice (a forger comes twice), and a proof of work (phones join slower than attackers).
+
+/// The rate limits for datagrams from unverified peers.
+struct SourceRateLimiter: Equatable, Sendable {
+  private var known: FairShare
+  private var unknown: FairShare
+  private var pings: FairShare
+  private var challenges: FairShare
+  private var proven: FairShare
+  private var hearsay: FairShare
+  private var foreign: FairShare
+  private var challenged = ChallengeTally()
+  private let key: SecretKey
+
+  /// - Parameter key: makes the challenges, and decides which sources share a slot.
+  init(key: SecretKey, at now: Instant, _ settings: Settings) {
+    let rate = settings.unverifiedPeerRate
+    self.key = key
+    known = FairShare(perSecond: rate, key: key.derived(for: 1), at: now)
+    unknown = FairShare(perSecond: rate, key: key.derived(for: 2), at: now)
+    challenges = FairShare(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
+    // One machine has thousands of ports, and can prove them all.
+    proven = FairShare(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
+    hearsay = FairShare(
+      perSecond: rate / SourceRateLimiter.hearsayRateDivisor, burst: rate * 9 / 5, key: key.derived(for: 5), at: now)
+    foreign = FairShare(perSecond: rate, key: key.derived(for: 6), at: now)
+    pings = FairShare(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
+  }
+
+  /// Whether to process a datagram from this address.
+  ///
+  /// Each known address has its share, and so has each unknown machine: a forged known address crowds out no other one.
+  mutating func admits(_ source: Address, isKnown: Bool, isPing: Bool = false, at now: Instant) -> Bool {
+    if isKnown, known.take(for: FairShare.Source(exactly: source), at: now) { return true }
+    let machine = FairShare.Source(machineAt: source)
+    return isPing ? pings.take(for: machine, at: now) : !isKnown && unknown.take(for: machine, at: now)
+  }
+
+  /// Whether to verify an address because this member mentions it.
+  mutating func admitsHearsay(from member: Address, at now: Instant) -> Bool {
+    hearsay.take(for: FairShare.Source(exactly: member), at: now)
+  }
+
+  /// The address that this member mentioned has answered, or needs no ping.
+  mutating func returnHearsay(to member: Address, at now: Instant) {
+    hearsay.giveBack(to: FairShare.Source(exactly: member), at: now)
+  }
+
+  /// Whether to admit an address that answered a challenge.
+  mutating func admitsProven(_ address: Address, at now: Instant) -> Bool {
+    proven.take(for: FairShare.Source(machineAt: address), at: now)
+  }
+
+  /// Whether to answer a node that we cannot understand.
+  mutating func admitsForeign(_ source: Address, at now: Instant) -> Bool {
+    foreign.take(for: FairShare.Source(machineAt: source), at: now)
+  }
+
+  /// The nonce of a challenge to the address that a datagram from this source claims; nil when the limit is used up.
+  mutating func challenge(_ address: Address, from source: Address, at now: Instant) -> UInt64? {
+    let slot = SourceRateLimiter.slot(of: now)
+    let nonce = nonce(for: address, in: slot)
+    // Only challenges that are sent count.
+    guard challenged.hasRoom(for: nonce, in: slot), challenges.take(for: FairShare.Source(machineAt: source), at: now)
+    else { return nil }
+    challenged.count(nonce)
+    return nonce
+  }
+
+  /// The nonce of a challenge that rides on an answer to this address, and so costs no datagram.
+  func challenge(inAnswerTo address: Address, at now: Instant) -> UInt64 {
+    nonce(for: address, in: SourceRateLimiter.slot(of: now))
+  }
+
+  /// Whether we challenged this address with this nonce in the last few seconds.
+  func isChallenge(_ nonce: UInt64, to address: Address, at now: Instant) -> Bool {
+    let slot = SourceRateLimiter.slot(of: now)
+    return nonce == self.nonce(for: address, in: slot) || nonce == self.nonce(for: address, in: slot &- 1)
+  }
+
+  private func nonce(for address: Address, in slot: UInt64) -> UInt64 {
+    max(1, SipHash.hash(of: SipHash.hash(of: address, key: key) ^ slot, key: key))
+  }
+
+  /// The number of the current four-second slot: a challenge is valid for at least this long, and for at most twice as
+  /// long.
+  private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / 4_000_000) }
+
+  /// Hearsay has nearly twice the burst of the other shares, so that one member may mention two pages of others, but refills this
+  /// many times more slowly. Honest members hardly
+  /// notice, as answers give their shares back. But the kernel holds datagrams to an unused address in our own subnet
+  /// for three seconds, and they take up room that datagrams to members need.
+  private static let hearsayRateDivisor = 8
+}
+
+/// How many times each address was challenged in the present slot.
+///
+/// Otherwise an attacker that claims a third party's address could have it pinged thousands of times a second. Within a
+/// slot, all challenges to one address are the same, so a few are enough, and nobody is kept out by somebody else who
+/// claims its address. An address's place in the table depends on its nonce, which nobody can guess. So a flood that
+/// fills places hits one newcomer in four at most, and a different one four seconds later. Ports count separately,
+/// because members may share a machine.
+private struct ChallengeTally: Equatable, Sendable {
+  private var slot: UInt64 = 0
+  /// Empty until the first challenge.
+  private var counts: [UInt8] = []
+
+  /// The most challenges to one address in a slot: one a second on average, of 190 bytes each. With fewer, a newcomer
+  /// would be kept out where half of them get lost.
+  private static let perSlot: UInt8 = 4
+  /// The size of the table, a power of two: about the number of challenges in a slot (`Settings.challengeRate`).
+  private static let places = 16_384
+
+  mutating func hasRoom(for nonce: UInt64, in slot: UInt64) -> Bool {
+    if slot != self.slot || counts.isEmpty {
+      self.slot = slot
+      counts = Array(repeating: 0, count: ChallengeTally.places)
+    }
+    return counts[place(of: nonce)] < ChallengeTally.perSlot
+  }
+
+  /// A challenge was sent.
+  mutating func count(_ nonce: UInt64) { counts[place(of: nonce)] += 1 }
+
+  private func place(of nonce: UInt64) -> Int { Int(truncatingIfNeeded: nonce) & (ChallengeTally.places - 1) }
+}

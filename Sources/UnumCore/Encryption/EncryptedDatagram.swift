@@ -1,0 +1,80 @@
+// The format of an encrypted datagram.
+//
+//   offset  size
+//        0    10  the clear header of every datagram (see `Wire`), with bit 0 of its flags set
+//       10     8  which key of the cluster (`KeyID`)
+//       18    16  boot id: random, from the start of the sender's process
+//       34     8  counter: how many datagrams the process has encrypted, this one included
+//       42     4  salt: random
+//       46     n  the body, encrypted; without its checksum, which the tag replaces
+//     46+n    16  the tag, which also covers the first 46 bytes
+//
+// That is 48 bytes more than the plain datagram. The key is derived from the cluster's key and the boot id, and the
+// nonce is counter and salt. So two processes never share a key, and a process never repeats a nonce. The salt is for
+// machines that are copied or restored while the process runs: the process then continues from an old counter, but the
+// system gives it fresh randomness. Rejected: random nonces (96 bits are few for processes that encrypt for years under
+// one key), and a counter on the disk (most nodes have none).
+//
+// The derivation also uses the cluster hash from the datagram's header. So a node can read what comes from another
+// cluster with the same key, and can tell a member with a mistyped name what is wrong.
+
+/// The layout of an encrypted datagram, and the functions that read and write it.
+package enum EncryptedDatagram {
+  private static let idOffset = Wire.headerSize
+  private static let bootOffset = idOffset + 8
+  private static let counterOffset = bootOffset + 16
+  static let saltOffset = counterOffset + 8
+  package static let bodyOffset = saltOffset + 4
+  /// The nonce is the counter and the salt, right in front of the body.
+  package static let nonceSize = bodyOffset - counterOffset
+  package static let tagSize = 16
+  /// The size of the shortest encrypted datagram: a header with no body.
+  package static let leastSize = bodyOffset + tagSize
+
+  /// Whether these bytes claim to be an encrypted datagram.
+  package static func isEncrypted(_ bytes: [UInt8]) -> Bool {
+    bytes.count >= Wire.headerSize && bytes[1] & Wire.encryptedFlag != 0
+  }
+
+  /// The clear part of the encrypted form of this plain datagram.
+  static func header(of plain: [UInt8], _ id: KeyID, _ boot: BootID, counter: UInt64, salt: UInt32) -> [UInt8] {
+    var header: [UInt8] = []
+    header.reserveCapacity(plain.count - Wire.headerSize + leastSize)
+    header += plain[..<Wire.headerSize]
+    header[1] |= Wire.encryptedFlag
+    for number in [id.number, boot.high, boot.low, counter] { put(number, into: &header) }
+    put(salt, into: &header)
+    return header
+  }
+
+  /// The part that an encryption hides: neither the header nor the checksum. A header that answers a foreign datagram has
+  /// none.
+  static func hiddenPart(of plain: [UInt8]) -> ArraySlice<UInt8> {
+    plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]
+  }
+
+  /// The plain datagram in an encrypted one, restored bit for bit; nil if this key did not encrypt it.
+  static func plain(_ encrypted: [UInt8], _ key: any ProcessKey) -> [UInt8]? {
+    var plain: [UInt8] = []
+    plain.reserveCapacity(encrypted.count - leastSize + Wire.headerSize + Wire.checksumSize)
+    plain += encrypted[..<Wire.headerSize]
+    plain[1] &= ~Wire.encryptedFlag
+    guard key.open(encrypted, into: &plain) else { return nil }
+    if plain.count > Wire.foreignAnswerSize { put(Checksum.crc32c(plain[...]), into: &plain) }
+    return plain
+  }
+
+  static func id(in encrypted: [UInt8]) -> KeyID { KeyID(encrypted.integer(at: idOffset)) }
+
+  static func boot(in encrypted: [UInt8]) -> BootID {
+    BootID(high: encrypted.integer(at: bootOffset), low: encrypted.integer(at: bootOffset + 8))
+  }
+
+  static func counter(in encrypted: [UInt8]) -> UInt64 { encrypted.integer(at: counterOffset) }
+
+  private static func put(_ number: some FixedWidthInteger, into bytes: inout [UInt8]) {
+    for shift in stride(from: number.bitWidth - 8, through: 0, by: -8) {
+      bytes.append(UInt8(truncatingIfNeeded: number >> shift))
+    }
+  }
+}

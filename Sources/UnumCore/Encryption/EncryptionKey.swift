@@ -1,0 +1,73 @@
+// The keys of a cluster, as far as an encryption needs to know them. Anybody who has one may read and send datagrams.
+//
+// The core imports nothing, so it has no cipher: the agent brings a real one, and the simulation a toy. Everything else
+// about encrypts is here, so that trials run the same code as a node: which key encrypts, what is refused, and what counts as
+// a replay. Rejected: a model of it in the simulation, which would only show that the model is right.
+
+/// A key of the cluster, with the cipher that it is for.
+package protocol EncryptionKey: Equatable, Sendable {
+  /// The key's public name, which distinguishes it from others and reveals nothing about it.
+  var id: KeyID { get }
+
+  /// Derives the key of a process. Nobody can do that without this key.
+  /// - Parameter cluster: the hash of the cluster's name.
+  func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
+}
+
+/// The key of one process, which only that process encrypts with. It is not an associated type of `EncryptionKey`, because the
+/// compiler does not specialise across targets, and each datagram would pay for looking up the layout of its sender's
+/// entry.
+package protocol ProcessKey: Sendable {
+  /// Encrypts a body and authenticates it together with the header.
+  /// - Parameter datagram: the header, which ends in a nonce that was never used with this key. The encrypted body and
+  ///   a tag are appended.
+  /// - Returns: false if the cipher fails.
+  func encrypt(_ body: ArraySlice<UInt8>, into datagram: inout [UInt8]) -> Bool
+
+  /// Appends the decrypted body of an encrypted datagram, which has at least `EncryptedDatagram.leastSize` bytes.
+  /// - Returns: false if the tag says that somebody else encrypted it, or changed something.
+  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool
+}
+
+/// A random number that a process draws when it starts.
+package struct BootID: Comparable, Sendable {
+  package let high: UInt64
+  package let low: UInt64
+
+  package init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+
+  package static func < (one: BootID, other: BootID) -> Bool { (one.high, one.low) < (other.high, other.low) }
+}
+
+/// Whether datagrams are encrypted. A cluster gets its first key by going through these modes from the last to the first.
+public enum EncryptionMode: String, CaseIterable, Sendable {
+  /// All datagrams are encrypted, and plain ones are dropped.
+  case require = "require"
+  /// This node encrypts what it sends, and accepts both kinds.
+  case prefer = "prefer"
+  /// This node sends plain datagrams, and accepts both kinds.
+  case accept = "accept"
+}
+
+/// The keys of one node.
+package struct KeyRing<Key: EncryptionKey>: Equatable, Sendable {
+  /// Never empty. The first one encrypts, and each of them opens.
+  package let keys: [Key]
+  package let mode: EncryptionMode
+  /// Their names, which every datagram is compared with.
+  private let ids: [KeyID]
+
+  /// Nil without a key.
+  package init?(_ keys: [Key], mode: EncryptionMode = .require) {
+    guard !keys.isEmpty else { return nil }
+    (self.keys, self.mode, ids) = (keys, mode, keys.map(\.id))
+  }
+
+  /// The key that encrypts.
+  package var first: Key { keys[0] }
+  var firstID: KeyID { ids[0] }
+
+  func contains(_ id: KeyID) -> Bool { ids.contains(id) }
+
+  subscript(id: KeyID) -> Key? { ids.firstIndex(of: id).map { keys[$0] } }
+}

@@ -1,0 +1,104 @@
+// What the parts of a node want done: effects, datagrams that are not assembled yet, and news for each other.
+//
+// A part does not know what else every datagram carries (the stamp, the digest, other news, an accusation of the
+// receiver). `Node` empties the outbox once, at the end of each event, so all of that is as new as it can be. Rejected: a
+// directive type for each part (one library has nine, with a switch over each), and handing the node to its parts.
+
+/// A datagram before it is assembled.
+struct Outgoing: Equatable, Sendable {
+  var body: Message.Body
+  var destination: Address
+  /// The purpose of its answer, if it is a request, which then gets a nonce. Nil for answers and for datagrams that
+  /// want no answer.
+  var purpose: PendingRequests.Purpose?
+  /// The nonce that an answer repeats; 0 where there is none. Requests do not use it.
+  var nonce: UInt64 = 0
+  /// See `Message.challenge`.
+  var challenge: UInt64?
+  /// The member that it is meant for, if that is not the destination. If that member stands accused, the accusation
+  /// goes first, so that it can refute at once (Lifeguard's "buddy system", section IV.C).
+  var recipient: Address?
+  /// Records that must be in it, most important first.
+  var first: [Record] = []
+  /// Its size limit, if it differs from that of its kind: the answer to an unverified peer is no larger than the request.
+  /// Records that do not fit are left out.
+  var limit: Int?
+  /// It introduces us: it carries our record, asks for the receiver's, and pays for the receiver's requests.
+  var introducesUs = false
+  /// It asks for the receiver's record, which should be no larger than this, and is as long as that answer.
+  var expectedRecord: Int?
+  /// The receiver is an unverified peer and gets no other news.
+  var isUnverifiedPeer = false
+}
+
+extension Outgoing {
+  /// The answer to a ping or a `join`, with these records, and ours if it asks for that; nil for any other message.
+  init?(acknowledging message: Message, at destination: Address, with records: [Record] = [], _ context: Context) {
+    switch message.body {
+    case .ping(let target): body = target == context.ourselves ? .ack : .misdirected
+    case .join: body = .ack
+    default: return nil
+    }
+    (self.destination, nonce, recipient) = (destination, message.nonce, message.sender.address)
+    first = message.sender.wantsIntroduction ? records + [context.ownRecord] : records
+  }
+
+  /// Sets the limit to the size that this answer has now, with those of its records that fit into `room`, and its
+  /// challenge if that fits too.
+  /// - Returns: that size; nil if there is no room even without records.
+  mutating func fit(into room: Int, from ourselves: Address, accusation: Record?) -> Int? {
+    var size = Wire.answerSize(from: ourselves) + Wire.size(of: body)
+    let room = min(room, Wire.maximumPlainSize)
+    guard size <= room else { return nil }
+    for record in (accusation.map { [$0] } ?? []) + first where size + Wire.size(of: record) <= room {
+      size += Wire.size(of: record)
+    }
+    if size + Wire.challengeSize > room { challenge = nil }
+    if challenge != nil { size += Wire.challengeSize }
+    limit = size
+    return size
+  }
+}
+
+/// Effects, datagrams and news, each in order.
+struct Outbox: Equatable, Sendable {
+  var effects: [Effect] = []
+  var datagrams: [Outgoing] = []
+  var news: [News] = []
+  /// They are never emptied.
+  var counters = Counters()
+
+  mutating func send(_ datagram: Outgoing) { datagrams.append(datagram) }
+
+  /// Sends a request to the process that is known by this address.
+  mutating func ask(
+    _ body: Message.Body, _ target: Address, for purpose: PendingRequests.Purpose, introducesUs: Bool = false
+  ) {
+    var request = Outgoing(body: body, destination: target, purpose: purpose)
+    request.introducesUs = introducesUs
+    request.isUnverifiedPeer = introducesUs || purpose == .verification
+    send(request)
+  }
+
+  /// Asks whatever node is at this address to answer, and introduces us.
+  mutating func join(_ address: Address, for purpose: PendingRequests.Purpose = .join) {
+    guard address.isReachable else { return }
+    ask(.join, address, for: purpose, introducesUs: true)
+  }
+
+  /// Tells a newcomer what is wrong with the address that it advertises.
+  mutating func notice(_ refused: RefusedAddress, to source: Address, nonce: UInt64) {
+    send(Outgoing(body: .notice(refused), destination: source, nonce: nonce, isUnverifiedPeer: true))
+  }
+
+  mutating func emit(_ effect: Effect) {
+    // A write has three effects and a round of fan-out four: reserve room for them at once, not after one, two and
+    // three.
+    if effects.isEmpty { effects.reserveCapacity(4) }
+    effects.append(effect)
+  }
+
+  mutating func tell(_ item: News) { news.append(item) }
+
+  mutating func report(_ report: Report) { emit(.report(report)) }
+}

@@ -1,0 +1,50 @@
+// Everything that can happen to a node, in the past tense. One door in: `Node.handle`.
+
+/// Something that happened.
+package enum Event: Equatable, Sendable {
+  /// Time passed: `nextDeadline` may have come. This event is allowed at any time.
+  case timePassed
+  /// These bytes arrived over UDP from this address. They may be anything.
+  case received([UInt8], from: Address)
+  /// A datagram came from this address, and was dropped before we could see it, because its encryption was not right or it
+  /// was too old.
+  case dropped(DropReason, from: Address)
+  /// A client asks to write this value. One `Effect.answer` with the same identity follows: at once; in a node's
+  /// first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
+  case setRequested(Int64, RequestID)
+  /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `setRequested` is
+  /// one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
+  /// `Settings.agreementTimeout`.
+  case operationRequested(AgreedOperation, RequestID, within: Duration? = nil)
+  /// A peer, or anybody who can reach us, told us the value through `/notify`; the original program and people say
+  /// nothing about its lineage. Answered at once by `Effect.answer`.
+  case notified(Stamp, Lineage = .unknown, by: String, RequestID)
+  /// Seed number `seed` now has these addresses; none when it does not resolve (with the reason, for the log).
+  case resolved(seed: Int, [Address], failure: String?)
+  /// The member's HTTP port refused a connection: nothing listens there, so the process is most likely gone.
+  case connectionRefused(Address)
+  /// The member answered our notify over HTTP, so its process runs. That excuses a suspect's silence once. It has
+  /// not taken the stamp if it wants a token or another signature.
+  case notifyDelivered(Address, isTaken: Bool = true)
+  /// The connection to a member that we monitor ended, and we did not close it.
+  case connectionEnded(Address)
+  /// The member's HTTP port accepted the connection that `Effect.dial` asked for, or refused it. If it does neither,
+  /// there is no event.
+  case portAnswered(Address, isOpen: Bool)
+  /// A client wants to know when enough members hold this stamp, which this node accepted. `Answer.copied` follows when
+  /// they do, or after this time.
+  case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID)
+  /// The client with this request is gone, or no longer waits. It gets its answer now.
+  case copiesUnwanted(RequestID)
+  /// The stamp of the last `Effect.store` is on the disk. If the disk had failed by its silence, it works again.
+  case stored
+  /// The stamp is not on the disk, or nobody knows whether it is, for this reason. This is final.
+  case storeFailed(String)
+  /// The address that this node advertised no longer leads to it, and this one does. It starts over as a new member
+  /// there, and keeps its stamp.
+  case moved(to: Identity)
+  /// This node will soon be asked to leave. If it votes, other nodes should forward their operations elsewhere.
+  case drainRequested
+  /// This node is asked to leave: announce it, then report `Effect.left`.
+  case leaveRequested
+}

@@ -1,0 +1,14 @@
+// Which of a cluster's keys encrypted a datagram. Operators compare these names, and never see a key. Rejected: names that
+// operators choose (two keys with the same name would be hard to spot).
+
+/// The public name of a key: 64 bits that are derived from it, written as 16 hexadecimal digits.
+public struct KeyID: Hashable, Sendable, CustomStringConvertible {
+  package let number: UInt64
+  package init(_ number: UInt64) { self.number = number }
+
+  /// The 16 digits.
+  public var description: String {
+    let digits = String(number, radix: 16)
+    return String(repeating: "0", count: 16 - digits.count) + digits
+  }
+}

@@ -1,0 +1,195 @@
+// This node's own place in the cluster: it finds the others, becomes ready, checks that they can reach it, and leaves.
+//
+// These belong together because each of them can take readiness away, and `state` is the one place that ranks them.
+
+/// Joining, readiness and leaving.
+struct Lifecycle: Equatable, Sendable {
+  private(set) var book: AddressBook
+  private(set) var gate: ReadinessGate
+  private(set) var reachability: Reachability
+  private var leaving = Leaving()
+  private var mergeWarning = MergeWarning()
+  /// The readiness that an effect announced last.
+  private(set) var readiness = ReadinessState.starting
+  private var hasBeenReady = false
+
+  init(restored: Stamp, lastSeen: [LastSeen], _ context: Context, using generator: inout Generator) {
+    book = AddressBook(seeds: context.settings.seeds.count, at: context.time)
+    book.restore(lastSeen, except: context.ourselves, at: context.now, context.settings, using: &generator)
+    gate = ReadinessGate(restored: restored, at: context.time, context.settings)
+    reachability = Reachability(at: context.time)
+  }
+
+  var isLeaving: Bool { leaving.isUnderWay }
+
+  // MARK: Readiness
+
+  /// What the value of a ready node is worth now; nil while the node waits for it.
+  func worth(_ context: Context) -> Readiness? {
+    guard gate.hindrance(context) == nil else { return nil }
+    return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
+  }
+
+  /// Announces the readiness if it has changed.
+  mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
+    let state = state(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
+    guard state != readiness else { return }
+    if case .ready(let worth) = state, !hasBeenReady {
+      hasBeenReady = true
+      mergeWarning.becameReady(at: context.time)
+      outbox.report(.ready(worth))
+    }
+    readiness = state
+    outbox.emit(.readiness(state))
+  }
+
+  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> ReadinessState {
+    if isLeaving { return .leaving }
+    if let diskFailure { return .notStoring(diskFailure) }
+    if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
+    return worth(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.hindrance(context) ?? .starting
+  }
+
+  // MARK: Time
+
+  @inline(__always)
+  func deadline(_ context: Context) -> Instant {
+    min(min(gate.deadline(context), leaving.deadline(context)), book.deadline, reachability.deadline)
+  }
+
+  mutating func advance(_ context: Context, using generator: inout Generator, into outbox: inout Outbox) {
+    if gate.deadline(context) <= context.time { gate.advance(context, into: &outbox) }
+    leaving.advance(context, using: &generator, into: &outbox)
+    book.advance(isWaiting: !gate.isAuthoritative, context, using: &generator, into: &outbox)
+    reachability.judge(at: context.time, into: &outbox)
+    reachability.advance(context, isLeaving: isLeaving, using: &generator, into: &outbox)
+  }
+
+  // MARK: Members
+
+  /// Learns from a member's datagram whether we know the value now, whom we have met, and whether it reaches us.
+  /// - Parameter isStampTaken: whether we have merged its stamp.
+  mutating func receive(_ incoming: Incoming, isStampTaken: Bool, _ context: Context, into outbox: inout Outbox) {
+    let sender = incoming.message.sender
+    if isStampTaken, sender.isAuthoritative, !gate.isAuthoritative { gate.endWait() }
+    if incoming.isOwnWord { heard(sender, at: sender.address, context, into: &outbox) }
+    switch incoming.message.body {
+    case .ping(context.ourselves): reachability.reached(by: sender.address, at: context.time, into: &outbox)
+    // A notice comes after the ack of the same `join`: the ack is immediate, but the notice waits for pings to our
+    // address.
+    case .notice(let refused) where incoming.isFirstNotice: noticed(refused, by: sender.address, context, into: &outbox)
+    case .ack: if let request = incoming.answered { acknowledged(request, by: sender, context, into: &outbox) }
+    default: break
+    }
+  }
+
+  private mutating func acknowledged(
+    _ request: PendingRequests.Request, by sender: Message.Sender, _ context: Context, into outbox: inout Outbox
+  ) {
+    if request.purpose == .join, book.contains(request.target), !book.isSeed(request.target) {
+      mergeWarning.answered(at: request.target, at: context.time)
+    }
+    // Only now: a member that is active by hearsay may be gone before we ever reach it.
+    if context.isActive(sender.address) { book.remove(sender.address) }
+    switch request.purpose {
+    case .join:
+      book.met(sender.address, at: request.target, context)
+      // It may have been an obstacle under the address that we contacted.
+      if request.target != sender.address { heard(sender, at: request.target, context, into: &outbox) }
+    case .farewell: leaving.acknowledged(by: sender.address)
+    case .reach: reachability.answered(by: sender.address)
+    default: break
+    }
+  }
+
+  /// Notes whether the node at this address is held back, as its own datagram says.
+  private mutating func heard(
+    _ sender: Message.Sender, at address: Address, _ context: Context, into outbox: inout Outbox
+  ) {
+    guard !gate.isAuthoritative else { return }
+    if sender.isHeldBack { return gate.met(IncompatiblePeer(.heldBack, address), context, into: &outbox) }
+    gate.understood(address, at: context.time, context.settings)
+  }
+
+  /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
+  /// because acks go to the source of our `join`.
+  mutating func noticed(_ refused: RefusedAddress, by sender: Address, _ context: Context, into outbox: inout Outbox) {
+    outbox.counters.addressNotices += 1
+    if reachability.noticed(refused, by: sender, among: context.others, at: context.time) {
+      outbox.report(.advertisedAddressRefused(by: sender, refused))
+    }
+  }
+
+  mutating func memberArrived(_ address: Address, _ context: Context, into outbox: inout Outbox) {
+    mergeWarning.arrived(address, isKnown: book.contains(address), at: context.time, into: &outbox)
+    stopJoining()
+  }
+
+  mutating func stopJoining() { book.stopJoining() }
+
+  /// We keep contacting a dead member, but not one that said goodbye.
+  mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context, using generator: inout Generator) {
+    if isDead { book.add(address, at: context.time, context.settings, using: &generator) } else { book.remove(address) }
+  }
+
+  // MARK: Seeds
+
+  /// A look-up of a seed has ended.
+  mutating func resolved(
+    _ seed: Int, _ addresses: [Address], failure: String?, _ context: Context, using generator: inout Generator,
+    into outbox: inout Outbox
+  ) {
+    book.resolved(seed, addresses, failure: failure, context, using: &generator, into: &outbox)
+    if book.hasLookedUpAll { gate.lookedUp(at: context.time, context.settings) }
+  }
+
+  /// Our `join` to this address has led to ourselves.
+  mutating func metOurselves(at address: Address, _ context: Context) {
+    book.met(context.ourselves, at: address, context)
+  }
+
+  /// Our `join` was answered by a node that we cannot understand.
+  mutating func answered(by obstacle: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
+    guard book.isSeed(obstacle.node), !context.isActive(obstacle.node) else { return }
+    gate.met(obstacle, context, into: &outbox)
+    book.answeredByForeignSeed(at: context.time)
+  }
+
+  /// A datagram was dropped unread. A seed with a different key never answers, so a starting node would begin with the
+  /// first value, as if it were alone. A node that cannot read a seed therefore contacts it, and each learns that the
+  /// other is there.
+  mutating func dropped(_ reason: DropReason, from source: Address, _ context: Context, into outbox: inout Outbox) {
+    outbox.counters.drop(reason)
+    guard reason == .encrypted || reason == .unencrypted, !context.isActive(source) else { return }
+    if book.isSeed(source) {
+      gate.met(IncompatiblePeer(reason == .encrypted ? .otherKey : .noKey, source), context, into: &outbox)
+    }
+    if book.contains(source), book.contactsUnreadable(at: context.time) { outbox.join(source) }
+  }
+
+  // MARK: Starting over, and leaving
+
+  /// Joins again as at the start. The members, which are about to be forgotten, are contacted like lost ones.
+  mutating func restart(_ context: Context, using generator: inout Generator) {
+    for address in context.members.active(except: context.ourselves).reversed() {
+      book.add(address, at: context.time, context.settings, using: &generator)
+    }
+    book.restart(at: context.time)
+  }
+
+  /// Whether it makes sense to start over at this address.
+  func canMove(to address: Address, _ context: Context) -> Bool {
+    !isLeaving && address != context.ourselves && address.isReachable
+  }
+
+  /// We advertise another address now, which may have been a member's.
+  mutating func moved(_ context: Context) {
+    book.remove(context.ourselves)
+    reachability = Reachability(at: context.time)
+  }
+
+  mutating func leave(_ context: Context) {
+    leaving.begin(at: context.time, context.settings)
+    book.stop()
+  }
+}

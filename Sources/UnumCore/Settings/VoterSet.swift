@@ -1,0 +1,24 @@
+// Who votes. The operator states it, and it never changes: another list is another cluster. Rejected: quorums from the
+// member list (two sides of a partition would each find one), and changing the list while it runs (a second protocol).
+
+/// The voters of a cluster, and the stamp that they begin with.
+package struct VoterSet: Equatable, Sendable {
+  /// In the order of their bytes. A name's position is the number of its seat.
+  package let names: [String]
+  package let initial: Stamp
+
+  /// An even number tolerates no more failures than one voter fewer, and the disk's record has room for five.
+  package static let sizes = [1, 3, 5]
+
+  /// - Parameter names: one, three or five different names, in any order.
+  package init(_ names: [String], initial: Stamp = .initial) {
+    precondition(VoterSet.sizes.contains(names.count), "there are \(names.count) voters")
+    self.names = names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
+    self.initial = initial
+  }
+
+  package var majority: Int { names.count / 2 + 1 }
+
+  /// The seat of the voter with this name; nil if it does not vote.
+  package func seat(of name: String) -> Int? { names.firstIndex(of: name) }
+}

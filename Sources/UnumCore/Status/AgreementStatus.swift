@@ -1,0 +1,91 @@
+// What a node says about the voters, when it is asked and when something changes.
+
+/// Whether a voter can vote now, and if not, why. The raw value is the byte on the wire.
+public enum VoterState: UInt8, CaseIterable, Sendable {
+  /// It has lately answered a poll, with a working disk that holds its seat.
+  case voting
+  /// No active member has its name.
+  case away
+  /// It is an active member, but the other voters get no answer from it.
+  case cutOff
+  /// Its disk has reported an error.
+  case diskFailed
+  /// A sync of its disk has been under way for seconds.
+  case diskHung
+  /// Its disk does not hold the seat of its name: it is new, or the voters have not all met yet.
+  case noSeat
+}
+
+/// One of the voters, and its state.
+public struct VoterStatus: Equatable, Sendable {
+  /// The name of the voter.
+  public var name: String
+  /// Whether it can vote now.
+  public var state: VoterState
+
+  package init(name: String, state: VoterState) {
+    self.name = name
+    self.state = state
+  }
+}
+
+/// The voters, as this voter has measured them, or as a voter has told this node.
+public struct AgreementStatus: Equatable, Sendable {
+  /// Sorted by name.
+  public var voters: [VoterStatus]
+  /// The names that several active members have.
+  public var duplicated: [String]
+  /// Who proposes; nil without a quorum, and from the proposer's end until the next write.
+  public var proposer: String?
+  /// Why this node's operations would fail now; nil if it sees no reason.
+  public var problem: AgreementProblem?
+  /// The counter of the highest ballot that this voter has seen: it rises when the proposer changes.
+  package var ballot: UInt64
+  /// The last round that this voter knows to be decided.
+  package var round: UInt64
+  /// What came of the operations of this node's own clients.
+  package var outcomes: OutcomeCounts
+
+  /// What a member does. The list also has earlier processes with the proposer's name, which are gone.
+  func role(of member: Member) -> Member.Role {
+    guard voters.contains(where: { $0.name == member.name }) else { return .follower }
+    // A ballot names a seat, and not which of two namesakes began it.
+    guard !duplicated.contains(member.name) else { return .voter }
+    return member.name == proposer && member.isActive ? .proposer : .voter
+  }
+}
+
+/// How many operations had each `AgreedOutcome`.
+package struct OutcomeCounts: Equatable, Sendable {
+  package private(set) var done: UInt64 = 0
+  package private(set) var conditionFailed: UInt64 = 0
+  package private(set) var overflow: UInt64 = 0
+  package private(set) var notApplied: UInt64 = 0
+  package private(set) var unknown: UInt64 = 0
+
+  package init() {}
+
+  mutating func count(_ outcome: AgreedOutcome) {
+    switch outcome {
+    case .done: done += 1
+    case .conditionFailed: conditionFailed += 1
+    case .overflow: overflow += 1
+    case .notApplied: notApplied += 1
+    case .unknown: unknown += 1
+    }
+  }
+}
+
+/// News of the voters, for the log.
+package enum AgreementReport: Equatable, Sendable {
+  /// This voter has learnt that its disk holds the seat of its name.
+  case seated
+  /// This voter proposes from now on, in the ballot with this counter.
+  case proposing(ballot: UInt64)
+  /// Operations have been failing at this node for some seconds.
+  case failing(AgreementProblem, voters: [VoterStatus])
+  /// That is over.
+  case recovered
+  /// For some seconds, the active members at these addresses have had one voter's name.
+  case duplicateName(String, [Address])
+}

@@ -1,0 +1,142 @@
+// The member list as people see it in `/members`.
+//
+// A view adds two conclusions that the protocol has no use for: whether the member holds our stamp, and whether a dead
+// member was replaced by a process with its name at another address. Rejected: keeping these in the list, where each
+// change of our stamp would have to update all members.
+
+/// One member, as a node sees it.
+public struct Member: Equatable, Sendable {
+  /// What a member does in a cluster with voters.
+  public enum Role: String, Codable, Sendable {
+    /// It votes, and puts the writes in order (other systems' leader).
+    case proposer
+    /// It votes.
+    case voter
+    /// It passes writes on to a voter, and learns the value by gossip.
+    case follower
+  }
+
+  /// A label for people; two members may have the same.
+  public var name: String
+  /// Its UDP address, which identifies it.
+  public var address: Address
+  /// Its HTTP port; 0 if it has none that others can reach.
+  public var httpPort: UInt16
+  /// Whether it runs, as far as this node knows.
+  public var status: MemberStatus
+  /// Rises when it restarts or refutes a suspicion (SWIM, section 4.2).
+  public var incarnation: UInt64
+  /// The greatest stamp that it sent us in this incarnation; nil when it sent none.
+  public var stamp: Stamp?
+  /// The time since we last heard from it; nil when we never did. Zero for ourselves.
+  public var lastHeard: Duration?
+  /// Smoothed round-trip time; nil when it was never measured.
+  public var roundTrip: Duration?
+  /// Nil for ourselves and for members that are not active.
+  public var convergence: Convergence?
+  /// Whether it is this node.
+  public var isSelf: Bool
+  /// The key of the last encrypted datagram that came from it; nil if none came.
+  public var encryptionKey: KeyID?
+  /// Its part in consensus; nil if the cluster has no voters, and in the events of `/watch`.
+  public var role: Role?
+
+  /// Whether it is alive or suspect, and so may hold the value.
+  public var isActive: Bool { status == .alive || status == .suspect }
+}
+
+/// A change in the list of members.
+public enum MemberEvent: Equatable, Sendable {
+  /// A member is new, has another status, or has restarted.
+  case changed(Member)
+  /// A dead or departed member is no longer listed.
+  case forgotten(Address)
+}
+
+extension Member: Codable {
+  private enum CodingKeys: String, CodingKey {
+    case name, address, status, incarnation, generation, value, text, convergence, key, role
+    case httpPort = "http_port"
+    case lastHeard = "last_heard_ms"
+    case roundTrip = "rtt_ms"
+    case isSelf = "self"
+  }
+
+  /// Reads a member of `/members`.
+  public init(from decoder: any Swift.Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    guard let address = Address(text: try fields.decode(String.self, forKey: .address)) else {
+      throw DecodingError.dataCorruptedError(forKey: .address, in: fields, debugDescription: "not ip:port")
+    }
+    self.address = address
+    name = try fields.decode(String.self, forKey: .name)
+    httpPort = try fields.decodeIfPresent(UInt16.self, forKey: .httpPort) ?? 0
+    status = try fields.decode(MemberStatus.self, forKey: .status)
+    incarnation = try fields.decode(UInt64.self, forKey: .incarnation)
+    stamp = try? Stamp(from: decoder)
+    lastHeard = try fields.decodeIfPresent(Double.self, forKey: .lastHeard).map(Duration.init(jsonMilliseconds:))
+    roundTrip = try fields.decodeIfPresent(Double.self, forKey: .roundTrip).map(Duration.init(jsonMilliseconds:))
+    convergence = try fields.decodeIfPresent(String.self, forKey: .convergence).flatMap(Convergence.init(rawValue:))
+    isSelf = try fields.decode(Bool.self, forKey: .isSelf)
+    encryptionKey = try fields.decodeIfPresent(String.self, forKey: .key).flatMap { UInt64($0, radix: 16) }.map(
+      KeyID.init)
+    role = try fields.decodeIfPresent(Role.self, forKey: .role)
+  }
+
+  /// Writes a member of `/members`. What is unknown is `null`; only the key and the role may be left out.
+  public func encode(to encoder: any Swift.Encoder) throws {
+    var fields = encoder.container(keyedBy: CodingKeys.self)
+    try fields.encode(name, forKey: .name)
+    try fields.encode(address.description, forKey: .address)
+    try fields.encode(httpPort == 0 ? nil : httpPort, forKey: .httpPort)
+    try fields.encode(status, forKey: .status)
+    try fields.encode(incarnation, forKey: .incarnation)
+    try fields.encode(stamp?.generation, forKey: .generation)
+    try fields.encode(stamp?.value, forKey: .value)
+    try fields.encode(stamp.map { String($0.value) }, forKey: .text)
+    try fields.encode(lastHeard?.milliseconds, forKey: .lastHeard)
+    try fields.encode(roundTrip?.milliseconds, forKey: .roundTrip)
+    try fields.encode(convergence?.rawValue, forKey: .convergence)
+    try fields.encode(isSelf, forKey: .isSelf)
+    try fields.encodeIfPresent(encryptionKey?.description, forKey: .key)
+    try fields.encodeIfPresent(role, forKey: .role)
+  }
+}
+
+extension Member {
+  /// The views of all members, in address order.
+  /// - Parameters:
+  ///   - stamp: the stamp that this node holds.
+  ///   - changed: since when it holds that stamp.
+  static func all(in members: Membership, ourselves: Address, stamp: Stamp, since changed: Instant, at now: Instant)
+    -> [Member]
+  {
+    let names = activeNames(in: members)
+    return (0..<members.count).map { index in
+      let member = members[index]
+      let isSelf = member.address == ourselves
+      let isReplaced = member.state == .dead && isHeld(member.name, above: member.incarnation, among: names)
+      return Member(
+        name: member.name, address: member.address, httpPort: member.httpPort,
+        status: isReplaced ? .replaced : member.state.status, incarnation: member.incarnation,
+        stamp: isSelf ? stamp : member.stamp,
+        lastHeard: isSelf ? .zero : member.heard.map { max(now - $0, .zero) },
+        roundTrip: member.roundTrip.estimate,
+        convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf)
+    }
+  }
+
+  /// The names of active members with their incarnations, sorted. Without tombstones, nobody needs them.
+  private static func activeNames(in members: Membership) -> [(String, UInt64)] {
+    guard members.tombstones > 0 else { return [] }
+    return (0..<members.count).map { members[$0] }.filter(\.isActive)
+      .map { ($0.name, $0.incarnation) }
+      .sorted { ($0.0, $0.1) < ($1.0, $1.1) }
+  }
+
+  /// Whether an active member has this name with a higher incarnation.
+  private static func isHeld(_ name: String, above incarnation: UInt64, among names: [(String, UInt64)]) -> Bool {
+    let next = Search.first(below: names.count) { (names[$0].0, names[$0].1) > (name, incarnation) }
+    return next < names.count && names[next].0 == name
+  }
+}

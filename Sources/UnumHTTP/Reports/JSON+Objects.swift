@@ -1,0 +1,85 @@
+// The objects that only the HTTP interface has. Tools rely on their names: we may add some, but
+// never change one.
+
+import Unum
+import UnumText
+
+extension JSON {
+  /// Writes `null` for what is unknown, where `Codable` would leave out the key.
+  @propertyWrapper struct OrNull<Value: Encodable>: Encodable {
+    var wrappedValue: Value?
+    func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
+  }
+
+  /// The answer to `/members`.
+  struct Members: Encodable {
+    let members: [Member]
+    let stamp: Stamp
+    let convergence: [String: Int]
+    let sets: UInt64
+    let overwrittenWrites: UInt64
+    let unknownWrites: UInt64
+    let localHealth: Int
+    let agreement: Agreement?
+    let warning: String?
+
+    init(_ status: StatusSnapshot, warning: String? = nil) {
+      self.warning = warning
+      members = status.members
+      agreement = status.agreement.map(Agreement.init)
+      stamp = status.stamp
+      convergence = [
+        "current": status.convergence.current, "behind": status.convergence.behind,
+        "unheard": status.convergence.unheard,
+      ]
+      sets = status.sets
+      overwrittenWrites = status.overwrittenWrites
+      unknownWrites = status.unknownWrites
+      localHealth = status.localHealth
+    }
+  }
+
+  /// The voters, in `/members`.
+  struct Agreement: Encodable {
+    struct Voter: Encodable {
+      let name: String
+      let state: String
+    }
+
+    let voters: [Voter]
+    let duplicated: [String]
+    @OrNull var proposer: String?
+    @OrNull var problem: String?
+    let ballot: UInt64
+    let round: UInt64
+    let summary: String
+
+    init(_ status: AgreementStatus) {
+      voters = status.voters.map { Voter(name: $0.name, state: $0.state.word) }
+      duplicated = status.duplicated
+      ballot = status.ballot
+      round = status.round
+      summary = status.summary
+      proposer = status.proposer
+      problem = status.problem?.code.rawValue
+    }
+  }
+
+  /// The answer to `/readyz`, if it is yes.
+  struct Ready: Encodable {
+    let ready = true
+    let reason: String
+  }
+
+  /// What follows the lines of a trace.
+  struct TraceEnd: Encodable {
+    let events: Int
+    let tookMs: Double
+    let exact: Bool
+  }
+}
+
+extension Duration {
+  /// Milliseconds with three decimals, such as `1.204`, so that columns line up.
+  var inMilliseconds: String { "\(microseconds / 1000).\(String(1000 + microseconds % 1000).dropFirst())" }
+}

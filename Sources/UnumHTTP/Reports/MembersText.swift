@@ -1,0 +1,121 @@
+// `/members`: who is in the cluster, and who holds which value. A table for people; `JSON` has the same for programs.
+
+import Unum
+import UnumCore
+import UnumText
+
+/// A node's view of the cluster, written out.
+enum MembersText {
+  /// An aligned table, a line on convergence, one on the voters, and the last lost writes.
+  static func text(_ status: StatusSnapshot) -> String {
+    var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
+    rows += status.members.map(row)
+    if status.members.contains(where: { $0.encryptionKey != nil }) {
+      let keys = status.members.map { $0.encryptionKey.map { $0.description } ?? "-" }
+      rows = zip(rows, ["KEY"] + keys).map { $0 + [$1] }
+    }
+    if status.agreement != nil {
+      rows = zip(rows, ["ROLE"] + status.members.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
+    }
+    let lines = [convergence(status), voters(status), initialValues(status), collisions(status)]
+    return Table.aligned(rows) + "\n" + lines.joined()
+  }
+
+  /// One line about the voters; empty without any.
+  static func voters(_ status: StatusSnapshot) -> String { status.agreement.map { $0.summary + "\n" } ?? "" }
+
+  /// Why this node's value may not be the cluster's, or its writes fail; nil if all is well.
+  static func warning(_ status: StatusSnapshot, _ readiness: ReadinessState, size: Int?) -> String? {
+    guard readiness.isReady else { return "Not ready: \(readiness.inWords)" }
+    if let problem = status.agreement?.problem { return "Writes fail: \(problem.inWords)" }
+    let risk = "so the value may be out of date"
+    guard readiness.serving != .alone else { return "Cut off: no other member is active, \(risk)" }
+    guard status.agreement == nil else { return nil }
+    let active = status.members.filter(\.isActive)
+    // Without a size, the members that have died tell how many there should be. One may be back at another address.
+    let missing = Set(status.members.filter { $0.status == .dead }.map(\.name)).subtracting(active.map(\.name))
+    let all = size ?? active.count + missing.count
+    guard active.count * 2 <= all else { return nil }
+    return "No majority: \(active.count) of \(all) members \(active.count == 1 ? "is" : "are") active, \(risk)"
+  }
+
+  /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
+  private static func row(_ member: Member) -> [String] {
+    [
+      UntrustedText.name(member.name), "\(member.address)", member.reachedPort.map { "\($0)" } ?? "-",
+      member.status.rawValue,
+      "\(member.incarnation)", member.stamp.map { "\($0.generation)" } ?? "-",
+      member.stamp.map { "\($0.value)" } ?? "-", member.roundTrip.map { "\($0.inMilliseconds) ms" } ?? "-",
+      member.isSelf ? "this node" : member.convergence?.rawValue ?? "-",
+    ]
+  }
+
+  /// One line: who holds this node's value.
+  static func convergence(_ status: StatusSnapshot) -> String {
+    let count = status.convergence
+    let others = count.current + count.behind + count.unheard
+    let head = "Value \(status.stamp.value), generation \(status.stamp.generation)"
+    guard others > 0 else { return "\(head); no other active member is known.\n" }
+    let current = "\(count.current) of \(others) other\(others == 1 ? " is" : "s are") current"
+    let behind = count.behind > 0 ? ", \(count.behind) \(count.behind == 1 ? "is" : "are") behind" : ""
+    let unheard =
+      count.unheard > 0 ? ", \(count.unheard) \(count.unheard == 1 ? "has" : "have") not been heard from since" : ""
+    return "\(head): \(current)\(behind)\(unheard).\n"
+  }
+
+  private static func initialValues(_ status: StatusSnapshot) -> String {
+    let differ = status.members.contains { $0.convergence == .behind && $0.stamp?.generation == 0 }
+    guard differ, status.stamp.generation == 0 else { return "" }
+    return "Initial values differ until somebody writes; give all nodes the same setting `initialValue`.\n"
+  }
+
+  private static func collisions(_ status: StatusSnapshot) -> String {
+    let (overwritten, unknown) = (status.overwrittenWrites, status.unknownWrites)
+    guard overwritten > 0 || unknown > 0 else { return "" }
+    let writes = "\(status.sets) write\(status.sets == 1 ? "" : "s")"
+    return "Of \(writes) to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
+      + (unknown > 0 ? ", and \(unknown) more may have been.\n" : ".\n")
+  }
+}
+
+extension StatusSnapshot {
+  /// The same with its members in the order that people expect: `node2` before `Node10`. Namesakes are by address.
+  var sortedByName: StatusSnapshot {
+    var status = self
+    status.members = members.map { (key: StatusSnapshot.sortKey($0.name), member: $0) }
+      .sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.member)
+    return status
+  }
+
+  /// A name in small letters, in which each number has its length in front, so that a longer one comes later.
+  private static func sortKey(_ name: String) -> [UInt8] {
+    let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+    var rest = Array(name.lowercased().utf8)[...]
+    var key: [UInt8] = []
+    while let first = rest.first {
+      let number = rest.prefix(while: digits.contains)
+      let significant = number.drop { $0 == digits.lowerBound }
+      key += number.isEmpty ? [first] : [digits.lowerBound, UInt8(clamping: significant.count)] + Array(significant)
+      rest = rest.dropFirst(max(number.count, 1))
+    }
+    return key
+  }
+}
+
+extension AgreementStatus {
+  /// One sentence: who can vote, why the others cannot, who proposes, and whether writes fail.
+  var summary: String {
+    let able = voting.count == voters.count ? "all" : voting.isEmpty ? "none" : UntrustedText.list(voting)
+    var clauses = ["The voters are \(UntrustedText.list(voters.map(\.name)))", "\(able) can vote"]
+    clauses += voters.compactMap(\.obstacle)
+    if let proposer { clauses.append("\(UntrustedText.name(proposer)) proposes") }
+    if !duplicated.isEmpty { clauses.append("several live members are named \(UntrustedText.list(duplicated))") }
+    if let problem { clauses.append("writes fail, because \(problem.inWords)") }
+    return clauses.joined(separator: "; ") + "."
+  }
+}
+
+extension Member {
+  /// The member's HTTP port; nil if it has none that other machines can reach.
+  var reachedPort: UInt16? { httpPort == 0 ? nil : httpPort }
+}

@@ -1,0 +1,123 @@
+// `GET /`: an overview, as a page in a browser and as text in a terminal.
+//
+// The page arrives with the current value, members and log, so it can be read without JavaScript; its script then keeps
+// them up to date. All of it is embedded in the program, and the page talks only to the node that served it. A fresh
+// nonce allows its styles and its script, so no text that an unverified peer chose can ever run, even if it got past the
+// escaping. Rejected: files beside the program, and hashes instead of the nonce, which would change with every edit of
+// the script.
+
+import Logging
+import Unum
+import UnumText
+
+/// The page and the summary.
+enum PageText {
+  /// The page.
+  /// - Parameters:
+  ///   - warning: what is wrong with the node, if anything.
+  ///   - lines: the last lines of the log, oldest first.
+  static func page(_ status: StatusSnapshot, warning: String?, _ lines: [LogLine]) -> RouteResponse {
+    let own = status.members.first(where: \.isSelf)
+    return page([
+      "name": escaped(own.map { UntrustedText.visible($0.name) } ?? ""),
+      "warning": escaped(warning ?? ""), "value": String(status.stamp.value),
+      "generation": String(status.stamp.generation),
+      "copies": MembersText.convergence(status), "voters": escaped(MembersText.voters(status)),
+      "members": status.members.map(row).joined(),
+      "lines": lines.reversed().map(item).joined(),
+    ])
+  }
+
+  /// The page for a client that is not allowed to read yet. Its script asks for a token.
+  static var lockedPage: RouteResponse {
+    page(["value": "?", "generation": "?", "copies": "This node shows what it knows only to clients with a token."])
+  }
+
+  private static func page(_ values: [String: String]) -> RouteResponse {
+    let nonce = nonce()
+    let frame = ["nonce": nonce, "style": style, "script": script]
+    var response = RouteResponse(
+      template.filled(values.merging(frame) { value, _ in value }), type: "text/html; charset=utf-8")
+    response.fields.add(["Content-Security-Policy": policy(nonce), "Referrer-Policy": "no-referrer"])
+    return response
+  }
+
+  /// What people see when they `curl` just the address.
+  static func summary(_ stamp: Stamp, hasVoters: Bool) -> RouteResponse {
+    let agreed = """
+
+        /add/1                   adds 1, only with POST; this and /set take If-Match with an ETag
+        /get?linearizable        the value, never behind a confirmed write
+      """
+    return RouteResponse(
+      """
+      This is a node of Unum, a database that holds one integer: \(stamp.value) now, in generation \(stamp.generation).
+
+        /get                     the value
+        /set/5                   writes 5, also with GET\(hasVoters ? agreed : "")
+        /members                 who is there, and who holds which value
+        /watch                   each new value as it comes
+        /history                 the last values, and who wrote them
+        /ofrep/v1/evaluate/flags the value as feature flags, for OpenFeature (POST)
+        /readyz, /livez          whether this node knows the value; whether it runs
+        /metrics                 figures for Prometheus
+        /trace                   what this node did in the last minute, and why, for its own machine
+        /notify/<value>/<generation>   tells this node a value, as other nodes do
+        /openapi.json            all of this, for tools
+
+      In a browser, this address shows the cluster. Add ?format=json to get JSON.
+
+      """, type: RouteResponse.plainText)
+  }
+
+  /// The content security policy: only the page's own script runs, and it may connect only to this node.
+  private static func policy(_ nonce: String) -> String {
+    "default-src 'none'; script-src 'nonce-\(nonce)'; style-src 'nonce-\(nonce)'; connect-src 'self'; "
+      + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+  }
+
+  /// 120 bits that nobody can guess.
+  private static func nonce() -> String {
+    var system = SystemRandomNumberGenerator()
+    return [system.next(), system.next()].map { (number: UInt64) in String(number | 1 << 63, radix: 16).dropFirst() }
+      .joined()
+  }
+
+  private static func row(_ member: Member) -> String {
+    func cell(_ text: String?, _ name: String = "") -> String { "<td class=\"\(name)\">\(escaped(text ?? "–"))" }
+    let status = member.status.rawValue
+    let name = UntrustedText.visible(member.name) + (member.role.map { " (\($0.rawValue))" } ?? "")
+    return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
+      + cell(member.stamp.map { String($0.value) }) + cell(member.stamp.map { String($0.generation) }, "more")
+      + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")
+      + cell(member.isSelf ? "this node" : member.convergence?.rawValue)
+  }
+
+  private static func item(_ line: LogLine) -> String {
+    "<li class=\"\(line.level.rawValue)\"><time>\(Timestamp.text(microseconds: line.time))</time>\(escaped(line.message))"
+  }
+
+  /// Escapes text for the page, so that an unverified peer's name cannot become a tag.
+  static func escaped(_ text: String) -> String {
+    var result = ""
+    for scalar in text.unicodeScalars {
+      switch scalar {
+      case "&": result += "&amp;"
+      case "<": result += "&lt;"
+      case ">": result += "&gt;"
+      case "\"": result += "&quot;"
+      case "'": result += "&#39;"
+      default: result.unicodeScalars.append(scalar)
+      }
+    }
+    return result
+  }
+
+  static let template = Template(text(PackageResources.page_html))
+  private static let style = text(PackageResources.page_css)
+  private static let script = text(PackageResources.page_js)
+  /// The description of the HTTP interface (OpenAPI 3.1).
+  static let openapi = text(PackageResources.openapi_json)
+
+  private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
+}

@@ -1,0 +1,122 @@
+// Reads from a request what the node is to do: a write with its condition, a notify or a linearizable read, and how long
+// that may take.
+
+import HTTPTypes
+import NIOCore
+import Unum
+import UnumCore
+import UnumText
+
+extension RouteRequest {
+  /// What a member, or anybody else, tells this node.
+  typealias Notify = (stamp: Stamp, lineage: Lineage, notifier: String)
+
+  private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
+
+  /// The write that `/set` or `/add` asks for.
+  func write(hasVoters: Bool) throws(HTTPProblem) -> Write {
+    // A client that sends this believes that it may try again, and would add twice.
+    guard !hasVoters || fields["idempotency-key"] == nil else {
+      throw HTTPProblem(
+        .badRequest, "idempotency_key",
+        "Nothing was written: a node remembers no Idempotency-Key, so leave it out. If-Match with the "
+          + "ETag that you read makes a write safe to repeat.")
+    }
+    guard fields["if-none-match"] == nil else {
+      throw .badRequest(
+        "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
+    }
+    guard hasVoters || route == .set && fields["if-match"] == nil else { throw HTTPProblem(.noVoters) }
+    let number = try value()
+    var write = Write(route == .add ? .add(number) : .set(number), ifCurrent: try condition())
+    write.timeout = try timeout(hasVoters: hasVoters)
+    write.copies = try copies()
+    return write
+  }
+
+  /// The value to write or to add, from the path, or else from the body.
+  private func value() throws(HTTPProblem) -> Int64 {
+    let text =
+      arguments.count == 1 ? arguments[0] : arguments.isEmpty ? try bodyText() : arguments.joined(separator: "/")
+    guard !text.isEmpty else { throw noValue }
+    guard let value = Int64(text) else {
+      throw .badRequest("A value is \(RouteRequest.integer), as in \(route.path)/5, and \(quoted(text)) is not.")
+    }
+    return value
+  }
+
+  var noValue: HTTPProblem {
+    .badRequest(
+      "Nothing was written, because there is no value: give one as in \(route.path)/5, or as the body of POST "
+        + "\(route.path).")
+  }
+
+  /// The body without the whitespace that files and shells add. A value has twenty characters at most.
+  private func bodyText() throws(HTTPProblem) -> String {
+    guard let body else { return "" }
+    guard body.readableBytes <= UntrustedText.shown else {
+      throw .badRequest("Nothing was written: a value is \(RouteRequest.integer), and the body is longer than that.")
+    }
+    return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
+  }
+
+  /// The stamp that must be the present one; nil if any will do.
+  private func condition() throws(HTTPProblem) -> Stamp? {
+    guard let tag = fields["if-match"], tag != "*" else { return nil }
+    guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
+      throw .badRequest(
+        "Nothing was written: If-Match is one ETag, as in \"7.5\", or *, and \(UntrustedText.visible(tag)) is not.")
+    }
+    return stamp
+  }
+
+  /// How many members must hold a write before it is answered; nil for none.
+  private func copies() throws(HTTPProblem) -> CopyGoal? {
+    try parameter("wait", is: "majority, all or a number of members") { text -> CopyGoal? in
+      text == "majority"
+        ? .majority : text == "all" ? .all : Int(text).flatMap { $0 > 0 && text.first != "+" ? .count($0) : nil }
+    }
+  }
+
+  func notify() throws(HTTPProblem) -> Notify {
+    guard arguments.count == 2 else {
+      throw .badRequest("A notify is /notify/<value>/<generation>?notifier=<name>, with exactly these two numbers.")
+    }
+    guard let value = Int64(arguments[0]) else {
+      throw .badRequest("A value is \(RouteRequest.integer), and \(quoted(arguments[0])) is not.")
+    }
+    guard let generation = UInt64(arguments[1]) else {
+      throw .badRequest("A generation is an integer from 0 to \(UInt64.max), and \(quoted(arguments[1])) is not.")
+    }
+    guard self["wait"] == nil else {
+      throw .badRequest("A notify waits for no copies: leave wait= out, or write with /set.")
+    }
+    // People and the Go tutorial send no lineage.
+    let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
+    // We cut a long name instead of refusing it: a name is no reason to lose the value that comes with it.
+    let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumName)
+    return (Stamp(generation: generation, value: value), lineage, notifier)
+  }
+
+  /// How long the node may wait for other nodes, which are the voters and then the holders of copies; nil if the client
+  /// does not say.
+  func timeout(hasVoters: Bool) throws(HTTPProblem) -> Duration? {
+    guard let time = try time("timeout", longest: hasVoters ? Settings.longestAgreementTimeout : WaitTime.longest)
+    else { return nil }
+    guard try isLinearizable() || route.isWrite else {
+      throw .badRequest(
+        "Nothing was done: a read takes timeout= only with linearizable. To wait for a change, give after= and wait=.")
+    }
+    guard !route.isWrite || hasVoters || self["wait"] != nil else {
+      throw .badRequest(
+        "Nothing was written: without the setting `voters`, timeout= is only for copies; say how many too, as in wait=majority."
+      )
+    }
+    return time
+  }
+
+  /// Whether the client wants a read that is never behind.
+  func isLinearizable() throws(HTTPProblem) -> Bool {
+    try parameter("linearizable", is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
+  }
+}

@@ -1,0 +1,126 @@
+// One request, and the ways to read a value from it. Each way has its sentence for a value that is wrong.
+
+import HTTPTypes
+import NIOCore
+import NIOHTTP1
+import Unum
+import UnumCore
+import UnumText
+
+/// A complete request for a route.
+final class RouteRequest: Sendable {
+  let route: Route
+  let method: HTTPMethod
+  let target: RequestTarget
+  /// The segments of the path after the route's own, decoded.
+  let arguments: [String]
+  let fields: RequestFields
+  let body: ByteBuffer?
+  let client: Client
+  let format: Format
+  let began = Instant.sinceBoot
+
+  /// - Parameter argumentCount: how many segments of the path follow the route's own.
+  init(
+    _ route: Route, _ method: HTTPMethod, _ target: RequestTarget, argumentCount: Int, fields: RequestFields,
+    body: ByteBuffer?, client: Client
+  ) {
+    self.route = route
+    self.method = method
+    self.target = target
+    self.fields = fields
+    self.body = body
+    self.client = client
+    arguments = argumentCount == 0 ? [] : target.segments.suffix(argumentCount).map(RequestTarget.decoded)
+    format = Format(of: target, fields)
+  }
+
+  var isHead: Bool { method == .HEAD }
+  private var parameters: [(name: String, value: String)] { target.parameters }
+
+  /// The parameter with this name.
+  subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
+
+  /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
+  var wantsPage: Bool {
+    route == .summary && self["format"] == nil && Format.names(["text/html"], in: fields["accept"])
+  }
+
+  /// Refuses a request that is meant for another cluster. This comes before any check of tokens, because a notifier
+  /// takes 401 as a sign that its member is alive. So anybody may get the error, and it does not say what our name is.
+  func checkCluster(_ cluster: String) throws(HTTPProblem) {
+    // This compares bytes, as the hash in a datagram does.
+    guard let other = parameters.first(where: { $0.name == "cluster" && !$0.value.utf8.elementsEqual(cluster.utf8) })
+    else { return }
+    throw HTTPProblem(
+      .conflict, "other_cluster",
+      "Nothing was done: this node does not belong to the cluster \(quoted(other.value)); check the address.")
+  }
+
+  /// Refuses a token that others could read on its way, whether it is valid or not.
+  func checkEncryption() throws(HTTPProblem) {
+    guard client.avoidsTLS else { return }
+    guard fields.values("authorization").allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
+  }
+
+  /// Refuses a method that the route does not take.
+  func checkMethod() throws(HTTPProblem) {
+    guard !route.allows(method, hasArguments: !arguments.isEmpty) else { return }
+    let sentence =
+      route == .set && method == .GET
+      ? noValue.sentence : "\(method.rawValue) is not a method of \(route.path); it takes \(allowedMethods)."
+    var problem = HTTPProblem(.methodNotAllowed, "method_not_allowed", sentence)
+    problem.fields = ["Allow": allowedMethods]
+    throw problem
+  }
+
+  /// The value of `Allow`.
+  var allowedMethods: String {
+    [HTTPMethod.GET, .HEAD, .POST, .PUT, .OPTIONS].filter { route.allows($0, hasArguments: !arguments.isEmpty) }
+      .map(\.rawValue).joined(separator: ", ")
+  }
+
+  /// Refuses what would otherwise be dropped in silence: a request may ask for a guarantee, and a typing error must not
+  /// take that away.
+  func checkParameters() throws(HTTPProblem) {
+    guard !parameters.isEmpty, let own = route.parameters else { return }
+    for (index, (name, _)) in parameters.enumerated() {
+      guard own.contains(name) || name == "format" || name == "cluster" else {
+        // A long name may be a token that somebody put in the wrong place.
+        let shown = name.utf8.count < AccessToken.shortest ? "parameter \(quoted(name))" : "such parameter"
+        let known = (own + ["format", "cluster"]).joined(separator: ", ")
+        throw HTTPProblem(
+          .badRequest, "unknown_parameter", "Nothing was done: \(route.path) has no \(shown); it takes \(known).")
+      }
+      guard !parameters[..<index].contains(where: { $0.name == name }) else {
+        throw .badRequest("Nothing was done: \(name)= is given more than once.")
+      }
+    }
+    _ = try parameter("format", is: "json or text", Format.init(rawValue:))
+  }
+
+  /// A parameter as `read` understands it; nil if it is not there.
+  /// - Parameter expected: what it should be, in words.
+  func parameter<Value>(_ name: String, is expected: @autoclosure () -> String, _ read: (String) -> Value?)
+    throws(HTTPProblem) -> Value?
+  {
+    guard let text = self[name] else { return nil }
+    guard let value = read(text) else {
+      throw .badRequest("Nothing was done: \(name)= is \(expected()), and \(quoted(text)) is not.")
+    }
+    return value
+  }
+
+  /// A stamp that the client knows.
+  func stamp(_ name: String) throws(HTTPProblem) -> Stamp? {
+    try parameter(name, is: "<generation>.<value>, as in the ETag of an answer") { Stamp(text: $0) }
+  }
+
+  func time(_ name: String, longest: Duration = WaitTime.longest) throws(HTTPProblem) -> Duration? {
+    try parameter(name, is: "a whole number of s, ms or m, at most \(longest.inWords), as in 30s or 1500ms") {
+      WaitTime.parse($0, longest: longest)
+    }
+  }
+
+  func quoted(_ text: String) -> String { "\"\(UntrustedText.visible(text))\"" }
+}

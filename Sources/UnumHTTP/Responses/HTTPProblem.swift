@@ -1,0 +1,105 @@
+// An error as clients get it.
+//
+// Its status says whether anything was written: after a 503, and after any 4xx but `overwritten`, nothing was, and the
+// client may try another node. After a 504, something was or may have been.
+
+import HTTPTypes
+import Unum
+import UnumText
+
+/// A refused request, and why.
+struct HTTPProblem: Error, Sendable {
+  var status: HTTPResponse.Status
+  /// A word in snake_case, by which programs tell errors of one status apart. Unlike the sentence, it never changes.
+  var reason: String
+  /// What was wrong, and how to fix it.
+  var sentence: String
+  var fields = ResponseFields()
+  /// What is known of a write that waited for copies.
+  var receipt: Receipt?
+  /// The present stamp, if it is the reason.
+  var current: Stamp?
+
+  init(_ status: HTTPResponse.Status, _ reason: String, _ sentence: String) {
+    (self.status, self.reason, self.sentence) = (status, reason, sentence)
+  }
+
+  static func badRequest(_ sentence: String) -> HTTPProblem { HTTPProblem(.badRequest, "bad_request", sentence) }
+
+  /// For what may well succeed in a second.
+  static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable)
+    -> HTTPProblem
+  {
+    var problem = HTTPProblem(status, reason, sentence)
+    problem.fields = ["Retry-After": "1"]
+    return problem
+  }
+
+  /// It does not repeat the target, which might contain a token.
+  static let noSuchPath = HTTPProblem(
+    .notFound, "not_found",
+    "There is no such path here; the paths are /get, /set/<n>, /add/<n>, /notify/<value>/<generation>, /watch, "
+      + "/members, /livez, /readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
+
+  /// It comes too late for this token, but a client that never works gets repaired.
+  static let tokenInClear = HTTPProblem(
+    .forbidden, "tls_needed",
+    "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
+      + "replace it if anyone could listen.")
+
+  init(_ error: StoreError) {
+    let sentence =
+      switch error.code {
+      case .noSize:
+        "Nothing was written: wait=majority needs the cluster's size. Start the nodes with the setting `size`, or say "
+          + "how many copies you want, as in wait=2 or wait=all."
+      case .noVoters:
+        "Nothing was done: /add, If-Match and ?linearizable need voters, because without them any node may write at "
+          + "any time. Start the nodes with the setting `voters`, or use plain /set and /get."
+      default: error.description
+      }
+    let reason = error.code.rawValue
+    self = error.code.isRetryable ? .notNow(reason, sentence) : HTTPProblem(error.code.status, reason, sentence)
+    receipt = error.receipt
+    current = error.current
+  }
+}
+
+extension StoreError.Code {
+  /// The status of a code that is not retryable.
+  fileprivate var status: HTTPResponse.Status {
+    switch self {
+    case .conditionFailed: .preconditionFailed
+    case .overflow, .notAgreed, .overwritten: .conflict
+    default: wasWritten == false ? .badRequest : .gatewayTimeout
+    }
+  }
+}
+
+extension HTTPProblem: Encodable {
+  private enum CodingKeys: CodingKey { case type, title, status, detail, reason }
+
+  /// Problem details. `about:blank` means that the status says it all (RFC 9457, section 4.2.1).
+  func encode(to encoder: any Encoder) throws {
+    try receipt?.encode(to: encoder)
+    try current?.encode(to: encoder)
+    var problem = encoder.container(keyedBy: CodingKeys.self)
+    try problem.encode("about:blank", forKey: .type)
+    try problem.encode(status.reasonPhrase, forKey: .title)
+    try problem.encode(status.code, forKey: .status)
+    try problem.encode(sentence, forKey: .detail)
+    try problem.encode(reason, forKey: .reason)
+  }
+}
+
+extension RouteResponse {
+  /// An error: a sentence, or problem details (RFC 9457) for programs.
+  init(_ problem: HTTPProblem, _ format: Format) {
+    switch format {
+    case .text: self.init(problem.sentence + "\n", type: RouteResponse.plainText)
+    case .json: self.init(JSON.text(problem) + "\n", type: "application/problem+json")
+    }
+    status = problem.status
+    fields.add(problem.fields)
+  }
+}

@@ -1,0 +1,62 @@
+// Answers that depend only on the stamp and the node's state. Each is made for the first client that asks, and not when
+// the stamp arrives: of a thousand writes a second, most are never read on this node.
+
+import NIOConcurrencyHelpers
+import Unum
+import UnumCore
+import UnumText
+
+/// The answers for the present stamp and state.
+final class PreparedResponses: Sendable {
+  enum Kind: Hashable {
+    case value(isJSON: Bool)
+    /// One flag, with its variant or its error.
+    case flag(Flag, outcome: String)
+    /// All flags, with the outcome of the rollout, and the path of the stream that they name.
+    case allFlags(outcome: String, stream: String?)
+  }
+
+  private struct Prepared {
+    var stamp = Stamp.initial
+    var state = NodeState.starting
+    var responses: [Kind: RouteResponse] = [:]
+  }
+
+  /// There are some 80 kinds. Only a mount under a path with a wildcard could make more.
+  private static let limit = 128
+
+  private let prepared = NIOLockedValueBox(Prepared())
+  private let common = NIOLockedValueBox((second: UInt64.zero, state: NodeState.starting, fields: ResponseFields()))
+
+  /// - Parameter state: the node's, as in `Unum-State`.
+  func response(_ kind: Kind, at stamp: Stamp, in state: NodeState, otherwise make: () -> RouteResponse)
+    -> RouteResponse
+  {
+    if let response = prepared.withLockedValue({ $0.stamp == stamp && $0.state == state ? $0.responses[kind] : nil }) {
+      return response
+    }
+    let response = make()
+    prepared.withLockedValue { prepared in
+      if prepared.stamp != stamp || prepared.state != state { prepared = Prepared(stamp: stamp, state: state) }
+      if prepared.responses.count < Self.limit { prepared.responses[kind] = response }
+    }
+    return response
+  }
+
+  /// The fields that every answer has. `Unum-State` lets a client tell a ready node's answer from anything else, and RFC
+  /// 9110 (section 6.6.1) requires the date. The other two keep browsers from taking an answer for a script, and from
+  /// giving it to a page of another site.
+  func commonFields(in state: NodeState) -> ResponseFields {
+    let now = Now.timeOfDay
+    return common.withLockedValue { common in
+      guard common.second != now / 1_000_000 || common.state != state else { return common.fields }
+      common.second = now / 1_000_000
+      common.state = state
+      common.fields = [
+        "Unum-State": state.rawValue, "Date": Timestamp.http(microseconds: now), "X-Content-Type-Options": "nosniff",
+        "Cross-Origin-Resource-Policy": "same-origin",
+      ]
+      return common.fields
+    }
+  }
+}

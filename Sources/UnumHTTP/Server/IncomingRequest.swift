@@ -1,0 +1,86 @@
+// A request between NIO's decoder and the routes, with the checks that the decoder leaves to a server.
+
+import HTTPTypes
+import NIOCore
+import NIOHTTP1
+import Unum
+
+/// A request whose head has arrived, and as much of its body as has.
+struct IncomingRequest {
+  let method: HTTPMethod
+  let target: RequestTarget
+  /// Nil if the path leads nowhere.
+  let route: Route?
+  let fields: RequestFields
+  let isHTTP10: Bool
+  /// Whether the connection ends with the answer.
+  let isLast: Bool
+  private(set) var body: ByteBuffer?
+  /// Whether the client waits for `100 Continue` before it sends the body.
+  var awaitsContinue: Bool
+
+  /// Checks what is wrong with a head, whatever its route.
+  /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
+  init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(HTTPProblem) {
+    guard head.version.major == 1 else { throw .otherProtocol }
+    guard head.uri.utf8.count <= HTTPLimits.target else { throw .targetTooLong }
+    method = head.method
+    isHTTP10 = head.version.minor == 0
+    var fields = RequestFields(head.headers)
+    let hosts = fields.values("host")
+    // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
+    guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
+      throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
+    }
+    // Some probes send an empty one, which is a valid value (RFC 9110, section 7.2).
+    if let host = hosts.first, host != knownHost, !host.isEmpty { knownHost = try IncomingRequest.checked(host: host) }
+    let expect = fields["expect"]
+    guard expect?.matches("100-continue") ?? true else {
+      throw HTTPProblem(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
+    }
+    awaitsContinue = expect != nil && !isHTTP10
+    // The decoder reads no request after an offer of another protocol.
+    isLast = fields["upgrade"] != nil || (isHTTP10 || fields["connection"] != nil) && !head.isKeepAlive
+    target = RequestTarget(try IncomingRequest.pathAndQuery(of: head, isSecure: isSecure, &fields))
+    route = Route(matching: target.segments)
+    self.fields = fields
+    let length = fields["content-length"].map { Int($0) ?? .max } ?? 0
+    guard length <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
+  }
+
+  /// The error does not repeat the host, because a token may precede it, as passwords do in a URL.
+  private static func checked(host: String) throws(HTTPProblem) -> String {
+    guard Authority(host) != nil else {
+      throw .badRequest("A request names its host as in node1:8080 or [fd00::1]:8080, and this one does not.")
+    }
+    return host
+  }
+
+  /// Leaves only a path and a query, in ASCII. A server must take `http://host/get` too, whose host counts instead of
+  /// the field (RFC 9112, section 3.2.2), and `OPTIONS *`.
+  private static func pathAndQuery(of head: HTTPRequestHead, isSecure: Bool, _ fields: inout RequestFields)
+    throws(HTTPProblem)
+    -> String
+  {
+    var target = head.uri
+    if case .CONNECT = head.method { throw .noSuchPath }
+    guard target.utf8.allSatisfy({ $0 < 0x80 }) else { throw .noSuchPath }
+    // No client should send a fragment, and it is not part of a name.
+    if let fragment = target.utf8.firstIndex(of: UInt8(ascii: "#")) { target.removeSubrange(fragment...) }
+    if target.utf8.first == UInt8(ascii: "/") { return target }
+    if head.method == .OPTIONS, target == "*" { return "/" }
+    let scheme = isSecure ? "https://" : "http://"
+    guard target.lowercased().hasPrefix(scheme) else { throw .noSuchPath }
+    let rest = target.dropFirst(scheme.count)
+    let authority = rest.prefix { !"/?".contains($0) }
+    var headers = head.headers
+    headers.replaceOrAdd(name: "Host", value: try checked(host: String(authority)))
+    fields = RequestFields(headers)
+    return "/" + rest[authority.endIndex...]
+  }
+
+  mutating func add(_ more: ByteBuffer) throws(HTTPProblem) {
+    guard (body?.readableBytes ?? 0) + more.readableBytes <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
+    body.setOrWriteImmutableBuffer(more)
+  }
+}

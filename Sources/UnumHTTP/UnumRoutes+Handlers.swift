@@ -1,0 +1,309 @@
+// What each route answers, once the client has been let in.
+
+import HTTPTypes
+import Hummingbird
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOHTTP1
+import Unum
+import UnumText
+
+extension UnumRoutes {
+  func answer(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    switch request.route {
+    case .get: try get(request)
+    case .set, .add: try write(request)
+    case .notify: try notify(request)
+    case .watch: try watch(request)
+    case .trace: .task { [self] () async throws(HTTPProblem) in try trace(request) }
+    // Decoding a large context takes up to a millisecond.
+    case .flags where request.body?.readableBytes ?? 0 > HTTPLimits.body:
+      .task { [self] () async throws(HTTPProblem) in .ready(flags(request)) }
+    case .flags: .ready(flags(request))
+    case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
+    case .readyz: .ready(try readiness(request.format))
+    case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
+    case .members: report { [self] in memberList($0.sortedByName, request.format) }
+    case .metrics: report { [self] in metrics($0) }
+    case .summary where request.wantsPage:
+      report { [self] in PageText.page($0.sortedByName, warning: warning($0), node.recentLines) }
+    case .summary where request.format == .text: .ready(PageText.summary(node.current, hasVoters: node.hasVoters))
+    case .summary, .openapi: .ready(RouteResponse(PageText.openapi, type: "application/json"))
+    }
+  }
+
+  /// An answer about the node's whole state. It takes time in proportion to the members, which no other client should
+  /// have to wait for.
+  private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> RouteResult {
+    .task { [node] () async throws(HTTPProblem) in
+      await node.waitBrieflyForStart()
+      guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
+      return .ready(make(status))
+    }
+  }
+
+  private func memberList(_ status: StatusSnapshot, _ format: Format) -> RouteResponse {
+    RouteResponse(
+      format, text: node.configuration.renameSettings(MembersText.text(status)),
+      json: JSON.Members(status, warning: warning(status)))
+  }
+
+  private func metrics(_ status: StatusSnapshot) -> RouteResponse {
+    let others = configuration.extraMetrics() + counts.metrics(watchers: watchers.count, of: watchers.limit)
+    return RouteResponse(MetricsText.render(node.metrics(with: status) + others), type: MetricsText.mediaType)
+  }
+
+  private func warning(_ status: StatusSnapshot) -> String? {
+    // A node that drains is as good, or as bad, as before.
+    let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
+    return MembersText.warning(status, readiness, size: node.configuration.size).map(node.configuration.renameSettings)
+  }
+
+  private func history(_ format: Format) async -> RouteResponse {
+    await node.waitBrieflyForStart()
+    let history = NodeHistory(
+      address: node.address?.description ?? "", httpsPort: securePort.withLockedValue { $0 }, entries: node.history)
+    return RouteResponse(format, text: HistoryEntry.table(history.entries), json: history)
+  }
+
+  private func readiness(_ format: Format) throws(HTTPProblem) -> RouteResponse {
+    let state = node.readiness
+    if state.isReady {
+      return RouteResponse(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords))
+    }
+    throw HTTPProblem(
+      .serviceUnavailable, "not_ready", format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords)."
+    )
+  }
+
+  /// Gives the node some work, and goes on with its result. An application's services start together, so a request may
+  /// come a moment before the node runs.
+  private func ask(
+    _ start: @escaping @Sendable (@escaping UnumNode.Completion) -> Void,
+    then next: @escaping @Sendable (Result<WriteResult, StoreError>) throws(HTTPProblem) -> RouteResult
+  ) -> RouteResult {
+    let work = RouteResult.callback { resume in
+      start { outcome in resume { () throws(HTTPProblem) in try next(outcome) } }
+    }
+    guard !node.hasBegun else { return work }
+    return .task { [node] () async throws(HTTPProblem) in
+      await node.waitBrieflyForStart()
+      return work
+    }
+  }
+
+  /// Brings this node as far as the client wants it. With voters nobody may supply a stamp, so a node that is behind
+  /// asks them; it shows their answer by the time that it has it. Their order puts any write after all that was seen.
+  /// - Parameter next: gets the voters' answer, if they were asked.
+  private func catchUp(
+    for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> RouteResult
+  ) throws(HTTPProblem) -> RouteResult {
+    let newer = try request.stamp("seen").flatMap { $0 > node.current ? $0 : nil }
+    let timeout = try request.timeout(hasVoters: node.hasVoters)
+    if try request.isLinearizable() || node.hasVoters && newer != nil && !request.route.isWrite {
+      return ask { [node] in
+        node.submitRead(timeout: timeout, completion: $0)
+      } then: { result throws(HTTPProblem) in
+        try next(result.mapError(HTTPProblem.init).get().stamp)
+      }
+    }
+    // A crawler that follows a link with HEAD must change nothing. Generation 0 is another node's initial value, which
+    // this one will never hold.
+    guard let newer, !node.hasVoters, !request.isHead, newer.generation > 0 else { return try next(nil) }
+    return try merge(seen: newer, for: request) { () throws(HTTPProblem) in try next(nil) }
+  }
+
+  /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
+  /// and its write comes after what it has seen.
+  private func merge(seen: Stamp, for request: RouteRequest, then next: @escaping RouteResult.Step) throws(HTTPProblem)
+    -> RouteResult
+  {
+    let lacks = "This node does not hold generation \(seen.generation) yet"
+    guard allows(.write, in: request) || allows(.notify, in: request) else {
+      throw .notNow(
+        "behind", "\(lacks), and only a client with a token for writing may supply it: try again, or ask another node.")
+    }
+    // The stamp's lineage is unknown until a datagram from its writer arrives.
+    return ask { [self] in
+      node.merge(seen, .unknown, from: "client", via: writer(of: request), completion: $0)
+    } then: { result throws(HTTPProblem) in
+      guard case .failure(let error) = result else { return try next() }
+      guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
+      // If members hold it, this node will have it in a moment.
+      throw .notNow(
+        "above_ceiling",
+        "\(lacks), and nobody outside the cluster may supply one above \(ceiling): try again, or leave out seen=.")
+    }
+  }
+
+  /// Finds a slot. The tokens may have changed since the client was let in, and nobody would send it away for that.
+  private func slot(for request: RouteRequest) throws(HTTPProblem) -> WatcherRegistry.Slot {
+    let slot = try watchers.enter(request.client, hasWritten: request.route.isWrite)
+    try authorize(request)
+    return slot
+  }
+}
+
+// MARK: Reading
+
+extension UnumRoutes {
+  /// A read: at once, or when there is something new.
+  private func get(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let after = try request.stamp("after")
+    let wait = try request.time("wait")
+    guard after != nil || wait == nil else {
+      throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
+    }
+    return try catchUp(for: request) { [self] agreed throws(HTTPProblem) in
+      if let after { return try poll(request, after: after, for: wait ?? .zero) }
+      let tags = request.fields["if-none-match"]
+      if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) })
+      {
+        return try poll(request, after: known, for: time)
+      }
+      let stamp = agreed ?? node.current
+      // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
+      let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
+        $0 == "*" || Stamp(text: String($0)) == stamp
+      }
+      return .ready(isKnown == true ? noNews(after: stamp, .notModified) : value(stamp, request.format))
+    }
+  }
+
+  /// The answer to a read. Caches may keep it, but must revalidate it before each use.
+  private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
+    prepared.response(.value(isJSON: format == .json), at: stamp, in: node.servingState) {
+      tagged(RouteResponse(stamp, format, caching: "no-cache"), with: stamp)
+    }
+  }
+
+  private func noNews(after stamp: Stamp, _ status: HTTPResponse.Status) -> RouteResponse {
+    tagged(RouteResponse(status: status, caching: "no-cache"), with: stamp)
+  }
+
+  /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
+  /// client would go back in time.
+  private func poll(_ request: RouteRequest, after known: Stamp, for time: Duration) throws(HTTPProblem) -> RouteResult
+  {
+    let answer: @Sendable () -> RouteResult = { [self] in
+      let stamp = node.current
+      if stamp.isNews(after: known) { return .ready(value(stamp, request.format)) }
+      // Caches take a 304 to a request without a condition for a fault.
+      return .ready(noNews(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified))
+    }
+    guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
+    let slot = try slot(for: request)
+    return .task { [node] () async throws(HTTPProblem) in
+      await slot.wait {
+        let changes = node.changes(of: .value)
+        slot.cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
+        _ = await changes.wait(atMost: time) { node.current > known }
+      }
+      return answer()
+    }
+  }
+
+  private func watch(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    var topics = Topics.value
+    for (name, topic) in [("state", Topics.readiness), ("members", .members), ("log", .log)] where request[name] != nil
+    {
+      topics.insert(topic)
+    }
+    if request["flags"] != nil { topics.insert(.readiness) }
+    let after = try request.stamp("after")
+    // A browser that reconnects says in this field how far it got, and repeats the target unchanged. A provider
+    // shows whatever this node holds, so it must hear of each change even if the cluster has started over.
+    let last = request["flags"] != nil ? nil : request.fields["last-event-id"].flatMap { Stamp(text: $0) }
+    let stream = EventStream(
+      node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
+    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
+      var response = tagged(RouteResponse(type: EventStream.mediaType), with: nil)
+      // This keeps nginx from holding back the stream.
+      response.fields.add("X-Accel-Buffering", "no")
+      guard !request.isHead else { return .ready(response) }
+      let slot = try slot(for: request)
+      response.stream = { writer in
+        try await slot.wait { try await stream.write(to: &writer, until: slot.cancellation) }
+      }
+      return .ready(response)
+    }
+  }
+
+  /// Traces show who said what to whom, so they are for the node's operators. A proxy on the node's machine connects
+  /// from loopback for everybody, and usually says so.
+  private func trace(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let isForwarded = request.fields.all.contains { name, _ in
+      ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
+    }
+    guard configuration.showsTraces || request.client.address?.isLoopback == true && !isForwarded else {
+      throw HTTPProblem(
+        .forbidden, "forbidden",
+        "Only this node's own machine may ask for traces, and not through a proxy; start the node with `showsTraces` "
+          + "to show them to all.")
+    }
+    // A minute is what people mean by "just now".
+    let last = try request.time("last", longest: WaitTime.longestTrace) ?? .seconds(60)
+    guard last > .zero else { throw .badRequest("last= is a time above 0, as in 60s.") }
+    do {
+      let trace = try node.trace(last: last, about: request["about"])
+      return .ready(TraceText.response(trace, about: request["about"], request.format))
+    } catch {
+      switch error {
+      case .busy:
+        throw .notNow("busy", "This node is making another trace; try again in a second.", status: .tooManyRequests)
+      case .off:
+        throw HTTPProblem(
+          .serviceUnavailable, "off", "This node records nothing: it runs with `traceMemory` 0.")
+      }
+    }
+  }
+}
+
+// MARK: Writing
+
+extension UnumRoutes {
+  private func write(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let write = try request.write(hasVoters: node.hasVoters)
+    guard write.copies == nil else { return try writeAndWait(write, for: request) }
+    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
+      ask { [self] in
+        node.submit(write, by: .client(writer(of: request)), completion: $0)
+      } then: { [self] result throws(HTTPProblem) in
+        let stamp = try result.mapError(HTTPProblem.init).get().stamp
+        return .ready(tagged(RouteResponse(stamp, request.format), with: stamp))
+      }
+    }
+  }
+
+  /// A write that waits for copies. In JSON the answer has the receipt, also if it is an error.
+  private func writeAndWait(_ write: Write, for request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    // The node checks this too, but by then `seen=` would be merged.
+    guard write.copies != .majority || node.knowsMajority else { throw HTTPProblem(.noSize) }
+    let slot = try slot(for: request)
+    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
+      .task { [self] () async throws(HTTPProblem) in
+        let result = await slot.wait {
+          await node.write(write, by: .client(writer(of: request)), until: slot.cancellation)
+        }
+        let written = try result.mapError(HTTPProblem.init).get()
+        return .ready(
+          tagged(RouteResponse(request.format, text: String(written.stamp.value), json: written), with: written.stamp))
+      }
+    }
+  }
+
+  /// The answer is empty: only then can the Go tutorial's clients reuse a connection.
+  private func notify(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let (stamp, lineage, notifier) = try request.notify()
+    return ask { [self] in
+      node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)
+    } then: { result throws(HTTPProblem) in
+      guard case .failure(let error) = result else { return .ready(RouteResponse()) }
+      guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
+      throw HTTPProblem(
+        .badRequest, "above_ceiling",
+        "Generation \(stamp.generation) is above \(ceiling), the highest that anybody may supply now: the clock in "
+          + "microseconds since 1970, plus a day.")
+    }
+  }
+}

@@ -1,0 +1,129 @@
+// `/watch`: server-sent events (WHATWG HTML, section 9.2).
+//
+// Nothing is queued for a client. It gets the newest value when that changes, and when it has read what we sent; it
+// never sees values that were replaced in between. So a client that does not read costs no more than one that does.
+//
+// Every block has data. Popular clients take a block without any for an empty event, so `retry:` and the sign of life
+// are lone lines, which become part of the next block.
+
+import Hummingbird
+import Logging
+import NIOConcurrencyHelpers
+import Unum
+import UnumCore
+import UnumText
+
+/// The events of one client.
+struct EventStream: Sendable {
+  static let mediaType = "text/event-stream"
+
+  let node: UnumNode
+  let members: SharedMembers
+  /// What the client wants.
+  let topics: Topics
+  /// Whether the client is an OpenFeature provider, which listens only to events without a name.
+  let isForFlags: Bool
+  /// The greatest stamp that the client has, from here or from another node.
+  var seen: Stamp?
+  var shownState: NodeState?
+  var shownMembers: [Member] = []
+  var shownLine: UInt64 = 0
+
+  /// The time between two signs of life. They show the client and every proxy on the way that the connection is alive,
+  /// and show us if it is not. httpx gives up after five seconds, and we promise four.
+  private static let pulse: Duration = .seconds(3)
+
+  /// Writes events until the client is sent away or gone, or the node ends.
+  @concurrent func write(to writer: inout any ResponseBodyWriter, until cancellation: Cancellation) async throws {
+    let changes = node.changes(of: topics)
+    cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { [wakeup = changes.wakeup] in
+        while (try? await Task.sleep(for: EventStream.pulse)) != nil { wakeup.yield() }
+      }
+      defer { tasks.cancelAll() }
+      var stream = self
+      // This tells a browser to come back a second after the stream ends. It then sends the id of the last event.
+      try await writer.write(text: "retry: 1000\n")
+      while await changes.next() {
+        let news = stream.news()
+        try await writer.write(text: news.isEmpty ? ":\n" : news)
+      }
+    }
+    try await writer.finish(nil)
+  }
+
+  /// The events that the client does not have yet. Only a value has an id, so the client keeps that of the last one.
+  private mutating func news() -> String {
+    var text = ""
+    if topics.contains(.readiness), case let state = node.servingState, state != shownState {
+      shownState = state
+      text += event("state", ["state": state])
+    }
+    // Another node may have shown the client a newer stamp.
+    if case let stamp = node.current, seen.map({ stamp.isNews(after: $0) }) ?? true {
+      seen = stamp
+      text += "id: \(stamp.text)\n" + event("value", stamp)
+    }
+    if isForFlags, !text.isEmpty { text += "data: {\"type\":\"refetchEvaluation\"}\n\n" }
+    if topics.contains(.members) { text += memberNews() }
+    if topics.contains(.log) {
+      for line in node.recentLines where line.number > shownLine {
+        shownLine = line.number
+        let time = Timestamp.text(microseconds: line.time)
+        text += event("log", ["time": time, "level": line.level.rawValue, "message": line.message])
+      }
+    }
+    return text
+  }
+
+  private mutating func memberNews() -> String {
+    let now = members.list(of: node, isFirstLook: shownMembers.isEmpty)
+    defer { shownMembers = now }
+    guard now != shownMembers else { return "" }
+    return MemberEvent.between(shownMembers, and: now).map { change in
+      switch change {
+      case .changed(var member):
+        // No event follows when a role changes.
+        member.role = nil
+        return event("member", member)
+      case .forgotten(let address): return event("member", ["address": address.description, "status": "forgotten"])
+      }
+    }.joined()
+  }
+
+  private func event(_ name: String, _ data: some Encodable) -> String {
+    "event: \(name)\ndata: \(JSON.text(data))\n\n"
+  }
+}
+
+/// One copy of the member list for all streams. Making it holds up the protocol, so it is made once for each change,
+/// and not once for each client.
+final class SharedMembers: Sendable {
+  private let last = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
+
+  /// - Parameter isFirstLook: whether round trips and copies should be up to date too.
+  func list(of node: UnumNode, isFirstLook: Bool) -> [Member] {
+    last.withLockedValue { last in
+      let changes = node.memberChanges
+      if let last, last.changes == changes, !isFirstLook { return last.members }
+      let members = node.members
+      last = (changes, members)
+      return members
+    }
+  }
+}
+
+extension Stamp {
+  /// Whether to show this stamp to a client that has another. No node will ever hold a generation above the ceiling:
+  /// that client has made a mistake, or has a stamp that was given up. And each node has its own initial value.
+  func isNews(after known: Stamp) -> Bool {
+    self > known || known.generation == 0 && self != known
+      || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers
+  }
+}
+
+extension UnumNode {
+  /// The value of `Unum-State`.
+  var servingState: NodeState { serving.map { NodeState(.ready($0)) } ?? .unready }
+}

@@ -1,0 +1,110 @@
+// The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
+//
+// They have a limit of their own, so that they cannot take the places of clients that only want an answer. A client
+// that is sent away gets its answer now: a poll has no news, a stream ends, and a write gets the receipt so far.
+
+import NIOConcurrencyHelpers
+import ServiceLifecycle
+import Unum
+import UnumCore
+
+/// The slots of one node.
+final class WatcherRegistry: Sendable {
+  private struct Entry {
+    let client: Client
+    let machine: Address
+    let hasWritten: Bool
+    let cancellation: Cancellation
+  }
+
+  private struct State {
+    /// By the number of the slot, which rises.
+    var entries: [Int: Entry] = [:]
+    var machines: [Address: Int] = [:]
+    var last = 0
+
+    @discardableResult
+    mutating func remove(_ number: Int) -> Entry? {
+      guard let entry = entries.removeValue(forKey: number) else { return nil }
+      entry.client.slots.withLockedValue { $0 -= 1 }
+      let left = machines[entry.machine, default: 1] - 1
+      machines[entry.machine] = left > 0 ? left : nil
+      return entry
+    }
+
+    /// Frees the oldest slot of the machine that has the most, if that has more than its share and the newcomer's does
+    /// not. A client that is sent away comes back at once, so a crowd would otherwise take turns for ever.
+    mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
+      guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),
+        most.value > share
+      else {
+        return nil
+      }
+      return entries.lazy.filter { $0.value.machine == most.key }.map(\.key).min().flatMap { remove($0) }
+    }
+  }
+
+  /// One client's place, until its wait is over or the place is dropped.
+  final class Slot: Sendable {
+    /// Cancelled when the client is to get its answer now.
+    let cancellation: Cancellation
+    private let client: Client
+    private let leave: @Sendable () -> Void
+
+    fileprivate init(of client: Client, cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
+      self.client = client
+      (self.cancellation, self.leave) = (cancellation, leave)
+    }
+
+    deinit { leave() }
+
+    /// Waits here. If the server stops or the client leaves meanwhile, it is sent away.
+    @concurrent func wait<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
+      defer { leave() }
+      return try await client.whileWatched {
+        try await withGracefulShutdownHandler(operation: body) { [cancellation] in cancellation.cancel() }
+      }
+    }
+  }
+
+  let limit: Int
+  private let share: Int
+  private let state = NIOLockedValueBox(State())
+
+  init(limit: Int, share: Int) { (self.limit, self.share) = (limit, share) }
+
+  var count: Int { state.withLockedValue { $0.entries.count } }
+
+  /// Finds a slot, if there is one.
+  func enter(_ client: Client, hasWritten: Bool = false) throws(HTTPProblem) -> Slot {
+    let entry = Entry(
+      client: client, machine: Client.machine(at: client.address), hasWritten: hasWritten, cancellation: Cancellation())
+    let (number, displaced) = state.withLockedValue { state -> (Int?, Entry?) in
+      let displaced = state.entries.count >= limit ? state.makeRoom(for: entry.machine, share: share) : nil
+      guard state.entries.count < limit else { return (nil, nil) }
+      client.slots.withLockedValue { $0 += 1 }
+      state.last += 1
+      state.entries[state.last] = entry
+      state.machines[entry.machine, default: 0] += 1
+      return (state.last, displaced)
+    }
+    guard let number else {
+      throw .notNow(
+        "overloaded",
+        "As many clients wait for changes at this node as may (\(limit)); ask another node, or do not wait.")
+    }
+    displaced?.cancellation.cancel()
+    client.disconnection.whenCancelled { entry.cancellation.cancel() }
+    return Slot(of: client, cancellation: entry.cancellation) { [state] in
+      state.withLockedValue { _ = $0.remove(number) }
+    }
+  }
+
+  /// Sends away those who wait for a change, so that they show their tokens again. Those who wait for copies stay: they
+  /// were allowed to write.
+  func dismissReaders() {
+    for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
+      entry.cancellation.cancel()
+    }
+  }
+}

@@ -1,0 +1,50 @@
+// What an unverified peer's datagram pays for. `UnverifiedPeersTests` adds up what a whole node sends.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct AmplificationLimitTests {
+  private static let unverifiedPeer = Peer(9)
+  private static let ping = Message.Body.ping(target: Peer(0).address)
+  private static let barePing = Wire.pingSize(of: unverifiedPeer.address, from: Peer(0).address)
+  private static let long = Wire.introductionSize
+
+  private static func budget(
+    _ body: Message.Body, size: Int, rumours: [Record] = [], isListed: Bool = false, wantsIntroduction: Bool = false
+  ) -> AmplificationLimit {
+    var message = unverifiedPeer.message(body, nonce: 7, rumours: rumours)
+    message.sender.wantsIntroduction = wantsIntroduction
+    return AmplificationLimit(message, size: size, isListed: isListed, ourselves: Peer(0).address)
+  }
+
+  @Test func `only a long join pays for a notice`() {
+    let notice = Wire.encode(Peer(0).message(.notice(.unreachable)), cluster: 1).count
+    #expect(Self.budget(.join, size: Self.long).credit(after: 0) == Self.long - notice)
+    #expect(Self.budget(.join, size: Self.long).join == 7)
+    #expect(Self.budget(.join, size: Self.long - 1).join == nil)
+    #expect(Self.budget(Self.ping, size: Self.long).join == nil)
+  }
+
+  @Test func `a long datagram reserves a ping that asks for the sender's record, or else for the largest one`() {
+    let own = Self.unverifiedPeer.record()
+    for (rumours, size) in [([Peer(300).record(), own], Wire.size(of: own)), ([Peer(3).record()], Wire.largestRecord)] {
+      let budget = Self.budget(Self.ping, size: Self.long, rumours: rumours)
+      #expect(budget.expectedRecord == size)
+      #expect(budget.credit(after: budget.answer) == Wire.answerSize(from: Self.unverifiedPeer.address) + size)
+      #expect(budget.credit(after: 100) == Self.long - 100)
+    }
+  }
+
+  @Test func `a short datagram from an unknown address pays only for its answer`() {
+    let budget = Self.budget(Self.ping, size: Self.long - 1)
+    #expect(budget.answer == Self.long - 1 && budget.expectedRecord == nil && !budget.paysForPing(after: 0))
+  }
+
+  @Test func `a short datagram in a member's name reserves a ping to that member, unless it asks who we are`() {
+    let budget = Self.budget(Self.ping, size: 200, isListed: true)
+    #expect(budget.answer == 200 - Self.barePing)
+    #expect(budget.paysForPing(after: budget.answer) && !budget.paysForPing(after: budget.answer + 1))
+    #expect(Self.budget(Self.ping, size: 200, isListed: true, wantsIntroduction: true).answer == 200)
+  }
+}

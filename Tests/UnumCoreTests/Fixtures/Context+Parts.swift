@@ -1,0 +1,38 @@
+// For tests of a single part without a node: a context for it to read, and views of the outbox that it fills.
+
+@testable import UnumCore
+
+/// The instant at which a test's monotonic clock begins.
+let start = Instant(microseconds: 0)
+
+extension Context {
+  /// What a part may read in a cluster with this many peers, this long after the start.
+  static func withPeers(_ peers: Int, at time: Duration = .zero, _ change: (inout Settings) -> Void = { _ in })
+    -> Context
+  {
+    var settings = Settings()
+    change(&settings)
+    let records = (0...peers).map { Peer($0).record() }
+    guard var members = Membership(of: records) else { preconditionFailure("no members") }
+    for index in 0..<members.count { members.observe(at: index) { $0.learn(cookie: 1) } }
+    return Context(
+      identity: Identity(address: Peer(0).address, name: "p0", httpPort: 8080), settings: settings,
+      now: Now(monotonic: start + time, wall: Stage.wall), members: members)
+  }
+}
+
+extension Outbox {
+  /// Where each datagram goes, and why.
+  var sent: [(to: Address, purpose: PendingRequests.Purpose?)] { datagrams.map { ($0.destination, $0.purpose) } }
+}
+
+extension ConnectionMonitor {
+  /// Sentinels that have monitored three of five members since the first second.
+  static func monitoring() -> ConnectionMonitor {
+    var sentinels = ConnectionMonitor()
+    var outbox = Outbox()
+    sentinels.listChanged(Context.withPeers(5))
+    _ = sentinels.advance(pingsNeeded: 4, Context.withPeers(5, at: .seconds(1)), into: &outbox)
+    return sentinels
+  }
+}

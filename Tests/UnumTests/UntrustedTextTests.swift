@@ -1,0 +1,28 @@
+// Text that unverified peers chose, in a log and in a URL.
+
+import Testing
+import Unum
+import UnumText
+
+@Suite struct UntrustedTextTests {
+  @Test(arguments: [
+    ("node-1", "node-1"), ("Zürich 東京", "Zürich 東京"), ("a\nState: Val: 7", "a\\u{A}State: Val: 7"),
+    ("\u{1B}[31m", "\\u{1B}[31m"), ("\u{202E}evil", "\\u{202E}evil"), ("a\\u{A}", "a\\\\u{A}"), ("", ""),
+    ("\u{85}\u{2028}\u{7F}", "\\u{85}\\u{2028}\\u{7F}"),
+  ])
+  func `foreign text is made harmless before it is shown`(text: String, shown: String) {
+    #expect(UntrustedText.visible(text) == shown)
+  }
+
+  @Test func `foreign text is cut between two characters`() {
+    #expect(UntrustedText.visible("éé", limit: 3) == "é…")
+    #expect(UntrustedText.visible("éé", limit: 4) == "éé")
+    #expect(UntrustedText.prefix("日本", bytes: 5) == "日")
+    #expect(UntrustedText.prefix("日本", bytes: 0) == "")
+  }
+
+  @Test(arguments: [("n1", "n1"), ("a b&c=d+e;f#", "a%20b%26c%3Dd%2Be%3Bf%23"), ("é%", "%C3%A9%25"), ("", "")])
+  func `a name in a URL cannot end its parameter`(name: String, encoded: String) {
+    #expect(name.queryEncoded == encoded)
+  }
+}
