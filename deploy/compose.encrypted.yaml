@@ -1,4 +1,4 @@
-# Keys for the nodes of compose.yaml, which encryption their datagrams with them: only nodes that have the key take part, and
+# Gossip encryption for the nodes of compose.yaml: only nodes that have the key take part, and
 # nobody else can read their datagrams. As root:
 #
 #   docker run --rm unum keygen | install -D -o 10001 -m 400 /dev/stdin deploy/keys/keys

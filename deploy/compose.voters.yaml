@@ -1,8 +1,8 @@
-# Agreed writes for the nodes of compose.yaml: the first three vote, and the others pass their writes on to them.
+# Agreed writes for the nodes of compose.yaml: the first three vote, and the others forward their writes to them.
 #
 #   docker compose -f deploy/compose.yaml -f deploy/compose.voters.yaml up --build --wait
 #
-# Add `-f deploy/compose.encrypted.yaml` for a key. Without one, any member can claim the seat of a voter that is away.
+# Add `-f deploy/compose.encrypted.yaml` for a key. Without one, any member can impersonate a voter that is down.
 
 # A cluster with voters is another cluster, so it gets volumes of its own.
 name: unum-voters

@@ -1,4 +1,4 @@
-// The core is no product. These are its types that appear in this library's API.
+// `UnumCore` is not a package product, so this library re-exports the core's types that appear in its API.
 
 @_exported public import struct UnumCore.Address
 @_exported public import enum UnumCore.AgreementProblem

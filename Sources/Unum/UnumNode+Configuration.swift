@@ -1,5 +1,5 @@
-// What an application says about its node. These are texts as people write them, so that they can come from any source
-// of configuration. `AgentConfiguration` reads them.
+// The public configuration of a node. Addresses are plain strings, so that they can come from any source
+// of configuration. `AgentConfiguration` parses them.
 
 package import UnumCore
 
@@ -34,7 +34,7 @@ extension UnumNode {
     /// The names of the one, three or five nodes that agree on each write; give all nodes the same, and never change
     /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
     ///
-    /// With voters, writes take effect in one order, and fail without a majority of them. Without any, every node takes
+    /// With voters, writes take effect in one order, and fail without a quorum. Without any, every node takes
     /// writes, even in a partition, and concurrent ones may overwrite each other.
     public var voters: [String] = []
     /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
@@ -51,7 +51,8 @@ extension UnumNode {
     public var reportInterval = Duration.zero
     /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
     public var traceMemory = 0
-    /// Rewrites the lines of the log and the errors of `UnumHTTP`, for a program that has its own names for the settings.
+    /// Rewrites the lines of the log and the errors of `UnumHTTP`, for a program that has its own names for the
+    /// settings.
     ///
     /// Advice names a property of this configuration, or of the routes', between backticks.
     public var renameSettings: @Sendable (String) -> String = { $0 }

@@ -15,7 +15,7 @@ public import UnumCore
 /// It finds and probes the other members with SWIM (Das, Gupta and Motivala 2002) and Lifeguard (Dadgar, Phillips and
 /// Currey 2018), and keeps a copy of the value. Every method may be called from any thread.
 public final class UnumNode: Service {
-  /// The node stopped, or the waiting service was told to, before what it waited for.
+  /// The node stopped, or the waiting service was told to stop, before the wait was over.
   public struct Stopped: Error {}
 
   private enum Phase {
@@ -105,7 +105,7 @@ public final class UnumNode: Service {
     shown.change(.members) { $0.memberChanges += 1 }
   }
 
-  /// Says that the node is not ready, and goes on as before for this long.
+  /// Reports the node as not ready, and keeps serving for this long.
   package func turnUnready(for time: Duration) async { await openAgent?.turnUnready(for: time) }
 
   /// The agent, once it has begun.
@@ -206,14 +206,14 @@ extension UnumNode {
   }
 }
 
-// MARK: What the HTTP interface needs besides
+// MARK: For the HTTP interface
 
 extension UnumNode {
   package var hasBegun: Bool { agent != nil }
 
   package var readiness: ReadinessState { shown.readiness }
 
-  /// What its value is worth to clients, also while it drains; nil if it does not serve them.
+  /// How the node became ready, also while it drains; nil if it does not serve clients.
   package var serving: Readiness? { shown.serving }
 
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
@@ -237,7 +237,7 @@ extension UnumNode {
 
   package func changes(of topics: Topics) -> Changes { shown.changes(of: topics) }
 
-  /// Starts a replay of the last stretch of time, about one member or all.
+  /// Starts a replay of the events within `last`, about one member or all.
   package func trace(last: Duration, about member: String?) throws(Trace.Unavailable) -> Trace {
     guard let agent else { throw .off }
     return try agent.tracer.trace(last: last, about: member) { agent.core.withLockedValue { $0.copy(at: .sinceBoot) } }

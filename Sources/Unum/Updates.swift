@@ -3,17 +3,19 @@
 
 public import UnumCore
 
-/// What something is now, and then what it has become, each time that differs.
+/// The current element, and then the newest one after each change.
 public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
   private let topic: Topics
   private let shown: Published
   private let read: @Sendable (Published) -> Element
 
   init(of topic: Topics, in shown: Published, _ read: @escaping @Sendable (Published) -> Element) {
-    (self.topic, self.shown, self.read) = (topic, shown, read)
+    self.topic = topic
+    self.shown = shown
+    self.read = read
   }
 
-  /// Begins with the present.
+  /// Begins with the current element.
   public func makeAsyncIterator() -> Iterator { Iterator(sequence: self, changes: shown.changes(of: topic)) }
 
   /// One reader's place.

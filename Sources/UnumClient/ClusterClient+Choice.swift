@@ -1,24 +1,26 @@
-// Which node a call uses. Of all addresses, one in touch with its cluster comes first, then one that is cut off, and last
-// one that is not ready.
+// Which node a call uses. A node that is connected to its cluster is preferred, then one that is cut off, and last one
+// that is not ready.
 //
-// Every answer says which of these its node is. So a read just asks, and goes on if the answer is second-rate. What must
-// not be repeated asks `/readyz` first, unless there is no choice or the node has only just answered. That also finds a
-// hung node, or a proxy before a dead one, which would leave a write unknown.
+// Every answer says which of these its node is. So a read is sent directly, and moves on to the next node unless this
+// one is connected. A request that must not be repeated probes `/readyz` first, unless there is only one node or it has
+// just answered. That also detects a hung node, or a proxy in front of a dead one, which would leave a write's outcome
+// unknown.
 
 import NIOConcurrencyHelpers
 import NIOCore
 
 extension ClusterClient {
-  /// The node that said last that it is in touch with its cluster.
+  /// The last node that reported being connected to its cluster.
   struct Preferred {
     var name: String
     var since: ContinuousClock.Instant
   }
 
-  /// How long a node's word is good for. A node takes longer than this to notice that it is cut off.
+  /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
   private static let freshness: Duration = .seconds(1)
 
-  /// The result of the best node, for a request that may be repeated. It stops if a node says that the request is wrong.
+  /// The result of the best node, for a request that may be repeated. It stops if a node says that the request is
+  /// wrong.
   /// - Parameter onCutOff: replaces the client's own.
   func best<Result>(
     onCutOff: (@Sendable (String) -> Void)? = nil,
@@ -27,12 +29,12 @@ extension ClusterClient {
     var failures: [NodeFailure] = []
     // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
     var refused: StoreError?
-    var reserve: (node: Endpoint, state: NodeState, result: Result)?
+    var fallback: (node: Endpoint, state: NodeState, result: Result)?
     for node in await inTurn() where !Task.isCancelled {
       do {
         let (result, state) = try await attempt(node)
         if state == .ready { return result }
-        if reserve.map({ state.rank < $0.state.rank }) ?? true { reserve = (node, state, result) }
+        if fallback.map({ state.rank < $0.state.rank }) ?? true { fallback = (node, state, result) }
       } catch {
         if error.refusal?.isFinal == true {
           guard error.state == .alone else { throw .refused(error) }
@@ -42,9 +44,9 @@ extension ClusterClient {
       }
     }
     guard !Task.isCancelled else { throw .cancelled }
-    guard let reserve else { throw refused ?? StoreError(afterAll: failures) }
-    if reserve.state == .alone { (onCutOff ?? self.onCutOff)(reserve.node.name) }
-    return reserve.result
+    guard let fallback else { throw refused ?? StoreError(afterAll: failures) }
+    if fallback.state == .alone { (onCutOff ?? self.onCutOff)(fallback.node.name) }
+    return fallback.result
   }
 
   /// The result of the best node, for a request that goes to no node while a better one exists.
@@ -67,7 +69,8 @@ extension ClusterClient {
           turns.insert((node, state), at: place ?? turns.count)
           continue
         }
-        // A good node that refuses for now is a reason to try again, and not to write where healing may undo it.
+        // A good node that refuses for now is a reason to try again, and not to write to a cut-off node, where the
+        // write may be lost when the partition heals.
         guard known == .ready || !failures.contains(where: { $0.state == .ready }) else { break }
         let (result, state) = try await attempt(node)
         if state == .alone { onCutOff(node.name) }
@@ -90,8 +93,8 @@ extension ClusterClient {
     }
   }
 
-  /// Asks without waiting, and calls back if a node in touch with its cluster answers. It leaves no connection open, so
-  /// that a load balancer chooses anew each time.
+  /// Asks without waiting, and calls back if a node that is connected to its cluster answers. It leaves no connection
+  /// open, so that a load balancer chooses anew each time.
   func probe(_ node: Endpoint, ifReady: @escaping @Sendable () -> Void) {
     var request = ClientRequest("readyz")
     request.closesConnection = true

@@ -1,4 +1,4 @@
-// What a node knows and does, for people and tools that look after a cluster.
+// Members, history, metrics, traces and events of a node, for operators and their tools.
 //
 // A node that is not ready answers these calls too, if no other does: they are how one finds out why.
 
@@ -50,7 +50,7 @@ extension ClusterClient {
     }
   }
 
-  /// What the best node did lately, line by line. Nodes usually tell only their own machine.
+  /// What the best node did lately, line by line. By default, nodes serve traces only to their own machine.
   ///
   /// Lines that you have not read yet wait in memory, because a node serves one trace at a time.
   /// - Parameters:
@@ -63,7 +63,9 @@ extension ClusterClient {
   ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
     var request = ClientRequest("trace", query: ["last": last.asParameter])
     request.query["about"] = member
-    (request.accept, request.isStream, request.limit) = (format.mediaType, true, .max)
+    request.accept = format.mediaType
+    request.isStream = true
+    request.limit = .max
     // A busy node may replay for a long time before it finds a line about that member, so a probe finds a hung one.
     let parts = try await bestAfterProbing { node throws(NodeFailure) in
       let (head, parts) = try await open(node, request, within: .seconds(60))
@@ -77,7 +79,8 @@ extension ClusterClient {
     }
   }
 
-  /// The events of the best node, until it ends its stream or a better one appears: the value, each member, and their changes.
+  /// The events of the best node, until it ends its stream or a better one appears: the value, each member, and their
+  /// changes.
   ///
   /// This is one node's view, ready or not. To follow the cluster's value, use ``watch()``.
   /// - Parameter includesLog: whether to add the lines of the node's log.
@@ -100,22 +103,22 @@ extension ClusterClient {
       let (head, parts) = try await open(node, request, within: ClientRequest.longestSilence)
       return ((node, head.state, parts), head.state)
     }
-    let standing = NIOLockedValueBox(Standing(state: state))
+    let status = NIOLockedValueBox(StreamStatus(state: state))
     let events: AsyncThrowingStream<NodeEvent, any Error> = Self.untilShutdown {
       var event = NodeEvent()
       for try await case .line(let line) in parts {
-        guard !self.hasBetterNode(standing) else { break }
+        guard !self.hasBetterNode(status) else { break }
         guard let complete = event.add(line) else { continue }
         guard let state = complete.state else { return complete }
-        if standing.withLockedValue({ $0.change(to: state) }), state == .alone { onCutOff(node.name) }
+        if status.withLockedValue({ $0.change(to: state) }), state == .alone { onCutOff(node.name) }
       }
       return nil
     }
     return (ClusterClient(of: node, like: self), events)
   }
 
-  /// How good the node of a stream is.
-  private struct Standing {
+  /// The state of a stream's node, and whether a better node has been found.
+  private struct StreamStatus {
     var state: NodeState
     var lastProbe: ContinuousClock.Instant?
     var hasBetter = false
@@ -123,27 +126,27 @@ extension ClusterClient {
     /// Returns whether the state is new.
     mutating func change(to new: NodeState) -> Bool {
       guard new != state else { return false }
-      self = Standing(state: new)
+      self = StreamStatus(state: new)
       return true
     }
   }
 
   /// Whether a probe has found a better node than that of a stream. It begins the next probes if they are due.
-  private func hasBetterNode(_ standing: NIOLockedValueBox<Standing>) -> Bool {
-    let isDue = standing.withLockedValue { standing in
-      guard standing.state != .ready, standing.lastProbe.map({ .now - $0 >= ClientRequest.probeInterval }) ?? true
+  private func hasBetterNode(_ status: NIOLockedValueBox<StreamStatus>) -> Bool {
+    let isDue = status.withLockedValue { status in
+      guard status.state != .ready, status.lastProbe.map({ .now - $0 >= ClientRequest.probeInterval }) ?? true
       else {
         return false
       }
-      standing.lastProbe = .now
+      status.lastProbe = .now
       return true
     }
     if isDue {
       finder.nodes().whenSuccess { nodes in
-        for node in nodes { self.probe(node) { standing.withLockedValue { $0.hasBetter = true } } }
+        for node in nodes { self.probe(node) { status.withLockedValue { $0.hasBetter = true } } }
       }
     }
-    return standing.withLockedValue { $0.hasBetter && $0.state != .ready }
+    return status.withLockedValue { $0.hasBetter && $0.state != .ready }
   }
 
   /// A sequence that ends at a graceful shutdown, as it does when its task is cancelled.
@@ -155,14 +158,16 @@ extension ClusterClient {
 }
 
 extension ClientRequest {
-  /// A node sends a sign of life every 4 s. A stream that has missed two is dead.
+  /// A node sends a heartbeat every 4 s. A stream that has missed two is dead.
   static let longestSilence: Duration = .seconds(9)
-  /// How often a stream from a node that is cut off or not ready looks for a better one. Nodes notice a fault no sooner.
+  /// How often a stream from a node that is cut off or not ready looks for a better one. Nodes notice a fault no
+  /// sooner.
   static let probeInterval: Duration = .seconds(2)
 
   static func events(_ kinds: [String]) -> ClientRequest {
     var request = ClientRequest("watch", query: Dictionary(uniqueKeysWithValues: kinds.map { ($0, "") }))
-    (request.accept, request.isStream) = ("text/event-stream, application/json", true)
+    request.accept = "text/event-stream, application/json"
+    request.isStream = true
     return request
   }
 }
@@ -218,11 +223,11 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public let stamp: Stamp
   /// How many writes the node has accepted since its start.
   public let sets: UInt64
-  /// How many of them gave way to a write that was not made on top of them.
+  /// How many of them were overwritten by a concurrent write.
   public let overwrittenWrites: UInt64
-  /// How many of them may have; the node cannot tell.
+  /// How many of them may have been overwritten; the node cannot tell.
   public let unknownWrites: UInt64
-  /// How much the node doubts its own health; 0 is healthy.
+  /// Lifeguard's local health score; 0 is healthy.
   public let localHealth: Int
   /// What the node knows about the voters; nil if the cluster has none.
   public let agreement: Agreement?
@@ -240,7 +245,7 @@ public struct MemberList: Decodable, Equatable, Sendable {
     public let voters: [Voter]
     /// The names that several active members have.
     public let duplicated: [String]
-    /// Who proposes; nil without a majority, and from a proposer's end until the next write.
+    /// Who proposes; nil without a quorum, and from a proposer's end until the next write.
     public let proposer: String?
     /// Why the node's writes would fail now, as the `reason` of their 503; nil if it sees no reason.
     public let problem: String?

@@ -1,9 +1,9 @@
 // A client of the HTTP interface, for applications that run no node of their own.
 //
-// It adds three things to plain HTTP. It believes only a complete answer of a node. It goes on to the next address when
-// that is safe. And it carries the greatest stamp that it has seen from node to node, so that it never goes back.
-// Rejected: repeating a write whose answer was lost. The first one may have arrived, and the second one would then undo
-// whatever others wrote in between, or add twice.
+// It adds three things to plain HTTP. It trusts only a complete answer from a node. It fails over to the next address
+// when that is safe. And it carries the greatest stamp that it has seen from node to node, so that its reads are
+// monotonic. Rejected: repeating a write whose answer was lost. The first one may have arrived, and the second one
+// would then undo whatever others wrote in between, or add twice.
 
 public import AsyncHTTPClient
 import NIOConcurrencyHelpers
@@ -19,16 +19,19 @@ public import UnumCore
 
 /// The greatest stamp that a client has seen. Give it to the next client, and that one never reads an older value.
 ///
-/// A node merges this stamp before it answers. So a cluster that has started over under the same name gets the old value
-/// back. A cluster with another name refuses the request, and one with voters never merges a client's stamp.
+/// A node merges this stamp before it answers. So a cluster that has started over under the same name gets the old
+/// value back. A cluster with another name refuses the request, and one with voters never merges a client's stamp.
 public struct ClusterSession: Codable, Equatable, Sendable {
   /// The stamp.
   public var stamp: Stamp
   /// The name of the cluster that it came from.
   public var cluster: String
 
-  /// Joins a stamp and the name of its cluster.
-  public init(stamp: Stamp, cluster: String) { (self.stamp, self.cluster) = (stamp, cluster) }
+  /// Makes a session from a stamp and the name of its cluster.
+  public init(stamp: Stamp, cluster: String) {
+    self.stamp = stamp
+    self.cluster = cluster
+  }
 }
 
 /// Reads, writes and watches the value of a cluster over HTTP.
@@ -39,8 +42,8 @@ public struct ClusterSession: Codable, Equatable, Sendable {
 /// for try await stamp in client.watch() { print(stamp.value) }
 /// ```
 ///
-/// Each call uses a node in touch with its cluster, and one that is cut off only if no other answers. Keep a client for as
-/// long as you need one: it holds connections open until it is released.
+/// Each call uses a node that is connected to its cluster, and one that is cut off only if no other answers. Keep a
+/// client for as long as you need one: it holds connections open until it is released.
 public final class ClusterClient: ValueStore {
   /// The addresses. A call asks them in this order, beginning with the last good one. Errors name them in this form.
   public var addresses: [String] { finder.given.map(\.name) }
@@ -58,7 +61,7 @@ public final class ClusterClient: ValueStore {
   private let statedCluster: String?
   private let seen: NIOLockedValueBox<ClusterSession?>
 
-  /// Makes a client. It connects to nobody yet.
+  /// Makes a client. It opens no connection yet.
   /// - Parameters:
   ///   - addresses: `host` (port 8080), `host:port`, or an `http` or `https` URL, whose path is where the routes are
   ///     mounted. A name with several IP addresses stands for all of them, and is looked up again after 5 s.
@@ -144,7 +147,8 @@ public final class ClusterClient: ValueStore {
     return tls
   }
 
-  /// Two seconds are enough for one lost SYN, which is sent again after a second. Who allows more time has a slower way.
+  /// Two seconds are enough for one lost SYN, which is sent again after a second. A longer timeout suggests a slower
+  /// network.
   private static func connectTime(within timeout: Duration) -> Duration { max(.seconds(2), timeout * 0.4) }
 
   /// Reads the value from the best node that is ready.
@@ -161,8 +165,8 @@ public final class ClusterClient: ValueStore {
   }
 
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
-  /// - Parameter timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at most.
-  ///   Nil for two seconds.
+  /// - Parameter timeout: how long each node that is asked waits for the voters, in whole milliseconds; two minutes at
+  ///   most. Nil for two seconds.
   /// - Throws: as ``read()`` does, and `noVoters`.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
     var request = ClientRequest("get", query: ["linearizable": ""])
@@ -171,7 +175,7 @@ public final class ClusterClient: ValueStore {
       let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
       let stamp: Stamp = try answer.decoded()
       keep(answer.head.session(at: stamp))
-      // The voters vouch for it, whichever node has asked them.
+      // The stamp comes from the voters, so the state of the node that asked them does not matter.
       return (stamp, .ready)
     }
   }

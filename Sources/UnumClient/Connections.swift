@@ -1,7 +1,7 @@
 // The HTTP client under a `ClusterClient`, set up so that no failure outlives its request.
 //
-// Rejected: an `HTTPClient` of the caller's, or the shared one. By default it retries a failed connection with a back-off
-// of up to a minute, and later requests wait for that although the node is back.
+// Rejected: an `HTTPClient` of the caller's, or the shared one. By default it retries a failed connection with a
+// back-off of up to a minute, and later requests wait for that although the node is back.
 
 import AsyncHTTPClient
 import Dispatch
@@ -22,8 +22,8 @@ final class Connections: Sendable {
   convenience init(_ given: HTTPClient.Configuration, connectTime: Duration, on group: any EventLoopGroup) {
     var configuration = given
     configuration.connectionPool.retryConnectionEstablishment = false
-    // The next request would wait for an attempt that goes on, while the kernel repeats its SYN ever more seldom. The
-    // margin lets the exchange's own deadline come first.
+    // The next request would wait for an attempt that goes on, while the kernel repeats its SYN at growing intervals.
+    // The margin lets the exchange's own deadline come first.
     configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
     // Each exchange has a deadline of its own.
     configuration.timeout.read = nil

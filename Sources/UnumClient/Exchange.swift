@@ -23,7 +23,7 @@ struct Endpoint: Sendable {
   private(set) var name: String
   /// The name of the address that the client was given. It differs if that stands for several nodes.
   let given: String
-  /// The host, unless it is a number or has been resolved.
+  /// The host, unless it is an IP literal or has been resolved.
   private(set) var hostToResolve: String?
   /// Which of the host's addresses this is, and the connections to it.
   private(set) var pin: (ip: String, connections: Connections)?
@@ -63,9 +63,10 @@ struct Endpoint: Sendable {
 
   var isSecure: Bool { base.scheme == "https" }
 
-  /// For whoever left the port out of a URL, and finds nobody there; nil if it has one.
+  /// A hint for a failed connection to a URL without a port; nil if it has one.
   var portHint: String? {
-    let (meant, usual) = isSecure ? (443, 8443) : (80, Endpoint.port)
+    let meant = isSecure ? 443 : 80
+    let usual = isSecure ? 8443 : Endpoint.port
     return base.port == nil ? "without a port that means \(meant), and nodes usually have \(usual)" : nil
   }
 
@@ -99,7 +100,9 @@ struct ClientRequest: Sendable {
   var limit = 4 << 20
 
   init(_ path: String, query: [String: String] = [:], isWrite: Bool = false) {
-    (self.path, self.query, self.isWrite) = (path, query, isWrite)
+    self.path = path
+    self.query = query
+    self.isWrite = isWrite
   }
 }
 
@@ -108,7 +111,7 @@ extension NodeState {
   var rank: Int { self == .ready ? 0 : self == .alone ? 1 : 2 }
 }
 
-/// The fields that only a node sends.
+/// The response headers that only a node sends.
 struct Head: Sendable {
   var state: NodeState
   var cluster: String?
@@ -138,7 +141,7 @@ final class Exchange: HTTPClientResponseDelegate {
     var isSent = false
     var isAnswered = false
     var isOver = false
-    /// When the time began to run.
+    /// When the timeout started.
     var since = NIODeadline.now()
     var timer: Scheduled<Void>?
     /// The head of a node's error, whose body is then collected whole.
@@ -164,8 +167,12 @@ final class Exchange: HTTPClientResponseDelegate {
     take: @escaping @Sendable (Part) throws -> Void,
     end: @escaping @Sendable (NodeFailure?) -> Void
   ) {
-    (self.node, self.request, self.take, self.end) = (node, request, take, end)
-    (self.connectTime, self.time) = (connectTime, time)
+    self.node = node
+    self.request = request
+    self.take = take
+    self.end = end
+    self.connectTime = connectTime
+    self.time = time
   }
 
   /// Sends the request, and returns a function that cancels it.
@@ -228,7 +235,10 @@ final class Exchange: HTTPClientResponseDelegate {
 
   /// Unlike `didReceiveHead`, this also sees a redirect, before the client follows it.
   func didVisitURL(task: HTTPClient.Task<Void>, _ request: HTTPClient.Request, _ answer: HTTPResponseHead) {
-    state.withLockedValue { ($0.isSent, $0.isAnswered) = (true, true) }
+    state.withLockedValue {
+      $0.isSent = true
+      $0.isAnswered = true
+    }
     let status = Int(answer.status.code)
     guard let head = Head(answer.headers), status == 200 || status >= 400 else {
       return abort(task, NodeFailure(node, .notANode(status: status)))

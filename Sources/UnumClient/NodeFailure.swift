@@ -1,4 +1,4 @@
-// What a node did in place of answering, and which `StoreError` a client makes of that.
+// How a request to one node can fail, and the `StoreError` that the client derives from that.
 
 import AsyncHTTPClient
 import NIOCore
@@ -8,7 +8,7 @@ import SystemPackage
 public import UnumCore
 
 extension StoreError {
-  /// What each address did, if the error comes from a ``ClusterClient``.
+  /// The failure at each address, if the error comes from a ``ClusterClient``.
   public var failures: [NodeFailure] { causes.compactMap { $0 as? NodeFailure } }
   /// The last error that a node sent to a ``ClusterClient``.
   public var refusal: NodeProblem? { failures.compactMap(\.refusal).last }
@@ -44,7 +44,7 @@ extension StoreError {
       .unknown, "the outcome of the write is unknown (\(failure))\(advice)", receipt: receipt, causes: [failure])
   }
 
-  /// No address has helped. If every one belongs to another cluster, trying again will not help either.
+  /// Every address has failed. If every one belongs to another cluster, trying again will not help either.
   init(afterAll failures: [NodeFailure]) {
     let foreign = failures.allSatisfy { $0.refusal?.reason == "other_cluster" } ? failures.first : nil
     self = foreign.map { .refused($0) } ?? .unavailable(failures)
@@ -61,7 +61,8 @@ public struct NodeProblem: Equatable, Sendable {
   public let detail: String
   /// The answer as the node sent it.
   public let body: String
-  /// The stamp in the ETag: that of a write that the node took in spite of the error, or the one that stood in its way.
+  /// The stamp in the ETag: that of a write that the node took in spite of the error, or the current one that made it
+  /// fail.
   let tagged: ClusterSession?
   let state: NodeState
 
@@ -76,14 +77,16 @@ public struct NodeProblem: Equatable, Sendable {
       var detail: String
     }
     let details = Details(json: body)
-    (self.status, self.body, reason) = (status, body, details?.reason)
+    self.status = status
+    self.body = body
+    reason = details?.reason
     detail = details?.detail ?? String(body.prefix { !$0.isNewline })
     tagged = head.tag.flatMap(head.session)
     state = head.state
   }
 }
 
-/// What one address did in place of answering.
+/// Why a request to one address failed.
 public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Cause: Equatable, Sendable {
@@ -101,7 +104,8 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     case broken(String)
   }
 
-  /// One of ``ClusterClient/addresses``. If that is a name for several nodes, this node's IP address follows in parentheses.
+  /// One of ``ClusterClient/addresses``. If that is a name for several nodes, this node's IP address follows in
+  /// parentheses.
   public let address: String
   /// What happened.
   public let cause: Cause
@@ -112,7 +116,10 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   private static let cut = Cause.broken("the connection ended before the answer was complete")
 
-  init(_ node: Endpoint, _ cause: Cause) { (address, self.cause) = (node.name, cause) }
+  init(_ node: Endpoint, _ cause: Cause) {
+    address = node.name
+    self.cause = cause
+  }
 
   init(_ node: Endpoint, _ error: any Error) {
     switch error {
@@ -140,7 +147,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     }
   }
 
-  /// BoringSSL says each of these in 250 characters, and has no types for them.
+  /// BoringSSL describes each of these in 250 characters, and has no types for them.
   private static let tlsFaults: KeyValuePairs = [
     "CERTIFICATE_VERIFY_FAILED": "its certificate is not trusted, or has expired",
     "failedToValidateHostname": "its certificate is for another name",

@@ -1,4 +1,4 @@
-// From the addresses that a client was given to the nodes behind them. A name may stand for many, as that of a headless
+// Resolves a client's addresses to the nodes behind them. A name may stand for many, as that of a headless
 // service does, and the HTTP client alone would always take the first that accepts a connection.
 
 import NIOConcurrencyHelpers
@@ -9,8 +9,8 @@ import NIOPosix
 final class NodeFinder: Sendable {
   /// How long an answer is used. Kubernetes' name server allows the same.
   private static let lifetime: TimeAmount = .seconds(5)
-  /// How long to wait for the name server. After that, the last answer has to do.
-  private static let patience: TimeAmount = .seconds(2)
+  /// How long to wait for the name server. After that, the previous answer is used.
+  private static let lookupTimeout: TimeAmount = .seconds(2)
 
   let given: [Endpoint]
   private let connections: Connections
@@ -63,7 +63,9 @@ final class NodeFinder: Sendable {
   private func lookUp(_ host: String) -> EventLoopFuture<[String]> {
     let resolver = NIORandomizedDNSResolver(loop: loop)
     let result = loop.makePromise(of: [String].self)
-    let timer = loop.scheduleTask(in: Self.patience) { result.fail(ChannelError.connectTimeout(Self.patience)) }
+    let timer = loop.scheduleTask(in: Self.lookupTimeout) {
+      result.fail(ChannelError.connectTimeout(Self.lookupTimeout))
+    }
     resolver.initiateAQuery(host: host, port: 0).and(resolver.initiateAAAAQuery(host: host, port: 0))
       .map { ipv4, ipv6 in (ipv4 + ipv6).compactMap(\.ipAddress) }
       .always { _ in timer.cancel() }

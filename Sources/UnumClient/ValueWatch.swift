@@ -1,6 +1,6 @@
 // The cluster's value as it changes.
 //
-// A watch follows all addresses at once, and shows the greatest stamp that a node in touch with its cluster holds. So a
+// A watch follows all addresses at once, and shows the greatest stamp that a node connected to its cluster holds. So a
 // node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
 // That needs a rule for each way of being stale, and each rule takes seconds.
 //
@@ -30,8 +30,8 @@ extension ClusterClient {
   }
 }
 
-/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown, or when its task is
-/// cancelled.
+/// The sequence of ``ClusterClient/watchWithWarnings(followsReset:)``. It ends at a graceful shutdown, or when its task
+/// is cancelled.
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   public enum Event: Equatable, Sendable {
@@ -45,7 +45,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
   /// Why the last value may be stale, or an address is of no use.
   public enum Warning: Equatable, Sendable, CustomStringConvertible {
-    /// No node of the cluster answers; here is what each address did.
+    /// No node of the cluster answers; with the failure at each address.
     case noAnswer([NodeFailure])
     /// All ready nodes are behind the last stamp, and this is the greatest that they hold.
     case behind(Stamp)
@@ -70,13 +70,13 @@ public struct ValueWatch: AsyncSequence, Sendable {
   let followsReset: Bool
 
   /// Connects to the nodes.
-  public func makeAsyncIterator() -> Iterator { Iterator(Streams(of: client, followsReset: followsReset)) }
+  public func makeAsyncIterator() -> Iterator { Iterator(WatchConnections(of: client, followsReset: followsReset)) }
 
   /// One loop over a watch. Its connections close when it is released.
   public final class Iterator: AsyncIteratorProtocol {
-    private let streams: Streams
+    private let streams: WatchConnections
 
-    fileprivate init(_ streams: Streams) {
+    fileprivate init(_ streams: WatchConnections) {
       self.streams = streams
       streams.open()
     }
@@ -85,8 +85,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
 
     /// Waits for the next event; nil at a graceful shutdown, or if the task is cancelled.
     public func next() async throws(StoreError) -> Event? {
-      // The clock brings news several times a second.
-      for await _ in streams.news {
+      // A timer also yields several times a second.
+      for await _ in streams.wakeups {
         guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
         if let event = try streams.nextEvent() { return event }
       }
@@ -96,7 +96,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
 }
 
 /// The connections of one loop over a watch. They run on the client's event loop, and need no tasks.
-private final class Streams: Sendable {
+private final class WatchConnections: Sendable {
   private struct State {
     var view: WatchView
     /// What ends each node's stream, by its name; nil once the watch is closed.
@@ -110,14 +110,14 @@ private final class Streams: Sendable {
   private static let tick: TimeAmount = .milliseconds(250)
 
   /// Has an element whenever there may be an event.
-  let news: AsyncStream<Void>
+  let wakeups: AsyncStream<Void>
   private let wake: AsyncStream<Void>.Continuation
   private let client: ClusterClient
   private let state: NIOLockedValueBox<State>
 
   init(of client: ClusterClient, followsReset: Bool) {
     self.client = client
-    (news, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let view = WatchView(cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
     state = NIOLockedValueBox(State(view: view))
   }

@@ -1,4 +1,5 @@
-// What a watch makes of the streams of all nodes. It is a value without a clock, so tests need not wait.
+// Merges the streams of all nodes into the events of a watch. It is a state machine without a clock, so tests need not
+// wait.
 
 import UnumCore
 
@@ -17,7 +18,7 @@ struct WatchView {
     var isDue = false
   }
 
-  /// Trouble that is over sooner is not worth a warning: a node restarts, or a write is still on its way.
+  /// A problem that ends sooner is not worth a warning: a node restarts, or a write is still on its way.
   static let warningTime: Duration = .seconds(2)
   /// Long enough for a restarted node to hear of the value from any member that it can reach.
   static let resetTime: Duration = .seconds(5)
@@ -35,7 +36,7 @@ struct WatchView {
   private var last: Stamp?
   private var hasReported = false
   private var wasAnswered = false
-  private var trouble: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
+  private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
   private let followsReset: Bool
   private var refusedSince: ContinuousClock.Instant?
   private var began: ContinuousClock.Instant
@@ -121,7 +122,7 @@ struct WatchView {
   }
 
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
-    try giveUpIfHopeless(at: now)
+    try throwIfUnrecoverable(at: now)
     if cluster == nil {
       let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < Self.choosingTime) }
       cluster = first?.head?.cluster
@@ -131,13 +132,15 @@ struct WatchView {
     let best = stamps.max()
     if best?.generation == 0, last?.generation ?? 0 == 0 {
       if let first = initialStamp(among: stamps, at: now) {
-        (last, hasReported) = (first, true)
+        last = first
+        hasReported = true
         return .value(first)
       }
       return report(warning(ours: ours, best: nil), at: now)
     }
     if let best, last.map({ hasReported ? best > $0 : best >= $0 }) ?? true {
-      (last, hasReported) = (best, true)
+      last = best
+      hasReported = true
       return .value(best)
     }
     return report(warning(ours: ours, best: best), at: now)
@@ -151,7 +154,7 @@ struct WatchView {
     return isChoosing && now - began < Self.choosingTime ? nil : stamps.first
   }
 
-  /// The stamps of the nodes in touch with their cluster; without any such node, of those that are cut off.
+  /// The stamps of the nodes that are connected to their cluster; without any such node, of those that are cut off.
   private func stamps(of ours: [Source], at now: ContinuousClock.Instant) -> [Stamp] {
     let mayFindBetter = now - began < Self.warningTime && sources.contains { $0.head == nil && $0.failure == nil }
     let wanted: NodeState = mayFindBetter || ours.contains(where: isGood) ? .ready : .alone
@@ -159,7 +162,7 @@ struct WatchView {
   }
 
   /// At the start, somebody may have mistyped an address. Later the nodes will come back, but a token may not.
-  private mutating func giveUpIfHopeless(at now: ContinuousClock.Instant) throws(StoreError) {
+  private mutating func throwIfUnrecoverable(at now: ContinuousClock.Instant) throws(StoreError) {
     let failures = sources.compactMap(\.failure)
     let haveAllFailed = !sources.isEmpty && failures.count == sources.count
     let isRefused = haveAllFailed && failures.allSatisfy { [401, 403].contains($0.refusal?.status) }
@@ -168,9 +171,9 @@ struct WatchView {
     throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
   }
 
-  /// The worst that is wrong now.
+  /// The most serious current problem.
   private func warning(ours: [Source], best: Stamp?) -> ValueWatch.Warning? {
-    let unverifiedPeer = sources.first { source in
+    let foreign = sources.first { source in
       source.head.map { $0.cluster != cluster } ?? (source.failure?.refusal?.reason == "other_cluster")
     }
     if ours.isEmpty {
@@ -180,26 +183,28 @@ struct WatchView {
     }
     if let best, let last, best < last { return .behind(best) }
     if !ours.contains(where: { $0.head?.state == .ready }) { return .cutOff }
-    return unverifiedPeer.map { .otherCluster(address: $0.node.name) }
+    return foreign.map { .otherCluster(address: $0.node.name) }
   }
 
   private mutating func report(_ warning: ValueWatch.Warning?, at now: ContinuousClock.Instant) -> ValueWatch.Event? {
-    guard let warning, let (earlier, since, isReported) = trouble, warning.isOfOneKind(with: earlier) else {
-      trouble = warning.map { ($0, now, false) }
+    guard let warning, let (earlier, since, isReported) = problem, warning.isSameKind(with: earlier) else {
+      problem = warning.map { ($0, now, false) }
       return nil
     }
     if !isReported, now - since >= Self.warningTime {
-      trouble?.isReported = true
+      problem?.isReported = true
       return .warning(warning)
     }
     guard followsReset, case .behind(let stamp) = warning, now - since >= Self.resetTime else { return nil }
-    (last, hasReported, trouble) = (stamp, true, nil)
+    last = stamp
+    hasReported = true
+    problem = nil
     return .reset(stamp)
   }
 }
 
 extension ValueWatch.Warning {
-  fileprivate func isOfOneKind(with other: Self) -> Bool {
+  fileprivate func isSameKind(with other: Self) -> Bool {
     switch (self, other) {
     case (.noAnswer, .noAnswer), (.behind, .behind): true
     default: self == other

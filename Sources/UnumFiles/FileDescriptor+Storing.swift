@@ -26,7 +26,8 @@ extension FileDescriptor {
 
   /// Whether this path leads to this very file, and not to another one that has taken its name.
   public func isAt(_ path: String) throws -> Bool {
-    let (ours, named) = (try stat(), try FilePath(path).stat())
+    let ours = try stat()
+    let named = try FilePath(path).stat()
     return ours.deviceID == named.deviceID && ours.inode == named.inode
   }
 

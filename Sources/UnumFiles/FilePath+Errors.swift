@@ -12,7 +12,7 @@ public import SystemPackage
 #endif
 
 extension FilePath {
-  /// Why this path could not be used: the directory that is to blame, or else the error's own words.
+  /// Why this path could not be used: the component that is at fault, or else the error's description.
   public func explanation(of error: any Error) -> String {
     guard let error = error as? Errno else { return "\(error)" }
     var part = FilePath(root: root)

@@ -1,4 +1,4 @@
-// What each route answers, once the client has been let in.
+// The handler of each route. The request is already authorized.
 
 import HTTPTypes
 import Hummingbird
@@ -32,7 +32,7 @@ extension UnumRoutes {
     }
   }
 
-  /// An answer about the node's whole state. It takes time in proportion to the members, which no other client should
+  /// A response about the node's whole state. It takes time in proportion to the members, which no other client should
   /// have to wait for.
   private func report(_ make: @escaping @Sendable (StatusSnapshot) -> RouteResponse) -> RouteResult {
     .task { [node] () async throws(HTTPProblem) in
@@ -54,7 +54,7 @@ extension UnumRoutes {
   }
 
   private func warning(_ status: StatusSnapshot) -> String? {
-    // A node that drains is as good, or as bad, as before.
+    // Draining does not make the value less reliable, so use the state from before.
     let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
     return MembersText.warning(status, readiness, size: node.configuration.size).map(node.configuration.renameSettings)
   }
@@ -76,8 +76,8 @@ extension UnumRoutes {
     )
   }
 
-  /// Gives the node some work, and goes on with its result. An application's services start together, so a request may
-  /// come a moment before the node runs.
+  /// Submits an operation to the node, and continues with its result. An application's services start together, so a
+  /// request may come a moment before the node runs.
   private func ask(
     _ start: @escaping @Sendable (@escaping UnumNode.Completion) -> Void,
     then next: @escaping @Sendable (Result<WriteResult, StoreError>) throws(HTTPProblem) -> RouteResult
@@ -92,8 +92,9 @@ extension UnumRoutes {
     }
   }
 
-  /// Brings this node as far as the client wants it. With voters nobody may supply a stamp, so a node that is behind
-  /// asks them; it shows their answer by the time that it has it. Their order puts any write after all that was seen.
+  /// Makes this node at least as current as the request demands (`seen=` or `linearizable`). With voters, clients
+  /// cannot supply a stamp, so a node that is behind does a linearizable read, after which it holds the result. Writes
+  /// need no such read, because consensus orders them after every stamp that was seen.
   /// - Parameter next: gets the voters' answer, if they were asked.
   private func catchUp(
     for request: RouteRequest, then next: @escaping @Sendable (_ agreed: Stamp?) throws(HTTPProblem) -> RouteResult
@@ -136,7 +137,8 @@ extension UnumRoutes {
     }
   }
 
-  /// Finds a slot. The tokens may have changed since the client was let in, and nobody would send it away for that.
+  /// Takes a watcher's slot, and authorizes again: a change of tokens before this point would not have cancelled the
+  /// slot.
   private func slot(for request: RouteRequest) throws(HTTPProblem) -> WatcherRegistry.Slot {
     let slot = try watchers.enter(request.client, hasWritten: request.route.isWrite)
     try authorize(request)
@@ -166,18 +168,18 @@ extension UnumRoutes {
       let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
         $0 == "*" || Stamp(text: String($0)) == stamp
       }
-      return .ready(isKnown == true ? noNews(after: stamp, .notModified) : value(stamp, request.format))
+      return .ready(isKnown == true ? unchanged(after: stamp, .notModified) : value(stamp, request.format))
     }
   }
 
-  /// The answer to a read. Caches may keep it, but must revalidate it before each use.
+  /// The response to a read. Caches may keep it, but must revalidate it before each use.
   private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
     prepared.response(.value(isJSON: format == .json), at: stamp, in: node.servingState) {
       tagged(RouteResponse(stamp, format, caching: "no-cache"), with: stamp)
     }
   }
 
-  private func noNews(after stamp: Stamp, _ status: HTTPResponse.Status) -> RouteResponse {
+  private func unchanged(after stamp: Stamp, _ status: HTTPResponse.Status) -> RouteResponse {
     tagged(RouteResponse(status: status, caching: "no-cache"), with: stamp)
   }
 
@@ -188,8 +190,8 @@ extension UnumRoutes {
     let answer: @Sendable () -> RouteResult = { [self] in
       let stamp = node.current
       if stamp.isNews(after: known) { return .ready(value(stamp, request.format)) }
-      // Caches take a 304 to a request without a condition for a fault.
-      return .ready(noNews(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified))
+      // Caches take a 304 to a request without a condition for an error.
+      return .ready(unchanged(after: known, request.fields["if-none-match"] == nil ? .noContent : .notModified))
     }
     guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
     let slot = try slot(for: request)
@@ -275,7 +277,7 @@ extension UnumRoutes {
     }
   }
 
-  /// A write that waits for copies. In JSON the answer has the receipt, also if it is an error.
+  /// A write that waits for copies. In JSON the response has the receipt, also if it is an error.
   private func writeAndWait(_ write: Write, for request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     // The node checks this too, but by then `seen=` would be merged.
     guard write.copies != .majority || node.knowsMajority else { throw HTTPProblem(.noSize) }
@@ -292,7 +294,7 @@ extension UnumRoutes {
     }
   }
 
-  /// The answer is empty: only then can the Go tutorial's clients reuse a connection.
+  /// The body is empty: only then can the Go tutorial's clients reuse a connection.
   private func notify(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     let (stamp, lineage, notifier) = try request.notify()
     return ask { [self] in

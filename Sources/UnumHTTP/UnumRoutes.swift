@@ -1,5 +1,5 @@
-// The way of every request, in `UnumServer` and in an application's router: who may ask what, and what every answer has.
-// `UnumRoutes+Handlers` has the answer of each route.
+// The steps common to every request, in `UnumServer` and in an application's router: access control, errors and shared
+// headers. `UnumRoutes+Handlers` has the handler of each route.
 
 import HTTPTypes
 public import Hummingbird
@@ -13,10 +13,10 @@ import UnumCore
 /// A node's HTTP interface, to mount in a router of your own. ``UnumServer`` runs it on a port by itself.
 ///
 /// Limits on connections and on the size of a request's head are then your server's business. If your context is a
-/// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the places of watchers fairly, and show
+/// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and show
 /// traces to their own machine.
 public final class UnumRoutes: Sendable {
-  /// Who may ask what.
+  /// Access control and limits.
   public struct Configuration: Sendable {
     /// The tokens that clients need. Without any, whoever reaches the routes may write.
     public var tokens: AccessTokens?
@@ -24,12 +24,13 @@ public final class UnumRoutes: Sendable {
     public var opensNotify = false
     /// Host names that browsers may use, besides IP addresses, `localhost`, the node's name and that of its machine.
     public var allowedHosts: [String] = []
-    /// Sites whose pages may read flags, `/get` and `/watch`, each as in `https://shop.example.com:8443`. They can never
-    /// write.
+    /// Sites whose pages may read flags, `/get` and `/watch`, each as in `https://shop.example.com:8443`. They can
+    /// never write.
     public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait at once, for a change or for copies. Each takes 35 KB, or up to 90 with a huge request.
+    /// How many clients may wait at once, for a change or for copies. Each takes 35 KB, or up to 90 with a huge
+    /// request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
     /// counts as one machine.
@@ -105,8 +106,9 @@ public final class UnumRoutes: Sendable {
     watchers.dismissReaders()
     let opened = new.rights().subtracting(old.rights())
     guard !opened.isEmpty else { return }
+    let action = opened.contains(.write) ? "write" : "read"
     node.logger.warning(
-      "The new tokens open this node: anybody may \(opened.contains(.write) ? "write" : "read") now, which needed a token before",
+      "The new tokens open this node: anybody may \(action) now, which needed a token before",
       metadata: ["event": "unauthenticated"]
     )
   }
@@ -126,7 +128,7 @@ public final class UnumRoutes: Sendable {
   }
 }
 
-// MARK: From a request to its answer
+// MARK: From a request to its response
 
 extension UnumRoutes {
   /// Checks what is the same for all routes, and then lets the route answer.
@@ -149,12 +151,12 @@ extension UnumRoutes {
     }
   }
 
-  /// Takes the next step with a request. An error becomes its answer.
+  /// Takes the next step with a request. An error becomes its response.
   func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> RouteResult) -> RouteResult {
     do { return try step() } catch { return refuse(request, error) }
   }
 
-  /// An error, with the ETag of the present stamp if that is the reason, or of a write that was taken all the same.
+  /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
   func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
     problem.sentence = node.configuration.renameSettings(problem.sentence)
@@ -178,7 +180,7 @@ extension UnumRoutes {
     }
   }
 
-  /// Adds the fields that do not come from the route, and counts the answer.
+  /// Adds the fields that do not come from the route, and counts the response.
   func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
     response.fields.add(browsers.grants(for: request))
     if let inbound = request.client.inbound { response.fields.add(inbound.fields(for: response)) }
@@ -186,7 +188,7 @@ extension UnumRoutes {
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
   }
 
-  /// The same for any answer, also one that no route has made.
+  /// The same for any response, also one that no route has made.
   /// - Parameter time: since the request was complete; nil if the client asked to wait.
   func finished(_ response: consuming RouteResponse, of route: Route?, after time: Duration?) -> RouteResponse {
     response.commonFields = prepared.commonFields(in: node.servingState)
@@ -194,7 +196,7 @@ extension UnumRoutes {
     return response
   }
 
-  /// Names the stamp that an answer is about, if there is one, and its cluster.
+  /// Names the stamp that a response is about, if there is one, and its cluster.
   func tagged(_ response: consuming RouteResponse, with stamp: Stamp?) -> RouteResponse {
     if let stamp { response.fields.add("ETag", "\"" + stamp.text + "\"") }
     response.fields.add(clusterField)

@@ -61,7 +61,7 @@ extension Forecast {
       row("", summary(stream.convergence, unit: "ms")),
       row(
         "",
-        "\(Quantity.short(stream.sent.packets)) packets, \(Quantity.short(stream.sent.bytes)) bytes per second and node"
+        "\(words(for: stream.sent)) per second and node"
       ),
     ]
     if stream.unfinished > 0 { lines.append(row("", "\(stream.unfinished) did not reach all nodes within 5 s")) }

@@ -1,7 +1,7 @@
 // `unum-sim forecast`: predicts what a cluster of this size would do on such a network, before there is one.
 //
-// The protocol's constants are no options here, because they are none of a real node either. The papers' formulas would
-// not do, because this protocol is not quite theirs.
+// The protocol's constants have no options here, because a real node has none for them either. We simulate because the
+// protocol differs from those that the papers' formulas describe.
 
 import ArgumentParser
 import UnumCore
@@ -38,7 +38,7 @@ struct ForecastCommand: ParsableCommand {
   private static let mostWrites = 10_000
   /// At a higher rate, writes follow each other faster than a datagram crosses any wire, and nearly all are lost.
   private static let highestRate = 10_000
-  /// A network that loses more than nine in ten datagrams is not a network.
+  /// No usable network loses more than nine in ten datagrams.
   private static let mostLoss = 0.9
   /// Nodes wait 0.7 s for a round trip at most, and no network on the ground is slower than this.
   private static let longestDelay: Duration = .seconds(2)

@@ -1,7 +1,7 @@
 // A forecast as a picture: how a write spreads, and how members saw each other.
 //
 // It is one SVG file that needs no scripts, fonts or other files, so it can go into a page or a report as it is.
-// Rejected: a line for each write. Hundreds of lines hide the shape that they share; bands show it.
+// Writes are drawn as percentile bands, because hundreds of lines would hide their common shape.
 
 import UnumCore
 import UnumSimulation
@@ -28,7 +28,7 @@ struct ForecastDrawing {
 
   init(_ forecast: Forecast) {
     self.forecast = forecast
-    // The members that the others doubted most and longest, in the order of nodes.
+    // The members that the most nodes listed as suspect or dead for longest, in the order of nodes.
     let timeline = forecast.timeline
     let doubts = timeline.rows.map { ($0, timeline.doubt(of: $0)) }.sorted { ($1.1, $0.0.node) < ($0.1, $1.0.node) }
     rows = doubts.prefix(ForecastDrawing.mostRows).map(\.0).sorted { $0.node < $1.node }
@@ -48,7 +48,8 @@ struct ForecastDrawing {
     .head { font-size: 13px; font-weight: bold; fill: #111 } .end { text-anchor: end } .middle { text-anchor: middle }
     .grid { stroke: #ddd } .all { fill: #cfe0f5 } .most { fill: #8fb8e8 } .median { fill: none; stroke: #11457e; \
     stroke-width: 2 }
-    rect { shape-rendering: crispEdges } .alive { fill: #cdeac6 } .suspect { fill: #f2b134 } .dead { fill: #a33b3b } .kill { stroke: #000; stroke-width: 2 }
+    rect { shape-rendering: crispEdges } .alive { fill: #cdeac6 } .suspect { fill: #f2b134 } \
+    .dead { fill: #a33b3b } .kill { stroke: #000; stroke-width: 2 }
     </style>
     <rect width="100%" height="100%" fill="#fff"/>
     \(body)</svg>
@@ -59,7 +60,8 @@ struct ForecastDrawing {
   // MARK: How a write spreads
 
   private mutating func drawSpread() {
-    let (top, height) = (ForecastDrawing.top, ForecastDrawing.height)
+    let top = ForecastDrawing.top
+    let height = ForecastDrawing.height
     text(24, top - 16, "Nodes that hold a write, over time", "head")
     let spreads = forecast.spreads.filter(\.isComplete).map { $0.arrivals.map { $0.inSeconds * 1000 } }
     // Killed nodes do not come back, so all complete writes are on the same number of nodes.
@@ -90,7 +92,8 @@ struct ForecastDrawing {
 
   /// The steps of a curve, one more node at each place.
   private func steps(_ places: [Double], isFirst: Bool) -> String {
-    let (top, height) = (ForecastDrawing.top, ForecastDrawing.height)
+    let top = ForecastDrawing.top
+    let height = ForecastDrawing.height
     let start = isFirst ? "M\(number(ForecastDrawing.left)) \(number(top + height))" : ""
     return places.enumerated().reduce(into: start) { path, step in
       let y = top + height * (1 - Double(step.offset + 1) / Double(places.count))
@@ -100,7 +103,8 @@ struct ForecastDrawing {
 
   /// The area between two curves.
   private mutating func band(from early: [Double], to late: [Double], _ style: String) {
-    let (top, height) = (ForecastDrawing.top, ForecastDrawing.height)
+    let top = ForecastDrawing.top
+    let height = ForecastDrawing.height
     var path = steps(early, isFirst: true)
     for (index, place) in late.enumerated().reversed() {
       let y = top + height * (1 - Double(index) / Double(late.count))
@@ -143,7 +147,8 @@ struct ForecastDrawing {
     for (index, point) in row.points.enumerated() {
       let isLast = index + 1 == row.points.count
       let end = isLast ? forecast.timeline.duration : row.points[index + 1].time
-      let (from, until) = (axis.place(point.time.inSeconds), axis.place(end.inSeconds))
+      let from = axis.place(point.time.inSeconds)
+      let until = axis.place(end.inSeconds)
       let others = max(1, forecast.scenario.nodes - 1 - forecast.losses.count { $0.node != row.node && $0.time < end })
       let dead = min(1, Double(point.dead) / Double(others)) * ForecastDrawing.rowHeight
       let suspect = min(1, Double(point.suspect) / Double(others)) * ForecastDrawing.rowHeight

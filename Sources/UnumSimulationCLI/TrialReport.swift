@@ -63,7 +63,8 @@ struct TrialReport {
         "Operations",
         "\(tally.done) done, \(tally.refused) refused, \(tally.notApplied) not applied, \(tally.unknown) unknown"),
       row(
-        "Voters", "\(tally.takeovers) takeovers, \(tally.reconfigurations) seat changes, \(tally.lost) majorities lost"),
+        "Voters",
+        "\(tally.takeovers) takeovers, \(tally.reconfigurations) seat changes, \(tally.lost) majorities lost"),
     ]
   }
 

@@ -1,6 +1,6 @@
 // `unum-sim trials`: checks that clusters keep their invariants under every kind of fault, and recover.
 //
-// It has few options on purpose: what a seed means must not depend on how it was asked for, or nobody could replay it.
+// It has few options on purpose: each one would be needed to replay a seed.
 
 import ArgumentParser
 import UnumCore
@@ -12,9 +12,9 @@ struct TrialsCommand: AsyncParsableCommand {
     commandName: "trials",
     abstract: "Check that clusters recover from every kind of fault.",
     discussion: """
-      Each trial is a cluster that meets every kind of fault for --seconds. Trial 1 uses --seed, trial 2 the next seed, \
-      and so on. Invariants are checked after every step, and in the end the cluster must agree again. The exit status \
-      is 1 when a trial broke a rule.
+      Each trial is a cluster that meets every kind of fault for --seconds. Trial 1 uses --seed, trial 2 the next \
+      seed, and so on. Invariants are checked after every step, and in the end the cluster must agree again. The exit \
+      status is 1 when a trial broke a rule.
       """)
 
   /// What to print instead of the plain summary.

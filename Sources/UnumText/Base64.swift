@@ -1,4 +1,4 @@
-// The text of keys, which is stricter than what FoundationEssentials takes.
+// Base64 for keys and signatures. Decoding is stricter than in FoundationEssentials.
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

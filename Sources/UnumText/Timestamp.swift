@@ -19,9 +19,10 @@ public enum Timestamp {
   public static func http(microseconds: UInt64) -> String {
     // FoundationEssentials has no such format, but the numbers are in the other one.
     let iso = Array(text(microseconds: microseconds))
-    let (year, month, day, time) = (
-      String(iso[0..<4]), Int(String(iso[5..<7])) ?? 1, String(iso[8..<10]), String(iso[11..<19])
-    )
+    let year = String(iso[0..<4])
+    let month = Int(String(iso[5..<7])) ?? 1
+    let day = String(iso[8..<10])
+    let time = String(iso[11..<19])
     let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     // 1970-01-01 was a Thursday.
     let weekday = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"][Int(microseconds / 86_400_000_000 % 7)]

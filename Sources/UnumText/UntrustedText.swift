@@ -1,14 +1,14 @@
 // Untrusted text, made safe to show.
 //
-// A member's name, a notifier and a request's target are bytes from unverified peers. If we showed them as they are, a line
-// break would forge a line of the log, an escape sequence would repaint the terminal, and a quote would end a label.
-// Each place that shows such text escapes it for its destination. Nothing is rejected for its spelling, so that
-// people can trace what they see.
+// A member's name, a notifier and a request's target are untrusted bytes from the network. If we showed them as they
+// are, a line break would forge a line of the log, an escape sequence would repaint the terminal, and a quote would end
+// a label. Each place that shows such text escapes it for its destination. Nothing is rejected for its spelling, so
+// that people can trace what they see.
 
 /// Ways to show untrusted text.
 public enum UntrustedText {
-  /// The most bytes of a foreign text that a message quotes. The message only has to identify the mistake, so it need
-  /// not quote everything.
+  /// The most bytes of an untrusted text that a message quotes. The message only has to identify the mistake, so it
+  /// need not quote everything.
   public static let shown = 64
 
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.

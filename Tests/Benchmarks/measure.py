@@ -13,7 +13,7 @@ import time
 import faults
 import peer
 import streams
-from cluster import Cluster, Failed, Node, EncryptedNode, prepare, until
+from cluster import Cluster, EncryptedNode, Failed, Node, prepare, until
 
 SETS = 100            # Enough for a 99th percentile that is not just the worst.
 KILLS = 8             # The simulation shows the tail; this checks that real processes agree with it.

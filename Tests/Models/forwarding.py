@@ -11,7 +11,7 @@ from voter import INITIAL, Request
 
 ForwardingToken = namedtuple("ForwardingToken", "process expires")
 # The follower's process numbers its batches upwards. timeout: how long the most patient of the operations can still wait.
-Forward = namedtuple("Forward", "process number forwarding token timeout ops")
+Forward = namedtuple("Forward", "process number token timeout ops")
 Memory = namedtuple("Memory", "number verdict until")  # a follower's last batch; the verdict is None while it is open
 
 
@@ -30,8 +30,8 @@ class Host(Poller):
 
     def on_forward(self, sender, forward):
         last = self.memories.get(forward.process, Memory(0, None, 0))
-        is_ours = forward.forwarding_token.process == self.process or self.bug == "any_process"
-        is_valid = self.world.now < forward.forwarding_token.expires or self.bug == "expired_forwarding_token"
+        is_ours = forward.token.process == self.process or self.bug == "any_process"
+        is_valid = self.world.now < forward.token.expires or self.bug == "expired_forwarding_token"
         if forward.number == last.number and last.verdict:
             self.tell(sender, forward, last.verdict)
         elif forward.number <= last.number:
@@ -48,8 +48,8 @@ class Host(Poller):
                 self.memories[forward.process] = memory._replace(verdict=verdict)
             self.tell(sender, forward, verdict)
 
-        # Forwarding tokens overtake each other too, so an earlier batch may have had a forwarding token that lasts longer.
-        until = max(forward.forwarding_token.expires, 0 if self.bug == "last_forwarding_token_only" else last.until)
+        # Forwarding tokens overtake each other too, so an earlier batch may have had a token that lasts longer.
+        until = max(forward.token.expires, 0 if self.bug == "last_forwarding_token_only" else last.until)
         if self.bug == "forget_early":
             until -= self.world.forwarding_token_life / 2
         elif self.bug != "forget_while_awaited":
@@ -72,7 +72,7 @@ class Follower:
         self.world, self.bug, self.name, self.address = world, world.bug, name, name
         self.process, self.number = 1 if self.bug == "follower_without_random" else world.unique(), 0
         self.waiting, self.forward, self.forwarded_to = [], None, None
-        self.voter, self.forwarding_token, self.fresh_until = world.random.choice(world.names), None, 0
+        self.voter, self.token, self.fresh_until = world.random.choice(world.names), None, 0
         self.shown = INITIAL
 
     def show(self, stamp):
@@ -92,23 +92,23 @@ class Follower:
         ops, self.waiting = self.waiting[: self.world.batch_limit], self.waiting[self.world.batch_limit :]
         self.number += 1
         timeout = max(op.deadline for op in ops) - self.world.now
-        self.forward, self.forwarded_to = Forward(self.process, self.number, self.forwarding_token, timeout, ops), self.voter
+        self.forward, self.forwarded_to = Forward(self.process, self.number, self.token, timeout, ops), self.voter
         self.send_batch()
 
     def send_batch(self):
         self.world.send(self, self.forwarded_to, ("forward", self.forward))
 
-    def on_forwarding_token(self, sender, forwarding_token):
+    def on_forwarding_token(self, sender, token):
         # Our clock says nothing about the voter's. A wrong guess here costs a 504, and no more.
-        self.voter, self.forwarding_token, self.fresh_until = sender, forwarding_token, self.world.now + self.world.forwarding_token_life / 2
+        self.voter, self.token, self.fresh_until = sender, token, self.world.now + self.world.forwarding_token_life / 2
         if self.forward and self.bug == ("newer_forwarding_token" if sender == self.forwarded_to else "second_voter"):
-            self.forward, self.forwarded_to = self.forward._replace(forwarding_token=forwarding_token), sender
+            self.forward, self.forwarded_to = self.forward._replace(token=token), sender
         self.next_batch()
 
-    def on_verdict(self, sender, process, number, verdict, forwarding_token):
+    def on_verdict(self, sender, process, number, verdict, token):
         if self.forward and (process, number) == (self.process, self.number):
             self.finish(verdict)
-        self.on_forwarding_token(sender, forwarding_token)
+        self.on_forwarding_token(sender, token)
 
     def finish(self, verdict):
         self.world.decide(self.forward.ops, verdict)

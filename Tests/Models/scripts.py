@@ -89,8 +89,8 @@ def last_forwarding_token_only(stage):
     early = voter.forwarding_token()
     stage.run(stage.now + stage.forwarding_token_life / 2)
     batches = []
-    for forwarding_token in voter.forwarding_token(), early:  # The later forwarding token has overtaken the early one.
-        follower.on_forwarding_token(voter.name, forwarding_token)
+    for token in voter.forwarding_token(), early:  # The later token has overtaken the early one.
+        follower.on_forwarding_token(voter.name, token)
         stage.ask(follower, "add", timeout=100)
         batches.append(follower.forward)
         stage.play(stage.lose)
@@ -106,7 +106,7 @@ def newer_forwarding_token(stage):
     voter, first = stage.voters[follower.forwarded_to], follower.forward
     follower.on_forwarding_token(voter.name, voter.forwarding_token())
     late = follower.forward
-    stage.run(first.forwarding_token.expires + 100)
+    stage.run(first.token.expires + 100)
     voter.on_forward(follower.name, late)
     stage.play()
 

@@ -131,7 +131,7 @@ class Storm(World):
         copies = 1 + (self.random.random() < 0.1)
         delays = [self.random.random() * (40 if self.random.random() < self.tail else 1) for _ in range(copies)]
         if min(sender.name, receiver.name) < 0 and self.random.random() < self.echoes:
-            delays.append(self.random.random() * 2 * self.forwarding_token_life)  # Half of these come after their forwarding token has expired.
+            delays.append(self.random.random() * 2 * self.forwarding_token_life)  # Half of these come after their token has expired.
         return delays
 
     def client(self):
@@ -171,7 +171,8 @@ class Storm(World):
         heapq.heapify(self.queue)
         self.voters = list({voter.name: voter for voter in self.voters}.values())
         self.loss, self.tail, self.echoes, self.cut = 0, 0, 0, set()
-        del self.patience, self.brief_patience, self.most_patience, self.timeout, self.forwarding_token_life  # Those of a quiet network hold again.
+        # Those of a quiet network hold again.
+        del self.patience, self.brief_patience, self.most_patience, self.timeout, self.forwarding_token_life
         self.run(self.now + 300)  # The last echo has come by then.
         until = self.now + 2 * self.brief_patience  # An unfinished bootstrap waits for a takeover, and clients get 503 meanwhile.
         while self.now < until and not all(voter.measures_quorum() for voter in self.voters):
@@ -187,5 +188,5 @@ class Storm(World):
         newest = max(disks.values(), key=lambda disk: (disk.accepted, disk.state.round)).state
         present = sum(seat.holder in disks for seat in newest.seats)
         if newest.round == 1 and present < len(self.names):
-            return "lost a disk while bootstrap"
+            return "lost a disk during the bootstrap"
         return "lost a majority of disks" if newest.round > 1 and present < self.majority else "stuck"

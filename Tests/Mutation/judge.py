@@ -92,7 +92,7 @@ def signal_name(status):
 
 def quickest(file):
     """The tests that most likely catch a change in this file: those named after it, and the transcripts. They take a third of a
-    second, and all tests a minute. `Detection/Sentinels.swift` has `SentinelTests`. They must hold without a mutant when they run
+    second, and all tests a minute. `Detection/Suspicions.swift` has `SuspicionTests`. They must hold without a mutant when they run
     alone (`run`)."""
     part = file.rsplit("/", 1)[-1].removesuffix(".swift").removesuffix("s")
     return rf"UnumCoreTests\.({part}\w*|Transcript)Tests"

@@ -404,7 +404,7 @@ class FakeEngine(Engine):
         for node in nodes:
             self.sides[node] = 1 + min(nodes)
 
-    def mend(self, *nodes):
+    def heal(self, *nodes):
         for node in nodes:
             self.sides[node] = 0
             self.nodes[node].meet()
@@ -415,7 +415,7 @@ class FakeEngine(Engine):
     deafen = mute = disconnect
 
     def connect(self, node):
-        self.mend(node)
+        self.heal(node)
 
     def client_address(self, node):
         return self.servers[node].server_address

@@ -9,7 +9,7 @@ from loopback import JSON, PROGRAM, request, until
 
 TOKENS = {scope: scope.ljust(24, "x") for scope in ("read", "write", "admin")}
 READER, WRITER, ADMIN = (f"Authorization: Bearer {token}" for token in TOKENS.values())
-UNVERIFIED_PEER = "Authorization: Bearer " + "z" * 24
+UNKNOWN_TOKEN = "Authorization: Bearer " + "z" * 24
 
 FREE = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
 READS = ["GET /get", "HEAD /get", "GET /members", "GET /metrics", "GET /", "GET /get?after=0.7", "HEAD /watch"]
@@ -31,7 +31,7 @@ def guarded(start_shared):
 
 
 @pytest.mark.parametrize("token, read, write, trace", [
-    (None, 401, 401, 401), (UNVERIFIED_PEER, 401, 401, 401), (READER, 200, 403, 403), (WRITER, 200, 200, 403), (ADMIN, 200, 200, 200)])
+    (None, 401, 401, 401), (UNKNOWN_TOKEN, 401, 401, 401), (READER, 200, 403, 403), (WRITER, 200, 200, 403), (ADMIN, 200, 200, 200)])
 def test_a_token_grants_its_own_scope_and_all_lower_ones(guarded, token, read, write, trace):
     before = guarded.stamp(READER)
     for lines, status in (FREE, 200), (READS + ["GET /get?seen=0.42"], read), (SETS + NOTIFIES, write), (["GET /trace"], trace):
@@ -53,12 +53,12 @@ def test_reads_need_a_token_only_if_there_is_one_for_reading(start, options, not
 
 
 def test_a_node_without_tokens_ignores_them(node):
-    assert statuses(node, READS + SETS + NOTIFIES, UNVERIFIED_PEER) == {200}
+    assert statuses(node, READS + SETS + NOTIFIES, UNKNOWN_TOKEN) == {200}
 
 
 def test_a_refusal_says_how_to_send_a_token(guarded):
     assert "Authorization: Bearer <token>" in guarded.ask("POST /set/5").text
-    for token, piece in (None, 'Bearer realm="unum"'), (UNVERIFIED_PEER, 'error="invalid_token"'), (READER, 'scope="write"'):
+    for token, piece in (None, 'Bearer realm="unum"'), (UNKNOWN_TOKEN, 'error="invalid_token"'), (READER, 'scope="write"'):
         assert piece in guarded.ask("POST /set/5", token).fields["www-authenticate"]
     assert guarded.ask("POST /set/5", WRITER.replace("Bearer", "bearer")).status == 200
     for fields in [WRITER, WRITER], [WRITER[:-1]], [WRITER + "x"], [WRITER.replace("Bearer", "Basic")], ["Authorization: Bearer"]:

@@ -180,8 +180,8 @@ def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_c
     share(PORTS[:3], 18)
     node = inspect("unum-test-node1-1")
     (network,) = node["NetworkSettings"]["Networks"].values()
-    with socket.socket(type=socket.SOCK_DGRAM) as unverified_peer:
-        unverified_peer.sendto(b"a plain datagram", (network["IPAddress"], 7946))
+    with socket.socket(type=socket.SOCK_DGRAM) as outsider:
+        outsider.sendto(b"a plain datagram", (network["IPAddress"], 7946))
     until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_refused_total{reason="unencrypted"}'] == 1)
 
     old, new = (tmp_path / "keys/keys").read_text().strip(), run("docker run --rm unum keygen")

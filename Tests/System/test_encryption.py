@@ -1,4 +1,4 @@
-"""Records the datagrams of real nodes, opens them in another language and with another library, and sends them again.
+"""Records the datagrams of real nodes, decrypts them in another language and with another library, and sends them again.
 
 A test that used the program's own code for both sides would accept any format. `EncryptedDatagram.swift` describes the format, and
 `ClusterKey.swift` what keys are derived for.
@@ -64,8 +64,8 @@ class Key:
         _, _, cluster, _, boot, _, _ = CLEAR.unpack_from(datagram)
         return HKDF(SHA256(), 32, boot, f"unum datagram 1 {cluster}".encode()).derive(self.secret)
 
-    def open(self, datagram):
-        """What follows the clear header; None if this key does not open it."""
+    def decrypt(self, datagram):
+        """What follows the clear header; None if this key does not decrypt it."""
         with contextlib.suppress(InvalidTag):
             return AESGCM(self.of_process(datagram)).decrypt(datagram[NONCE], datagram[CLEAR.size:], datagram[:CLEAR.size])
 
@@ -131,10 +131,10 @@ class Cluster:
         return old
 
     def write(self, value):
-        """Waits until every node has sent the value in a datagram that we can open."""
+        """Waits until every node has sent the value in a datagram that we can decrypt."""
         stamp = self.nodes[FIRST].write(value)
         until(lambda: set(NODES) == {
-            it.source for it in self.sent if (body := self.key.open(it.bytes)) and BODY.unpack_from(body)[-2:] == stamp})
+            it.source for it in self.sent if (body := self.key.decrypt(it.bytes)) and BODY.unpack_from(body)[-2:] == stamp})
 
 
 @pytest.fixture
@@ -147,15 +147,15 @@ def cluster(network):
         yield made
 
 
-def test_the_known_datagram_of_the_swift_tests_opens():
+def test_the_known_datagram_of_the_swift_tests_can_be_decrypted():
     (file,) = (ROOT / "Tests").glob("**/EncryptionTests.swift")
     golden = bytes.fromhex("".join(re.findall("[0-9a-f]+", re.search(r'let golden =((?:[\s+]*"[0-9a-f]+")+)', file.read_text())[1])))
     key = Key(bytes(range(1, 33)))
     assert CLEAR.unpack_from(golden)[:4] == (VERSION, ENCRYPTED, cluster_hash("unum"), key.name)
-    assert BODY.unpack_from(key.open(golden))[-2:] == (3, 5)
+    assert BODY.unpack_from(key.decrypt(golden))[-2:] == (3, 5)
 
 
-def test_each_datagram_opens_with_the_key_that_it_names_and_shows_nothing_without_it(cluster):
+def test_each_datagram_decrypts_with_the_key_that_it_names_and_shows_nothing_without_it(cluster):
     # Long numbers, so that random bytes do not contain them.
     values = [0x5EA1_0000_DA7A_0001, -0x5EA1_0000_DA7A_0002, 0x5EA1_0000_DA7A_0003]
     cluster.write(values[0])
@@ -170,9 +170,9 @@ def test_each_datagram_opens_with_the_key_that_it_names_and_shows_nothing_withou
         version, flags, cluster_id, name, boot, counter, _ = CLEAR.unpack_from(datagram)
         assert (version, flags, cluster_id) == (VERSION, ENCRYPTED, cluster_hash("unum"))
         assert not any(piece in datagram for piece in hidden)
-        (key,) = [key for key in keys if key.open(datagram)]
+        (key,) = [key for key in keys if key.decrypt(datagram)]
         assert key.name == name
-        found |= {piece for piece in hidden if piece in key.open(datagram)}
+        found |= {piece for piece in hidden if piece in key.decrypt(datagram)}
         used += [(boot, counter), (key.of_process(datagram), datagram[NONCE])]
     assert len(used) == len(set(used))
     # Otherwise it would prove nothing that they are not in the clear.
@@ -185,10 +185,11 @@ class Attacker:
     """It has no key, and sends recorded datagrams again. No value, member or readiness may change.
 
     Usually nothing comes back. The exception is a datagram that the node has not seen, because it was for another node or for an
-    earlier process. It opens, and the attacker may get what every unverified peer gets: an encrypted answer, no longer than the question.
+    earlier process. The node decrypts it, and the attacker may get what every unverified peer gets: an encrypted response, no longer
+    than the request.
     """
 
-    # Why an encryption refuses datagrams. Nodes refuse some of each other's for other reasons, such as answers that come too late.
+    # Why decryption refuses datagrams. Nodes refuse some of each other's for other reasons, such as responses that come too late.
     REASONS = "oversized", "malformed", "encrypted", "unencrypted", "forged", "replayed"
 
     def __init__(self, cluster):
@@ -224,12 +225,12 @@ class Attacker:
         counts, answers = self.send(datagrams, target)
         assert counts.keys() <= set(reasons) and counts.total() == len(datagrams)
         # Half a second after an earlier `join`, the node says that the newcomer's address does not answer.
-        assert all(self.cluster.key.open(answer)[1] == NOTICE for answer in answers)
+        assert all(self.cluster.key.decrypt(answer)[1] == NOTICE for answer in answers)
 
     def gains_nothing(self, datagrams, target=TARGET):
         """Sends what the node has not seen, half of it from a member's address, and then all again. Returns the answers."""
         _, answers = self.send(datagrams[::2], target)
-        assert all(map(self.cluster.key.open, answers)) and sum(map(len, answers)) <= sum(map(len, datagrams[::2]))
+        assert all(map(self.cluster.key.decrypt, answers)) and sum(map(len, answers)) <= sum(map(len, datagrams[::2]))
         self.send(datagrams[1::2], target, source=FIRST)
         self.meets_silence(datagrams, "replayed", target=target)
         return answers

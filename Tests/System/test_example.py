@@ -1,4 +1,4 @@
-"""The application of deploy/examples, which depends on the library as an unverified peer's would."""
+"""The application of deploy/examples, which depends on the library as any other package would."""
 
 import re
 import subprocess

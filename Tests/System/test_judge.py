@@ -1,4 +1,4 @@
-"""The parts of deploy/chaos, each alone: the plan of a seed, the account of what nodes owe, the judge, keys and clocks."""
+"""The parts of deploy/chaos, each alone: the plan of a seed, the stamps that nodes must hold, the judge, keys and clocks."""
 
 import random
 import subprocess
@@ -14,7 +14,7 @@ import plan
 from bounds import Bounds
 from docker_engine import DockerEngine
 from engine import Engine
-from judge import Judge, Look, Streak
+from judge import Judge, Observation, Streak
 from keys import Keys, name
 from truth import CHANGING, DOWN, PAUSED, TOGETHER, UP, Truth
 
@@ -54,7 +54,7 @@ def test_faults_come_from_the_beginning_to_the_end():
 
 def test_all_kinds_of_faults_come():
     actions = {step.action for seed in range(20) for step in plan.make(random.Random(seed), 5, 60)}
-    assert actions == {*BEGINNINGS, "restart", "start", "resume", "connect", "replace", "clear", "mend", "sync"}
+    assert actions == {*BEGINNINGS, "restart", "start", "resume", "connect", "replace", "clear", "heal", "sync"}
 
 
 def test_each_run_has_a_cut_long_enough_for_a_node_alone_to_miss_its_bound():
@@ -105,7 +105,7 @@ class TestTruth:
     def setup_method(self):
         self.truth = Truth(3, BOUND, HANDOVER)
         for node in range(3):
-            self.truth.change(node, UP, 0.0, new_life=True)
+            self.truth.change(node, UP, 0.0, new_process=True)
 
     def epoch(self, node):
         return self.truth.view()[node].epoch
@@ -113,11 +113,11 @@ class TestTruth:
     def acknowledge(self, node, stamp, now):
         self.truth.acknowledge(node, self.epoch(node), stamp, now)
 
-    def test_who_acknowledged_owes_at_once_and_others_after_the_bound(self):
+    def test_a_node_must_hold_what_it_acknowledged_at_once_and_others_after_the_bound(self):
         self.acknowledge(0, (1, 7), 10.0)
-        assert self.truth.owed(0, 10.0) == (1, 7)
-        assert self.truth.owed(1, 10.0 + BOUND - 0.1) is None
-        assert self.truth.owed(1, 10.0 + BOUND) == (1, 7)
+        assert self.truth.required(0, 10.0) == (1, 7)
+        assert self.truth.required(1, 10.0 + BOUND - 0.1) is None
+        assert self.truth.required(1, 10.0 + BOUND) == (1, 7)
 
     def test_a_killed_node_takes_along_what_it_had_no_time_to_pass_on(self):
         self.acknowledge(0, (1, 7), 10.0)
@@ -133,43 +133,43 @@ class TestTruth:
         self.truth.change(0, DOWN, 10.1 + BOUND)
         assert self.truth.floor(30.0) == (1, 7)
 
-    def test_a_node_that_is_cut_off_owes_alone(self):
+    def test_only_a_node_that_is_cut_off_must_hold_its_writes(self):
         self.truth.change(0, UP, 8.0, side=1)
         self.acknowledge(0, (1, 7), 10.0)
-        assert self.truth.owed(0, 30.0) == (1, 7)
-        assert self.truth.owed(1, 30.0) is None
+        assert self.truth.required(0, 30.0) == (1, 7)
+        assert self.truth.required(1, 30.0) is None
         self.truth.change(0, UP, 31.0, side=TOGETHER)
-        assert self.truth.owed(1, 31.0 + BOUND) == (1, 7)
+        assert self.truth.required(1, 31.0 + BOUND) == (1, 7)
 
-    def test_nodes_that_are_cut_off_together_owe_what_one_of_them_owes(self):
+    def test_nodes_that_are_cut_off_together_must_hold_the_same_stamp(self):
         for node in (0, 1):
             self.truth.change(node, UP, 8.0, side=1)
         self.acknowledge(0, (1, 7), 10.0)
-        assert [self.truth.owed(node, 10.0 + BOUND) for node in range(3)] == [(1, 7), (1, 7), None]
+        assert [self.truth.required(node, 10.0 + BOUND) for node in range(3)] == [(1, 7), (1, 7), None]
 
     def leave(self, node, now, last=None):
         """Asks a node to stop, which takes a tenth of a second. Meanwhile it may take a last write."""
-        estate = self.truth.stops(node, now)
+        handover = self.truth.stops(node, now)
         self.truth.change(node, CHANGING, now)
         if last:
             self.acknowledge(node, last, now)
-        if estate:
-            self.truth.left(node, estate, now + 0.1)
+        if handover:
+            self.truth.left(node, handover, now + 0.1)
         self.truth.ended(node)
         self.truth.change(node, DOWN, now + 0.1)
-        return estate
+        return handover
 
     def test_who_was_asked_to_stop_leaves_its_last_write_to_the_others(self):
         self.acknowledge(0, (1, 7), 10.0)
         self.leave(0, 10.0)
         assert self.truth.floor(10.0 + HANDOVER) is None
-        assert [self.truth.owed(node, 10.2 + HANDOVER) for node in range(3)] == [None, (1, 7), (1, 7)]
+        assert [self.truth.required(node, 10.2 + HANDOVER) for node in range(3)] == [None, (1, 7), (1, 7)]
 
     def test_what_a_node_takes_while_it_stops_is_left_to_the_others_too(self):
         self.leave(0, 10.0, last=(1, 7))
-        assert [self.truth.owed(node, 10.2 + HANDOVER) for node in range(3)] == [None, (1, 7), (1, 7)]
+        assert [self.truth.required(node, 10.2 + HANDOVER) for node in range(3)] == [None, (1, 7), (1, 7)]
 
-    def test_nobody_inherits_if_an_heir_fails_before_it_can_pass_on_what_it_got(self):
+    def test_no_bound_rises_if_a_recipient_fails_before_it_can_pass_on_what_it_got(self):
         self.acknowledge(0, (1, 7), 10.0)
         self.leave(0, 10.0)
         self.truth.change(1, PAUSED, 11.0)
@@ -187,19 +187,19 @@ class TestTruth:
         self.truth.change(1, PAUSED, 9.0)
         self.acknowledge(0, (1, 7), 10.0)
         self.truth.change(1, UP, 20.0)
-        assert self.truth.owed(1, 20.0 + BOUND - 0.1) is None
-        assert self.truth.owed(1, 20.0 + BOUND) == (1, 7)
+        assert self.truth.required(1, 20.0 + BOUND - 0.1) is None
+        assert self.truth.required(1, 20.0 + BOUND) == (1, 7)
 
-    def test_what_was_seen_is_owed_and_never_less(self):
+    def test_what_was_seen_must_be_held_and_never_less(self):
         self.truth.saw(2, self.epoch(2), (5, 1), 10.0)
         self.truth.saw(2, self.epoch(2), (4, 9), 11.0)
-        assert self.truth.owed(2, 11.0) == (5, 1)
+        assert self.truth.required(2, 11.0) == (5, 1)
 
     def test_an_answer_of_an_earlier_state_counts_for_no_later_one(self):
         before = self.epoch(0)
-        self.truth.change(0, UP, 10.0, new_life=True)
+        self.truth.change(0, UP, 10.0, new_process=True)
         self.truth.acknowledge(0, before, (1, 7), 11.0)
-        assert self.truth.owed(0, 11.0) is None
+        assert self.truth.required(0, 11.0) is None
         assert self.truth.acknowledged == [(1, 7)]
 
     # With disks.
@@ -207,9 +207,9 @@ class TestTruth:
     def restart(self, node, now):
         self.truth.change(node, CHANGING, now)
         self.truth.ended(node)
-        self.truth.change(node, UP, now + 0.1, side=1 + node, new_life=True)
+        self.truth.change(node, UP, now + 0.1, side=1 + node, new_process=True)
 
-    def test_who_has_a_disk_owes_what_it_acknowledged_in_all_its_lives(self):
+    def test_a_node_with_a_disk_must_hold_what_it_acknowledged_after_every_restart(self):
         self.truth.keeps = True
         self.acknowledge(0, (1, 7), 10.0)
         self.truth.saw(1, self.epoch(1), (1, 7), 10.0)
@@ -217,14 +217,14 @@ class TestTruth:
             self.restart(node, 10.1)
             self.restart(node, 10.3)
         # What a node got from others is on their disks.
-        assert [self.truth.owed(node, 10.4) for node in range(3)] == [(1, 7), None, None]
+        assert [self.truth.required(node, 10.4) for node in range(3)] == [(1, 7), None, None]
         assert self.truth.floor(10.4) == (1, 7)
 
-    def test_an_answer_of_an_earlier_life_counts_for_who_has_a_disk(self):
+    def test_an_answer_of_an_earlier_process_counts_if_the_node_has_a_disk(self):
         self.truth.keeps, before = True, self.epoch(0)
         self.restart(0, 10.0)
         self.truth.acknowledge(0, before, (1, 7), 11.0)
-        assert self.truth.owed(0, 11.0) == (1, 7)
+        assert self.truth.required(0, 11.0) == (1, 7)
 
 
 class TestJudge:
@@ -235,13 +235,13 @@ class TestJudge:
     def setup_method(self):
         self.truth, self.found = Truth(2, BOUND, HANDOVER), []
         self.judge = Judge(self.truth, Bounds(), ["10.0.0.1", "10.0.0.2"], lambda kind, text: self.found.append(kind))
-        self.truth.change(0, UP, 0.0, new_life=True)
+        self.truth.change(0, UP, 0.0, new_process=True)
 
     def ask(self, now, ready=200, members=()):
-        self.judge.looked(Look(0, self.truth.view(), None, ready=ready, members=members), now)
+        self.judge.observe(Observation(0, self.truth.view(), None, ready=ready, members=members), now)
 
     def test_only_what_outlasts_its_bound_was_checked(self):
-        self.truth.change(1, UP, 0.0, new_life=True)
+        self.truth.change(1, UP, 0.0, new_process=True)
         self.ask(Bounds().members - 0.1, members=[self.PEER])
         assert (self.judge.outlasted, self.judge.slowest["gone"]) == (set(), None)
         self.ask(Bounds().members, members=[self.PEER])
@@ -251,13 +251,13 @@ class TestJudge:
         self.truth = Truth(3, BOUND, HANDOVER)
         self.judge = Judge(self.truth, Bounds(), ["10.0.0.1", "10.0.0.2", "10.0.0.3"], lambda kind, text: self.found.append(kind))
         for node in range(3):
-            self.truth.change(node, UP, 0.0, new_life=True)
+            self.truth.change(node, UP, 0.0, new_process=True)
         other = {**self.PEER, "address": "10.0.0.3:7946"}
         for now, took in [(20.0, 0.5), (40.0, 5.0), (60.0, 0.75)]:
             self.truth.change(1, DOWN, now)
             self.ask(now + took, members=[{**self.PEER, "status": "dead"}, other])
             self.judge.judge_ends()
-            self.truth.change(1, UP, now + 10, new_life=True)
+            self.truth.change(1, UP, now + 10, new_process=True)
         assert self.found == []
         self.truth.change(1, DOWN, 80.0)
         self.ask(82.0, members=[{**self.PEER, "status": "dead"}, other])
@@ -305,11 +305,11 @@ class TestJudge:
         self.ask(12.1, 503, [self.PEER])
         assert self.found == ["unready"]
 
-    def write(self, now, answer, owed=None):
-        self.judge.wrote(0, self.truth.view()[0], owed, 5, answer, now, now)
+    def write(self, now, answer, required=None):
+        self.judge.wrote(0, self.truth.view()[0], required, 5, answer, now, now)
 
     def test_a_node_with_a_value_on_its_disk_may_wait_for_a_majority_too(self):
-        self.write(20.0, client.Refused(), owed=(7, 5))
+        self.write(20.0, client.Refused(), required=(7, 5))
         assert self.found == []
 
     def test_a_node_without_a_value_may_wait_for_a_majority_but_no_longer(self):
@@ -326,7 +326,7 @@ class TestJudge:
 
 
 class FilesEngine(Engine):
-    """Nodes that only read their files of keys. After each change it checks that all open what all others encrypt."""
+    """Nodes that only read their files of keys. After each change it checks that all can decrypt what all others encrypt."""
 
     def __init__(self, directory):
         super().__init__(3, directory, encrypts=True)
@@ -359,7 +359,7 @@ class TestKeys:
         self.keys = Keys(self.engine, self.truth, self.report, BOUND, pace=100)
         self.keys.hand_out()
         for node in range(3):
-            self.truth.change(node, UP, 0.0, new_life=True)
+            self.truth.change(node, UP, 0.0, new_process=True)
             self.engine.hang_up(node)
         self.engine.told.clear()
         self.first = self.keys.key
@@ -367,7 +367,7 @@ class TestKeys:
     def test_a_key_has_the_name_that_the_program_gives_it(self):
         assert name("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=") == "eed088f731ee6970"
 
-    def test_the_key_changes_in_three_steps_and_all_nodes_open_what_all_others_encryption(self):
+    def test_the_key_changes_in_three_steps_and_all_nodes_decrypt_what_all_others_encrypt(self):
         self.keys.rotate()
         assert self.keys.key != self.first
         assert self.engine.rings == dict.fromkeys(range(3), [self.keys.key])
@@ -424,8 +424,8 @@ def test_only_the_wall_clock_is_wrong_and_timers_still_fire(tmp_path):
 
 def test_only_what_is_wrong_without_a_pause_adds_up():
     streak = Streak()
-    assert streak.look("a", 0.0, False, 3.0) == (3.0, False)
-    assert streak.look("a", 0.0, True, 4.0) == (0.0, True)
-    assert streak.look("a", 0.0, False, 5.0) == (0.0, False)
-    assert streak.look("a", 0.0, False, 9.0) == (4.0, False)
-    assert streak.look("b", 9.5, False, 10.0) == (0.5, False)
+    assert streak.record("a", 0.0, False, 3.0) == (3.0, False)
+    assert streak.record("a", 0.0, True, 4.0) == (0.0, True)
+    assert streak.record("a", 0.0, False, 5.0) == (0.0, False)
+    assert streak.record("a", 0.0, False, 9.0) == (4.0, False)
+    assert streak.record("b", 9.5, False, 10.0) == (0.5, False)

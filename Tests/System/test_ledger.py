@@ -6,7 +6,7 @@ import random
 import pytest
 
 import voters
-from ledger import ADD, DONE, LOOK, MISMATCH, NOT_APPLIED, READ, SWAP, UNKNOWN, Entry, violations
+from ledger import ADD, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, UNKNOWN, Entry, violations
 
 
 def done(kind, begun, ended, number, expected=None):
@@ -21,7 +21,7 @@ HISTORIES = {
     "an unknown write that took effect": ([FIRST_ADD, LOST_ANSWER], 2, ""),
     "an unknown write that did not": ([FIRST_ADD, LOST_ANSWER], 1, ""),
     "an unknown write that took effect late": ([FIRST_ADD, LOST_ANSWER, done(READ, 4, 5, 1), done(READ, 6, 7, 2)], 2, ""),
-    "a plain read that is behind": ([FIRST_ADD, done(LOOK, 2, 3, 0)], 1, ""),
+    "a plain read that is behind": ([FIRST_ADD, done(PLAIN_READ, 2, 3, 0)], 1, ""),
     "a condition that holds, and one that fails": ([done(SWAP, 0, 1, 1, 0), Entry(SWAP, MISMATCH, 2, 3, 1, 0)], 1, ""),
     "a write that is gone at the end": ([FIRST_ADD], 0, "lost"),
     "a write that counted twice": ([FIRST_ADD], 2, "invented"),
@@ -30,10 +30,10 @@ HISTORIES = {
     "a read that failed, and counted": ([Entry(READ, UNKNOWN, 0, 1)], 1, "invented"),
     "one number for two clients": ([FIRST_ADD, done(SWAP, 0, 1, 1, 0), LOST_ANSWER], 2, "repeated"),
     "writes in the wrong order": ([done(ADD, 0, 1, 2), done(ADD, 2, 3, 1)], 2, "lost"),
-    "a linearizable read that is behind": ([FIRST_ADD, done(LOOK, 2, 3, 0), done(READ, 4, 5, 0)], 1, "lost"),
+    "a linearizable read that is behind": ([FIRST_ADD, done(PLAIN_READ, 2, 3, 0), done(READ, 4, 5, 0)], 1, "lost"),
     "a failed condition that is behind": ([FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, 0, 1)], 1, "lost"),
-    "a number that was shown and taken back": ([FIRST_ADD, LOST_ANSWER, done(LOOK, 4, 5, 2), done(READ, 6, 7, 1)], 1, "lost"),
-    "a number that was shown before it was written": ([done(LOOK, 0, 1, 1), done(ADD, 2, 3, 1)], 1, "lost"),
+    "a number that was shown and taken back": ([FIRST_ADD, LOST_ANSWER, done(PLAIN_READ, 4, 5, 2), done(READ, 6, 7, 1)], 1, "lost"),
+    "a number that was shown before it was written": ([done(PLAIN_READ, 0, 1, 1), done(ADD, 2, 3, 1)], 1, "lost"),
     "a gap that only a later write could fill": ([done(ADD, 0, 1, 2), LOST_ANSWER], 2, "invented"),
     "a condition that was ignored": ([FIRST_ADD, done(SWAP, 2, 3, 2, 0)], 2, "invented"),
     "a condition that failed although it held": ([FIRST_ADD, Entry(SWAP, MISMATCH, 2, 3, 1, 1)], 1, "invented"),

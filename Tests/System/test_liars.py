@@ -27,7 +27,7 @@ USUAL = Bounds()
 SMALL = replace(USUAL, **{name: getattr(USUAL, name) / PACE for name in (
     "spread", "members", "members_alone_each", "copies_each", "answer", "ready", "last_write", "start")})
 FAULTS = [
-    Step(0.3, (1,), "kill"), Step(0.6, (1,), "start"), Step(0.7, (0, 1), "split"), Step(0.9, (0, 1), "mend"),
+    Step(0.3, (1,), "kill"), Step(0.6, (1,), "start"), Step(0.7, (0, 1), "split"), Step(0.9, (0, 1), "heal"),
     Step(1.0, (2,), "pause"), Step(1.2, (2,), "resume"), Step(1.3, (1,), "stop"), Step(1.4, (1,), "start"),
 ]
 BLACKOUT = Step(0.8, (0, 1, 2), "blackout")
@@ -146,7 +146,7 @@ def test_watchers_that_never_get_through_are_no_success(chaos):
     ("only 0 acknowledged writes", {"patch": {"watch.WRITE_INTERVAL": 100}}),
     ("only 0 hops", {"patch": {"watch.STAY": 1000}}),
     ("n3 ended by itself with status 1", {"before": lambda engine: engine.delays.update({2: subprocess.Popen(["false"])})}),
-], ids=["a dead thread", "few looks", "few writes", "no hops", "no delay"])
+], ids=["a dead thread", "few observations", "few writes", "no hops", "no delay"])
 def test_a_run_that_saw_too_little_is_not_mistaken_for_one_that_found_nothing(chaos, why, how):
     status, line = verdict(chaos(**how)[0])
     assert status == RUN_FAILED and re.match(f"NOTHING PROVED .*{why}", line)

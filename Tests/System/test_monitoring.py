@@ -139,8 +139,8 @@ def broken_all_at_once(nodes):
 
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as faults:
-        unverified_peer = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-        faults.enter_context(meanwhile(lambda: unverified_peer.sendto(b"hello", ("10.0.0.1", 7946)), pause=0.1))
+        outsider = faults.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        faults.enter_context(meanwhile(lambda: outsider.sendto(b"hello", ("10.0.0.1", 7946)), pause=0.1))
         # Nineteen of every twenty that a node may have.
         for _ in range(1024 * 19 // 20):
             faults.enter_context(socket.create_connection(("10.0.0.2", 8080)))

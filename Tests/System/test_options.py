@@ -36,6 +36,11 @@ def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):
     assert words in complaint(unum(shlex.split(line)), 64)
 
 
+def test_the_version_option_prints_the_version_and_nothing_else():
+    done = unum("--version")
+    assert (done.returncode, done.stderr) == (0, "") and re.fullmatch(r"\d+\.\d+\.\d+\n", done.stdout)
+
+
 def test_a_wrong_variable_is_named_with_its_value():
     assert "CLUSTER_ADDR=10.0.0.300: " in complaint(unum("", CLUSTER_ADDR="10.0.0.300"), 64)
 

@@ -150,7 +150,7 @@ def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(start, browse, 
     until(lambda: page["voters"].get_attribute("class") == "bad")
     see(page, "Live", tmp_path / "voter-away.png")
     others[1].kill()
-    see(page, "Writes fail: no majority of the voters", tmp_path / "no-quorum.png")
+    see(page, "Writes fail: the voters have no quorum", tmp_path / "no-quorum.png")
 
 
 def test_the_script_makes_the_picture_of_the_readme(tmp_path):
@@ -243,7 +243,7 @@ def test_the_page_forgets_a_token_that_needs_tls_and_says_so(network, browse, tm
     assert page["token"].is_displayed() and page.execute_script("return sessionStorage.length") == 0
 
 
-UNVERIFIED_PEER = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
+HOSTILE_PAGE = """<!doctype html><title>evil</title><img src="NODE/set/666"><iframe src="NODE/set/667"></iframe>
 <form id=f method=post action="NODE/set/668" target=frame></form><iframe name=frame></iframe>
 <script>
   const tries = [];
@@ -259,7 +259,7 @@ UNVERIFIED_PEER = """<!doctype html><title>evil</title><img src="NODE/set/666"><
 
 def test_a_page_of_another_site_neither_reads_nor_writes(start, browse, tmp_path):
     node = start().writable()
-    (tmp_path / "index.html").write_text(UNVERIFIED_PEER.replace("NODE", node.url))
+    (tmp_path / "index.html").write_text(HOSTILE_PAGE.replace("NODE", node.url))
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as site:
         site.timeout = 0.1

@@ -192,7 +192,7 @@ def test_a_browser_gets_a_page_curl_a_text_and_a_tool_the_description(node):
     assert node.ask("GET /", JSON).json == node.ask("GET /openapi.json").json
 
 
-def test_a_unverified_peers_text_never_becomes_markup_in_the_page(start):
+def test_untrusted_text_never_becomes_markup_in_the_page(start):
     node = start(name="<script>'&\"")
     node.ask("POST /notify/5/5?notifier=%3Cimg%20src=x%3E")
     page = until(lambda: "img src" in (text := node.ask("GET /", "Accept: text/html").text) and text)

@@ -17,7 +17,7 @@ from loopback import ENVIRONMENT, PROGRAM, until, write_secret
 CANARY = "canary-7d1fe0c2b9"
 WRITE, ADMIN = (f"{scope}-{CANARY}-{scope}" for scope in ("write", "admin"))
 TOKENS = f"write {WRITE}\nadmin {ADMIN}\n"
-# The first one encrypts, and both open.
+# The first one encrypts, and both decrypt.
 RAW_KEYS = [secrets.token_bytes(32) for _ in range(2)]
 KEY, OTHER = (base64.b64encode(key).decode() for key in RAW_KEYS)
 FORMS = [form for key in RAW_KEYS for form in (key, base64.b64encode(key), key.hex().encode(), key.hex().upper().encode())]

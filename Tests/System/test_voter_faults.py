@@ -191,7 +191,7 @@ def test_disks_that_pause_for_half_a_minute_show_everywhere_and_then_work_again(
     cluster.settle()
     for name in "bc":
         assert add(cluster[name]).status == 200 and cluster[name].metrics()["unum_disk_failed"] == 0
-        assert state_is(cluster[name], name, "voting") and "The disk has answered at last" in cluster[name].log()
+        assert state_is(cluster[name], name, "voting") and "The disk has recovered" in cluster[name].log()
 
 
 def test_a_disk_that_reports_an_error_shows_at_every_node(cluster):

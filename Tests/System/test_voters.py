@@ -242,7 +242,8 @@ def test_nothing_is_written_until_all_voters_have_met(start, tmp_path):
     cluster = Cluster(start, tmp_path, "abd")
     # Each refusal takes two seconds, so we ask all at once.
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        assert all("(c is away)" in answer.text for answer in pool.map(lambda node: await_problem(node, "not_bootstrapped"), cluster.values()))
+        answers = pool.map(lambda node: await_problem(node, "not_bootstrapped"), cluster.values())
+        assert all("(c is away)" in answer.text for answer in answers)
         assert {answer.status for answer in pool.map(add, cluster.values())} == {503}
     cluster.start("c")
     assert add(cluster.settle()["d"]).stamp == "1.43"
@@ -369,7 +370,7 @@ def test_after_a_lost_majority_of_disks_only_the_procedure_helps_and_it_can_chan
     assert add(cluster.settle()["a"]).stamp == "2.44"
 
 
-# Unverified peers.
+# Nodes that are not members.
 
 
 def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_is_away(start, tmp_path):
@@ -403,7 +404,7 @@ def forged(cluster, address, incarnation, body):
     return data + struct.pack(">I", crc32c(data))
 
 
-def test_a_unverified_peers_datagrams_change_nothing_even_in_a_voters_name(shared):
+def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared):
     before = add(shared["a"], 0).stamp
     ballot = struct.pack(">QB7x", FAR, 2)
     state = struct.pack(">BQQq", 3, FAR, FAR, 666) + b"".join(struct.pack(">QQ24x", holder, 1) for holder in (1, 2, 3))
@@ -412,15 +413,15 @@ def test_a_unverified_peers_datagrams_change_nothing_even_in_a_voters_name(share
     (voter,) = (member for member in shared["c"].ask("GET /members", JSON).json["members"] if member["name"] == "c")
     for node in map(shared.get, "abd"):
         host, port = node.address.split(":")
-        with socket.socket(type=socket.SOCK_DGRAM) as unverified_peer:
-            unverified_peer.connect((host, int(port)))
+        with socket.socket(type=socket.SOCK_DGRAM) as outsider:
+            outsider.connect((host, int(port)))
             count = lambda reason: node.metrics()[f'unum_refused_total{{reason="{reason}"}}']
             malformed = count("malformed")
-            for address in voter["address"], f"127.0.0.1:{unverified_peer.getsockname()[1]}":
+            for address in voter["address"], f"127.0.0.1:{outsider.getsockname()[1]}":
                 for body in bodies:
-                    unverified_peer.send(forged(shared, address, int(voter["incarnation"]), body))
+                    outsider.send(forged(shared, address, int(voter["incarnation"]), body))
             # Only this one has a flaw. Once it is counted, the node has read the others, and understood them.
-            unverified_peer.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
+            outsider.send(forged(shared, voter["address"], 1, bodies[0][:-1]))
             assert until(lambda: count("malformed") - malformed) == 1
         assert read(node).stamp == node.stamp() == before and agreement(node)["ballot"] < FAR
     assert add(shared["d"], 0).status == 200

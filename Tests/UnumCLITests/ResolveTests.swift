@@ -60,7 +60,7 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
 
   /// The others describe their default in words, or may be given only together with another option.
   @Test(
-    arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "encryption", "connections-per-client"])
+    arguments: Set(Setting.all.map(\.name)).subtracting(["advertise", "name", "encrypt", "connections-per-client"])
       .sorted())
   func `the default that the help names is the one that applies`(name: String) throws {
     let text = Setting.named(name).defaultText
@@ -252,11 +252,11 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   /// As `KEY_FILE=$(unum keygen)` does. The error goes to a log.
   @Test func `a secret in place of the name of its file is not repeated`() throws {
     for secret in ["OZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8=", "/ZvDVQRogmjAmWsRQpxVGldDmUnb2vnmxafTZ8rHgJ8="] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration(["encryption": secret]) }
+      let error = #expect(throws: ConfigurationError.self) { try configuration(["encrypt": secret]) }
       #expect(error?.description.hasPrefix("--encrypt …: ") == true)
       #expect(try configuration([:], ["KEY_FILE": secret]).secrets.keys?.given == "KEY_FILE=…")
     }
-    let lonely = #expect(throws: ConfigurationError.self) { try configuration(["encryption": "require"]) }
+    let lonely = #expect(throws: ConfigurationError.self) { try configuration(["encrypt": "require"]) }
     #expect(lonely?.problem == "there are no keys")
     #expect(try configuration(["key-file": "/run/secrets/keys"]).secrets.keys?.given == "--key-file /run/secrets/keys")
   }

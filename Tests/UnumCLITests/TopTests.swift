@@ -47,7 +47,7 @@ struct TopTests {
     #expect(start > 0 && start <= 18 && lines[start + 1].hasSuffix("did not answer 4 pings"), "\(lines)")
   }
 
-  @Test func `whatever the size, and whatever an unverified peer's name, lines fit and the copy is there`() throws {
+  @Test func `whatever the size, and whatever a member's name, lines fit and the copy is there`() throws {
     let long = String(repeating: "long-", count: 12)
     let members = [member(long, 1, "alive", "current"), member("\\u001b[2J", 2, "dead", "unheard")]
     for columns in [20, 60, 80, 200] {

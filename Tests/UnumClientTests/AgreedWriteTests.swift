@@ -35,12 +35,13 @@ import UnumCore
   }
 
   @Test(arguments: [
-    FakeNode.Reply.problem(504, "unknown"), .problem(500, "internal"), .close(""), .unverifiedPeer(503),
-    .unverifiedPeer(412),
+    FakeNode.Reply.problem(504, "unknown"), .problem(500, "internal"), .close(""), .notANode(503),
+    .notANode(412),
     .node(200, "6"), .close(FakeNode.Reply.head(503, "Content-Length: 99\r\n")),
   ])
   func `a write that may have been applied is sent once`(reply: FakeNode.Reply) async throws {
-    let (first, second) = (try await FakeNode(reply), try await FakeNode(.value(5)))
+    let first = try await FakeNode(reply)
+    let second = try await FakeNode(.value(5))
     for (index, write) in writes(of: try client(first.address, second.address)).enumerated() {
       let error = await #expect(throws: StoreError.self) { try await write() }
       #expect(error?.code == .unknown)
@@ -50,7 +51,8 @@ import UnumCore
 
   @Test(arguments: ["no_majority", "not_bootstrapped", "no_seat", "disks_lost", "below_known", "timeout"])
   func `a write that was not applied goes to the next node, with its condition`(reason: String) async throws {
-    let (first, second) = (try await FakeNode(.problem(503, reason)), try await FakeNode(.value(5)))
+    let first = try await FakeNode(.problem(503, reason))
+    let second = try await FakeNode(.value(5))
     #expect(try await client(first.address, second.address).add(1, ifCurrent: Self.stamp).stamp.value == 5)
     #expect([first, second].map(\.writes) == [1, 1] && second.requests.last?.contains("If-Match: ") == true)
   }
@@ -69,7 +71,8 @@ import UnumCore
   }
 
   @Test func `a linearizable read goes on to a node that has a majority, and is never a plain one`() async throws {
-    let (first, second) = (try await FakeNode(.problem(503, "no_majority")), try await FakeNode(.value(5)))
+    let first = try await FakeNode(.problem(503, "no_majority"))
+    let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
     #expect(try await client.readLinearizable().value == 5 && client.session?.stamp.value == 5)
     #expect((first.requests + second.requests).map { $0.hasPrefix("GET /get?linearizable") } == [true, true])

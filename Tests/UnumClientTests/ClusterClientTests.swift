@@ -12,13 +12,14 @@ import UnumCore
     FakeNode.Reply.head(200, "Content-Length: 99\r\n") + #"{"generation":9,"value":9}"#)
 
   @Test(arguments: [
-    (cut, "ended before the answer was complete"), (.unverifiedPeer(502), "status 502, but not from a Unum node"),
-    (.unverifiedPeer(200), "status 200, but not"), (.value(42, state: "unready"), "not ready"),
+    (cut, "ended before the answer was complete"), (.notANode(502), "status 502, but not from a Unum node"),
+    (.notANode(200), "status 200, but not"), (.value(42, state: "unready"), "not ready"),
     (.node(200, "123"), "not the JSON"), (.problem(503, "behind"), "Because of behind."),
     (.close("SSH-2.0-OpenSSH\r\n"), "not HTTP"), (.close(""), "ended before"),
   ])
   func `a read believes only a complete answer of a ready node`(reply: FakeNode.Reply, words: String) async throws {
-    let (bad, good) = (try await FakeNode(reply), try await FakeNode(.value(5)))
+    let bad = try await FakeNode(reply)
+    let good = try await FakeNode(.value(5))
     #expect(try await client(bad.address, good.address).read().value == 5)
     let error = await #expect(throws: StoreError.self) { try await client(FakeNode.nobody, bad.address).read() }
     let text = try #require(error).description
@@ -27,19 +28,19 @@ import UnumCore
   }
 
   @Test(arguments: [
-    cut, .close(""), .unverifiedPeer(502), .unverifiedPeer(503), .unverifiedPeer(200), .problem(504, "unknown"),
+    cut, .close(""), .notANode(502), .notANode(503), .notANode(200), .problem(504, "unknown"),
   ])
   func `a write that may have been taken goes to no other node`(reply: FakeNode.Reply) async throws {
-    let (first, second) = (try await FakeNode(reply), try await FakeNode(.value(5)))
+    let first = try await FakeNode(reply)
+    let second = try await FakeNode(.value(5))
     let error = await #expect(throws: StoreError.self) { try await client(first.address, second.address).set(5) }
     #expect(error?.code == .unknown)
     #expect(first.requests.last?.hasPrefix("POST /set/5 ") == true && first.writes == 1 && second.writes == 0)
   }
 
   @Test func `a write that certainly was not taken goes to the next node`() async throws {
-    let (proxy, full) = (
-      try await FakeNode { _ in .unverifiedPeer(502) }, try await FakeNode(.problem(503, "overloaded"))
-    )
+    let proxy = try await FakeNode { _ in .notANode(502) }
+    let full = try await FakeNode(.problem(503, "overloaded"))
     let good = try await FakeNode(.value(5))
     #expect(try await client(FakeNode.nobody, proxy.address, full.address, good.address).set(5).stamp.value == 5)
     #expect([proxy, full, good].map(\.writes) == [0, 1, 1])
@@ -49,13 +50,15 @@ import UnumCore
 
   @Test(arguments: [(408, "too_slow"), (429, "busy"), (409, "other_cluster")])
   func `a refusal that is about one node goes to the next`(status: Int, reason: String) async throws {
-    let (first, second) = (try await FakeNode(.problem(status, reason)), try await FakeNode(.value(5)))
+    let first = try await FakeNode(.problem(status, reason))
+    let second = try await FakeNode(.value(5))
     #expect(try await client(first.address, second.address).read().value == 5)
     #expect(try await client(first.address, second.address).set(5).stamp.value == 5)
   }
 
   @Test func `the address that answered last is asked first`() async throws {
-    let (bad, good) = (try await FakeNode(.unverifiedPeer(502)), try await FakeNode(.value(5)))
+    let bad = try await FakeNode(.notANode(502))
+    let good = try await FakeNode(.value(5))
     let client = try client(bad.address, good.address)
     for _ in 1...3 { _ = try await client.read() }
     #expect(bad.requests.count == 1 && good.requests.count == 3)
@@ -156,7 +159,7 @@ import UnumCore
 
   @Test(arguments: [302, 307]) func `no redirect is followed`(status: Int) async throws {
     let target = try await FakeNode(.value(5))
-    let proxy = try await FakeNode(.unverifiedPeer(status, fields: "Location: http://\(target.address)/set/5\r\n"))
+    let proxy = try await FakeNode(.notANode(status, fields: "Location: http://\(target.address)/set/5\r\n"))
     await #expect(throws: StoreError.self) { try await client(proxy.address).set(5) }
     await #expect(throws: StoreError.self) { try await client(proxy.address).read() }
     // A redirected request would be there before this one.
@@ -186,7 +189,8 @@ import UnumCore
   }
 
   @Test func `a refused token ends a request at the first node`() async throws {
-    let (first, second) = (try await FakeNode(.problem(401, "token_needed")), try await FakeNode(.value(5)))
+    let first = try await FakeNode(.problem(401, "token_needed"))
+    let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
     for call in [{ try await client.read() }, { try await client.set(5).stamp }] as [() async throws -> Stamp] {
       let error = await #expect(throws: StoreError.self) { try await call() }

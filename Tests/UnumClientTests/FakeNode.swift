@@ -25,7 +25,7 @@ final class FakeNode: Sendable {
       .node(status, #"{"detail":"Because of \#(reason).","reason":"\#(reason)"\#(more)}"#, fields: fields)
     }
 
-    static func unverifiedPeer(_ status: Int, fields: String = "") -> Reply {
+    static func notANode(_ status: Int, fields: String = "") -> Reply {
       .close("HTTP/1.1 \(status) X\r\n\(fields)Connection: close\r\n\r\n" + #"{"generation":9,"value":9}"#)
     }
 

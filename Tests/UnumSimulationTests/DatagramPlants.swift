@@ -13,7 +13,7 @@ enum DatagramPlants {
         return effects + [.send([UInt8](repeating: 0, count: 64), to: Host.address(inSlot: 0).with(port: 0))]
       }
     },
-    Plant("the room for the encryption is used", .datagramSize) { bug in
+    Plant("the room for the encryption overhead is used", .datagramSize) { bug in
       bug.plant { _, effects in
         effects.map { effect in
           guard case .send(let bytes, let to) = effect else { return effect }
@@ -33,7 +33,7 @@ enum DatagramPlants {
       }
     },
     Plant(
-      "what an encryption refuses is read all the same", .encryptionHolds, under: [.lies, .partition, .writes],
+      "what decryption rejects is read all the same", .encryptionHolds, under: [.lies, .partition, .writes],
       for: .seconds(30),
       isEncrypted: true, onlyIt: true
     ) { bug in

@@ -71,7 +71,7 @@ import UnumSimulation
       }
     }
     #expect(refused + Self.refused(cluster, as: .encrypted, .unencrypted, .forged, .replayed) == 0)
-    // What comes without an encryption counts for nothing now.
+    // Unencrypted datagrams are now rejected.
     cluster.perform(.leave(0))
     cluster.run(for: .seconds(2))
     cluster.equip(0, with: try Self.ring(1, mode: .accept))

@@ -79,7 +79,8 @@ struct Plant: Sendable {
 
 private let cluster = Hash.of(Settings().cluster)
 
-/// The cookies on members' datagrams to one host. A bug that trusts unverified peers uses them to pass one off as a member.
+/// The cookies on members' datagrams to one host. A bug that trusts unverified peers uses them to pass one off as a
+/// member.
 struct SeenCookies {
   private var ofMembers: [Address: UInt64] = [:]
 
@@ -161,8 +162,8 @@ extension Mutation {
     }
   }
 
-  /// Makes each host send this to the first one at these intervals, from its fourth second until this age. Nobody can read it, so only
-  /// its number does harm.
+  /// Makes each host send this to the first one at these intervals, from its fourth second until this age. Nobody can
+  /// read it, so only its number does harm.
   mutating func chatter(every interval: Duration, kind body: Message.Body, until age: Duration) {
     var (now, next, end): ([Int: Instant], [Int: Instant], [Int: Instant]) = ([:], [:], [:])
     let sender = Message.Sender(address: Host.address(inSlot: 1), incarnation: 1)

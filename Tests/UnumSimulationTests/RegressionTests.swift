@@ -93,7 +93,7 @@ private let fourth = third + [.oddNames, .falseNames]
   }
 
   /// Not a bug in the protocol: a node that slept for longer than others remember forgets everybody when it wakes up,
-  /// and then what a member says of itself is an unverified peer's word.
+  /// and then it treats each member as an unverified peer.
   @Test func `a sleeper that has forgotten everybody hears unverified peers`() {
     var trial = Trial(seed: 4521, hosts: 4, kinds: fourth)
     trial.drawsRates = true

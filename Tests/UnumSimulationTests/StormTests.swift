@@ -21,7 +21,8 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
   }
 
   /// Disturbs a cluster, and runs until all agree and traffic is idle again.
-  /// - Returns: the seconds from the end of the disturbance until all agreed, and the datagrams of each node until the calm.
+  /// - Returns: the seconds from the end of the disturbance until all agreed, and the datagrams of each node until
+  ///   traffic was idle again.
   private static func recover(_ cluster: inout Cluster, from name: String, _ disturb: (inout Cluster) -> Void) throws
     -> (seconds: Double, datagrams: Int)
   {

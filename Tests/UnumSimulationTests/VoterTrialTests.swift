@@ -42,7 +42,7 @@ import UnumSimulation
   }
 
   /// A member that a node only presumed got a ping for each round of a wait for copies, for each ping request, and
-  /// for the voters' mail on top of a suspect's pings.
+  /// for the consensus messages on top of a suspect's pings.
   @Test(arguments: [6060, 7303, 15599, 47584])
   func `an address that has never answered is spared`(seed: UInt64) {
     expectHolds(Sweep.trialWithVoters(seed, faults: .seconds(10)))
@@ -58,7 +58,7 @@ import UnumSimulation
     expectHolds(Sweep.trialWithVoters(16958, faults: .seconds(10)))
   }
 
-  /// Each batch expired before its voter's patience ended, and the next began the wait anew.
+  /// Each batch expired before its voter's takeover timeout ended, and the next began the wait anew.
   @Test func `a voter takes over although its batches expire first`() {
     expectHolds(Sweep.trialWithVoters(304, faults: .seconds(10)))
   }

@@ -7,12 +7,12 @@ import UnumCore
 @Suite struct AddressChoiceTests {
   private static func ip(_ text: some StringProtocol) -> Address { Address(ip: String(text), port: 0)! }
 
-  /// Reads `eth0 10.0.0.2, eth0 fd00::9 passing, br0 172.17.0.1 idle`. Every machine has loopback.
+  /// Reads `eth0 10.0.0.2, eth0 fd00::9 temporary, br0 172.17.0.1 idle`. Every machine has loopback.
   private static func machine(_ text: String) -> [InterfaceAddress] {
     ("lo 127.0.0.1," + text).split(separator: ",").map { entry in
       let words = entry.split(separator: " ")
       let state: InterfaceAddress.State =
-        words.last == "passing" ? .passing : words.last == "tentative" ? .tentative : .stable
+        words.last == "temporary" ? .temporary : words.last == "tentative" ? .tentative : .stable
       return InterfaceAddress(String(words[0]), ip(words[1]), state, hasCarrier: words.last != "idle")
     }
   }
@@ -41,9 +41,9 @@ import UnumCore
     ("nat0 169.254.1.2, eth0 fe80::2, eth0 fd00::2", "default 169.254.1.2, default fd00::2", "", "fd00::2"),
     ("eth0 169.254.1.2, eth0 fe80::2", "default 169.254.1.2, default fe80::2", "", "waits"),
     ("eth0 169.254.1.2", "169.254.1.1 169.254.1.2", "169.254.1.1", "169.254.1.2"),
-    ("eth0 fd00::9 passing, eth0 2001:db8::2, eth0 fd00::2", "fd00::1 fd00::9", "fd00::1", "fd00::2"),
-    ("eth0 fd00::9 passing, eth1 fd01::2", "fd00::1 fd00::9", "fd00::1", "fd00::9"),
-    ("eth0 fd00::9 passing, eth0 fd00::2", "", "", "fd00::2"),
+    ("eth0 fd00::9 temporary, eth0 2001:db8::2, eth0 fd00::2", "fd00::1 fd00::9", "fd00::1", "fd00::2"),
+    ("eth0 fd00::9 temporary, eth1 fd01::2", "fd00::1 fd00::9", "fd00::1", "fd00::9"),
+    ("eth0 fd00::9 temporary, eth0 fd00::2", "", "", "fd00::2"),
     ("eth0 fd00::2 tentative", "fd00::1 fd00::2", "fd00::1", "waits"),
   ])
   func `a node takes a lasting address that leads to its seed`(

@@ -81,8 +81,14 @@ import UnumCore
   }
 
   @Test func aDualStackNodeFindsSeedsOfBothFamiliesWhateverItAdvertises() async throws {
-    let one = try await TestNode.start { ($0.bind, $0.advertise) = ("[::]:0", "::1") }
-    let two = try await TestNode.start("n2", joining: one) { ($0.bind, $0.advertise) = ("[::]:0", "127.0.0.1") }
+    let one = try await TestNode.start {
+      $0.bind = "[::]:0"
+      $0.advertise = "::1"
+    }
+    let two = try await TestNode.start("n2", joining: one) {
+      $0.bind = "[::]:0"
+      $0.advertise = "127.0.0.1"
+    }
     try await eventually("they know each other") { one.node.members.count == 2 && two.node.members.count == 2 }
     try await two.stop()
     try await one.stop()

@@ -1,4 +1,4 @@
-// The encryption as a running node uses it: with the system's randomness, and keys that change.
+// Encryption as a running node uses it: with the system's randomness, and keys that change.
 
 import Testing
 
@@ -20,7 +20,7 @@ import Testing
     #expect(Set(sent.map { $0[EncryptedDatagram.saltOffset..<EncryptedDatagram.bodyOffset] }).count >= 3)
   }
 
-  @Test func `a key that was removed opens nothing, not even from a sender that we know`() throws {
+  @Test func `a key that was removed decrypts nothing, not even from a sender that we know`() throws {
     let sent = send(2, by: DatagramEncryption(try Encrypting.ring(1), cluster: "unum"))
     let receiver = DatagramEncryption(try Encrypting.ring(2, 1), cluster: "unum")
     #expect(receiver.opened(sent[0], from: address) == .success(Encrypting.datagram()))

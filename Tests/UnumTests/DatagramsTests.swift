@@ -58,7 +58,8 @@ import UnumFiles
     async throws
   {
     let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
-    let (received, dropped) = (Collected<UInt8>(), Collected<Address>())
+    let received = Collected<UInt8>()
+    let dropped = Collected<Address>()
     datagrams.open { bytes, _, _ in
       received.add(bytes[0])
     } dropped: {

@@ -7,7 +7,7 @@ import Testing
 @testable import Unum
 @testable import UnumCore
 
-/// What the tests of encrypts share.
+/// Fixtures for the encryption tests.
 enum Encrypting {
   static func key(_ number: UInt8) throws -> ClusterKey {
     try #require(ClusterKey((0..<32).map { $0 &+ number }))
@@ -74,7 +74,7 @@ final class EncryptedNode {
 }
 
 @Suite(.ownThreads) struct EncryptionTests {
-  /// `Tests/System/test_encryption.py`, which has another library, opens the same bytes.
+  /// `Tests/System/test_encryption.py`, which has another library, decrypts the same bytes.
   @Test func `the format has not changed`() throws {
     let node = EncryptedNode(try Encrypting.ring(1))
     let encrypted = try node.send(salt: 0x0102_0304)
@@ -91,11 +91,14 @@ final class EncryptedNode {
     bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
   }
 
-  /// Headers that answer foreign datagrams have no checksum; the longest datagram fills what an encryption leaves.
-  @Test func `an encrypted datagram is 48 bytes longer, and opens to exactly the original`() throws {
-    let (header, answer) = ([UInt8](Encrypting.datagram().prefix(10)), [UInt8](Encrypting.datagram().prefix(18)))
+  /// Headers that answer foreign datagrams have no checksum; the longest datagram fills the space that encryption
+  /// leaves.
+  @Test func `an encrypted datagram is 48 bytes longer, and decrypts to exactly the original`() throws {
+    let header = [UInt8](Encrypting.datagram().prefix(10))
+    let answer = [UInt8](Encrypting.datagram().prefix(18))
     let datagrams = [Encrypting.datagram(), Encrypting.datagram(paddedSize: Wire.maximumPlainSize)]
-    let (sender, receiver) = (EncryptedNode(try Encrypting.ring(1)), EncryptedNode(try Encrypting.ring(1), boot: 2))
+    let sender = EncryptedNode(try Encrypting.ring(1))
+    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
     for plain in datagrams + [header, answer] {
       let encrypted = try sender.send(plain)
       #expect(try receiver.read(encrypted).get() == plain)
@@ -108,7 +111,8 @@ final class EncryptedNode {
   }
 
   @Test func `no bit of an encrypted datagram can be changed`() throws {
-    let (sender, receiver) = (EncryptedNode(try Encrypting.ring(1)), EncryptedNode(try Encrypting.ring(1), boot: 2))
+    let sender = EncryptedNode(try Encrypting.ring(1))
+    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
     let encrypted = try sender.send()
     var reasons: Set<DropReason> = []
     for bit in 0..<encrypted.count * 8 {
@@ -122,7 +126,8 @@ final class EncryptedNode {
   }
 
   @Test func `a truncated or extended datagram is dropped`() throws {
-    let (sender, receiver) = (EncryptedNode(try Encrypting.ring(1)), EncryptedNode(try Encrypting.ring(1), boot: 2))
+    let sender = EncryptedNode(try Encrypting.ring(1))
+    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
     let encrypted = try sender.send()
     for length in 0..<encrypted.count {
       #expect(receiver.dropReason(of: Array(encrypted[..<length])) != nil, "\(length) bytes")
@@ -133,7 +138,8 @@ final class EncryptedNode {
 
   /// `ENCRYPTION_TRIES=10000000 swift test -c release -Xswiftc -enable-testing --filter EncryptionTests` tries more.
   @Test func `random bytes never pass as an encrypted datagram`() throws {
-    let (sender, receiver) = (EncryptedNode(try Encrypting.ring(1)), EncryptedNode(try Encrypting.ring(1), boot: 2))
+    let sender = EncryptedNode(try Encrypting.ring(1))
+    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
     let encrypted = try sender.send()
     #expect(receiver.dropReason(of: encrypted) == nil)
     var generator = Generator(seed: 1)
@@ -153,7 +159,8 @@ final class EncryptedNode {
 
   @Test func `the same datagram is never encrypted the same way twice`() throws {
     let ring = try Encrypting.ring(1)
-    let (one, other) = (EncryptedNode(ring), EncryptedNode(ring, boot: 2))
+    let one = EncryptedNode(ring)
+    let other = EncryptedNode(ring, boot: 2)
     // A machine that was copied while the process ran has the same counter, but other randomness.
     let copy = EncryptedNode(ring)
     let encrypted = [try one.send(), try one.send(), try other.send(), try copy.send(salt: 2)]
@@ -165,13 +172,14 @@ final class EncryptedNode {
 @Suite(.ownThreads) struct EncryptionReplayTests {
   @Test func `a datagram counts once`() throws {
     let ring = try Encrypting.ring(1)
-    let (sender, receiver) = (EncryptedNode(ring), EncryptedNode(ring, boot: 2))
+    let sender = EncryptedNode(ring)
+    let receiver = EncryptedNode(ring, boot: 2)
     let recorded = try (0..<2000).map { try sender.send(Encrypting.datagram(Int64($0))) }
     #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == nil })
     #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == .replayed })
   }
 
-  /// It does not matter who speaks first. Before the sender has answered, its member's datagrams are those of a
+  /// It does not matter who speaks first. Before the sender has answered, its member's datagrams are those of an
   /// unverified peer.
   @Test func `after a restart of the receiver, old datagrams are dropped once the sender has answered it`() throws {
     let ring = try Encrypting.ring(1)
@@ -188,7 +196,8 @@ final class EncryptedNode {
 
   @Test func `after a restart of the sender, its old ones are still known`() throws {
     let ring = try Encrypting.ring(1)
-    let (sender, receiver) = (EncryptedNode(ring), EncryptedNode(ring, boot: 2))
+    let sender = EncryptedNode(ring)
+    let receiver = EncryptedNode(ring, boot: 2)
     let recorded = try sender.send()
     #expect(receiver.dropReason(of: recorded) == nil)
     let restarted = EncryptedNode(ring, boot: 3)
@@ -196,8 +205,9 @@ final class EncryptedNode {
     #expect(receiver.dropReason(of: recorded) == .replayed)
   }
 
-  @Test func `after a rotation, the old key opens nothing`() throws {
-    let (sender, receiver) = (EncryptedNode(try Encrypting.ring(1)), EncryptedNode(try Encrypting.ring(1), boot: 2))
+  @Test func `after a rotation, the old key decrypts nothing`() throws {
+    let sender = EncryptedNode(try Encrypting.ring(1))
+    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
     let recorded = try sender.send()
     receiver.change(try Encrypting.ring(2))
     #expect(receiver.dropReason(of: recorded) == .encrypted)
@@ -213,7 +223,8 @@ final class EncryptedNode {
   /// With the same key, so that a mistyped name is told apart from a wrong key.
   @Test func `a datagram of another cluster can be read, and is no member's`() throws {
     let ring = try Encrypting.ring(1)
-    let (sender, receiver) = (EncryptedNode(ring, cluster: "other"), EncryptedNode(ring, boot: 2))
+    let sender = EncryptedNode(ring, cluster: "other")
+    let receiver = EncryptedNode(ring, boot: 2)
     let encrypted = try sender.send(Encrypting.datagram(cluster: "other"))
     let plain = try receiver.read(encrypted).get()
     #expect(throws: DecodeError(.cluster)) { try Wire.decode(plain, cluster: Hash.of("unum")) }
@@ -260,7 +271,8 @@ final class EncryptedNode {
   }
 
   @Test func `a process goes on counting with its next key`() throws {
-    let (sender, receiver) = (EncryptedNode(try Encrypting.ring(1)), EncryptedNode(try Encrypting.ring(1, 2), boot: 2))
+    let sender = EncryptedNode(try Encrypting.ring(1))
+    let receiver = EncryptedNode(try Encrypting.ring(1, 2), boot: 2)
     let before = try sender.send()
     let late = try sender.send()
     #expect(receiver.dropReason(of: before) == nil)
@@ -283,7 +295,7 @@ final class EncryptedNode {
     #expect(receiver.keyOfSender == nil)
   }
 
-  @Test func `plain datagrams are taken until encrypts are required`() throws {
+  @Test func `plain datagrams are taken until encryption is required`() throws {
     for mode in EncryptionMode.allCases {
       let node = EncryptedNode(try Encrypting.ring(1, mode: mode))
       #expect(node.dropReason(of: Encrypting.datagram()) == (mode == .require ? .unencrypted : nil))

@@ -116,9 +116,9 @@ import UnumCore
     let count: UInt64 = 20_000
     let start = ContinuousClock.now
     for generation in 1...count {
-      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "unverifiedPeer")
+      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "peer")
     }
-    try await eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: unverified peer") }
+    try await eventually("the last value") { log.contains("NewVal: 5 Gen: \(count) Notifier: peer") }
     let seconds = Int((ContinuousClock.now - start).inSeconds)
     let lines = log.all.filter { $0.contains("NewVal") }
     #expect(lines.count <= 6 + seconds)
@@ -131,10 +131,10 @@ import UnumCore
     let log = Log()
     let one = try await TestNode.start(log: log)
     for generation in 1...UInt64(100) {
-      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "unverifiedPeer")
+      try await one.node.merge(Stamp(generation: generation, value: 5), .unknown, from: "peer")
     }
     try await one.stop()
-    #expect(log.contains("NewVal: 5 Gen: 100 Notifier: unverified peer"))
+    #expect(log.contains("NewVal: 5 Gen: 100 Notifier: peer"))
   }
 
   @Test(arguments: [false, true])

@@ -34,29 +34,30 @@ import UnumCore
         .writeOverwritten(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         .init(
           .warning,
-          "Overwritten write: 3 of generation 2, accepted here, gave way to 9 of generation 2, which was not written on top of it"
+          "Overwritten write: 3 of generation 2, accepted here, lost to 9 of generation 2, which was not written on "
+            + "top of it"
         )
       ),
       (
         .writesUnknown(12, since: Stamp(generation: 50, value: 9)),
         .init(
           .warning,
-          "Unknown writes: 12 accepted here may be lost: nobody can tell whether 9 of generation 50 was written on top of "
-            + "them")
+          "Unknown writes: 12 accepted here may be lost: nobody can tell whether 9 of generation 50 was written on top "
+            + "of them")
       ),
       (
         .stampGivenUp(Stamp(generation: 1_890_000_000_000_000, value: 3), for: Stamp(generation: 2, value: 9)),
         .init(
           .error,
-          "The clock of this node was years ahead and has been set back: it discarded generation 1890000000000000 with value 3, "
-            + "which no other node accepts; the value is now 9 of generation 2")
+          "The clock of this node was years ahead and has been set back: it discarded generation 1890000000000000 with "
+            + "value 3, which no other node accepts; the value is now 9 of generation 2")
       ),
       (
         .clocksDiffer(name: "n2", two, by: .seconds(86_400 * 400 + 5)),
         .init(
           .error,
-          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. A day "
-            + "off does no harm; more than a year off, nodes may refuse each other's writes. No restart is needed")
+          "The clock of member n2 10.0.0.2:7946 is or was 400 days ahead of ours: correct the clocks of all nodes. A "
+            + "day off does no harm; more than a year off, nodes may refuse each other's writes. No restart is needed")
       ),
       (
         .memberChanged(name: "n2", two, from: nil, to: .alive, because: .joined),
@@ -65,25 +66,25 @@ import UnumCore
       (
         .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .probeFailed),
         .init(
-          .notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): it answered neither our pings nor our helpers'")
+          .notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): no ack to direct or indirect pings")
       ),
       (
         .memberChanged(name: "n2", two, from: .alive, to: .suspect, because: .told(by: one)),
-        .init(.notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): 10.0.0.1:7946 told us")
+        .init(.notice, "Member: n2 10.0.0.2:7946 is suspect (was alive): reported by 10.0.0.1:7946")
       ),
       (
         .memberChanged(name: "n2", two, from: nil, to: .alive, because: .told(by: one)),
-        .init(.info, "Member: n2 10.0.0.2:7946 is alive: 10.0.0.1:7946 reaches it, and we do not")
+        .init(.info, "Member: n2 10.0.0.2:7946 is alive: reachable only indirectly, through 10.0.0.1:7946")
       ),
       (
         .memberChanged(name: "n2", two, from: nil, to: .alive, because: .presumed(toldBy: one)),
-        .init(.info, "Member: n2 10.0.0.2:7946 is alive: 10.0.0.1:7946 told us, and we have not pinged it yet")
+        .init(.info, "Member: n2 10.0.0.2:7946 is alive: reported by 10.0.0.1:7946, and not probed yet")
       ),
       (
         .memberChanged(name: "n2", two, from: .suspect, to: .dead, because: .suspicionExpired(unansweredPings: 4)),
         .init(
           .notice,
-          "Member: n2 10.0.0.2:7946 is dead (was suspect): it did not refute the suspicion in time, nor answer 4 pings")
+          "Member: n2 10.0.0.2:7946 is dead (was suspect): the suspicion timed out, with 4 pings unanswered")
       ),
       (
         .memberChanged(name: "n2", two, from: .suspect, to: .alive, because: .refuted),
@@ -91,11 +92,11 @@ import UnumCore
       ),
       (
         .memberChanged(name: "n2", two, from: .alive, to: .left, because: .announced),
-        .init(.info, "Member: n2 10.0.0.2:7946 is left (was alive): it said that it was leaving")
+        .init(.info, "Member: n2 10.0.0.2:7946 is left (was alive): it left gracefully")
       ),
       (
         .memberForgotten(name: "n2", two),
-        .init(.info, "Member: n2 10.0.0.2:7946 is forgotten: it was gone long enough")
+        .init(.info, "Member: n2 10.0.0.2:7946 is removed from the list: its tombstone has expired")
       ),
       (.ready(.synchronised), .init(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), .init(.info, "Ready: this is the first node")),
@@ -143,7 +144,7 @@ import UnumCore
     #expect(LogTextTests.lines.lines(for: report)[0].metadata == fields)
   }
 
-  @Test func aSummaryListsMembersAndStateAsTheOriginalDoes() {
+  @Test func aSummaryListsMembersAndStateAsTheGoTutorialDoes() {
     let members = [
       MemberSummary(name: "n1", address: LogTextTests.one, status: .alive),
       MemberSummary(name: "n2", address: LogTextTests.two, status: .dead),

@@ -32,7 +32,8 @@ import UnumCore
 
   @Test func `a slow reader gets the newest value once, and each reader has its own place`() async throws {
     let one = try await TestNode.start()
-    var (slow, other) = (one.node.updates.makeAsyncIterator(), one.node.updates.makeAsyncIterator())
+    var slow = one.node.updates.makeAsyncIterator()
+    var other = one.node.updates.makeAsyncIterator()
     #expect(await slow.next() == .initial)
     for value in 1...100 as ClosedRange<Int64> { try await one.node.set(value) }
     #expect(await slow.next()?.value == 100)
@@ -143,8 +144,11 @@ import UnumCore
   @Test func `only a new status, name or incarnation is an event, and so is a member that is gone`() async throws {
     let one = try await TestNode.start()
     let member = try #require(one.node.members.first)
-    var (busier, restarted, suspect) = (member, member, member)
-    (busier.roundTrip, busier.stamp) = (.seconds(1), Stamp(generation: 1, value: 1))
+    var busier = member
+    var restarted = member
+    var suspect = member
+    busier.roundTrip = .seconds(1)
+    busier.stamp = Stamp(generation: 1, value: 1)
     restarted.incarnation += 1
     suspect.status = .suspect
     #expect(MemberEvent.between([member], and: [busier]) == [])
@@ -188,7 +192,10 @@ import UnumCore
   }
 
   @Test func `a node without a majority is not ready, and says why`() async throws {
-    let one = try await TestNode.start { ($0.size, $0.tuning.joinTimeout) = (3, .milliseconds(100)) }
+    let one = try await TestNode.start {
+      $0.size = 3
+      $0.tuning.joinTimeout = .milliseconds(100)
+    }
     for await state in one.node.states where state != .starting {
       #expect(state == .unready && one.node.stateReason.contains("has met 1 of the 2 nodes"))
       let readiness = ReadinessState.withoutMajority(met: 1, needed: 2)
@@ -237,7 +244,8 @@ import UnumCore
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let one = try await TestNode.start(on: loops)
     try await one.node.checkLiveness()
-    let (isFree, end) = (NIOLockedValueBox(false), DispatchSemaphore(value: 0))
+    let isFree = NIOLockedValueBox(false)
+    let end = DispatchSemaphore(value: 0)
     loops.next().execute { end.wait() }
     async let wasFree = { () async throws -> Bool in
       try await one.node.checkLiveness()
@@ -255,7 +263,8 @@ import UnumCore
   // MARK: Keys
 
   @Test func `keys can be replaced, and keys that open a node are a warning`() async throws {
-    let (log, key) = (Log(), ClusterKeys.generate())
+    let log = Log()
+    let key = ClusterKeys.generate()
     let keys = try ClusterKeys(text: key)
     let (one, two) = try await TestNode.pair(log: log) { $0.keys = keys }
     #expect(two.node.replaceKeys(with: try ClusterKeys(text: key + "\n" + ClusterKeys.generate())))
@@ -299,7 +308,8 @@ import UnumCore
   @Test func `the ticker posts to extra peers`() async throws {
     let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
     let one = try await TestNode.start {
-      ($0.notifyPeers, $0.tuning.notifyInterval) = (["\(server.address)"], .milliseconds(50))
+      $0.notifyPeers = ["\(server.address)"]
+      $0.tuning.notifyInterval = .milliseconds(50)
     }
     try await eventually("two posts come") { server.requests.all.count >= 2 }
     #expect(server.requests.all[0].text.hasPrefix("POST /notify/42/0?notifier=n1&cluster=unum HTTP/1.1\r\n"))

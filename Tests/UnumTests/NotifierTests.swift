@@ -195,7 +195,8 @@ import UnumFiles
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let loop = Loopback.group.next()
     var times = NotifyTimes()
-    (times.connect, times.answer) = (.seconds(60), .seconds(60))
+    times.connect = .seconds(60)
+    times.answer = .seconds(60)
     let answer = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)
       .flatMap { connection in connection.post("/notify/2/1").always { _ in connection.close() } }
       .get()

@@ -22,7 +22,9 @@ final class RawHTTPServer: Sendable {
   ///   - answer: the answer; with nil there is none.
   ///   - isHolding: whether answers wait for `release`.
   init(answer: String?, isHolding: Bool = false, host: String = "127.0.0.1") async throws {
-    let (requests, closed, children) = (self.requests, self.closed, self.children)
+    let requests = self.requests
+    let closed = self.closed
+    let children = self.children
     let held = NIOLockedValueBox<[@Sendable () -> Void]?>(isHolding ? [] : nil)
     self.held = held
     let connections = NIOLockedValueBox(0)

@@ -1,4 +1,4 @@
-// The connections to sentinels, and the ports of suspects, on real sockets.
+// The connections to monitored members, and the ports of suspects, on real sockets.
 
 import NIOCore
 import NIOPosix
@@ -17,14 +17,16 @@ import UnumFiles
   private func make(answer: TimeAmount = .seconds(60)) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
     var times = NotifyTimes()
-    (times.connect, times.answer, times.idle) = (.seconds(60), answer, .zero)
+    times.connect = .seconds(60)
+    times.answer = answer
+    times.idle = .zero
     return (
       Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) { events.add($0) },
       events
     )
   }
 
-  @Test func `the connection to a sentinel is kept, and its end is reported`() async throws {
+  @Test func `the connection to a monitored member is kept, and its end is reported`() async throws {
     let server = try await RawHTTPServer(answer: Self.empty)
     let (notifier, events) = make()
     notifier.keepConnections(to: [member])

@@ -1,4 +1,4 @@
-// Text that unverified peers chose, in a log and in a URL.
+// Untrusted text, in a log and in a URL.
 
 import Testing
 import Unum

@@ -40,7 +40,8 @@ import UnumCore
   // MARK: Operations
 
   @Test func `clients of all nodes, voters or not, each get a number of their own`() async throws {
-    let (keys, log) = (try ClusterKeys(text: ClusterKeys.generate()), Log())
+    let keys = try ClusterKeys(text: ClusterKeys.generate())
+    let log = Log()
     let a = try await start("a") { $0.keys = keys }
     let b = try await start("b", joining: a) { $0.keys = keys }
     let c = try await start("c", joining: a) { $0.keys = keys }
@@ -62,7 +63,8 @@ import UnumCore
   }
 
   @Test func `a refusal has the present stamp, and a write is logged once`() async throws {
-    let (log, first) = (Log(), Stamp(generation: 1, value: 5))
+    let log = Log()
+    let first = Stamp(generation: 1, value: 5)
     let a = try await start("a", of: ["a"], log: log)
     try await waitUntilAgreeing(a)
     #expect(try await a.node.set(5, ifCurrent: .initial).stamp == first && a.node.current == first)
@@ -123,14 +125,15 @@ import UnumCore
     let c = try await start("c", joining: a)
     try await waitUntilAgreeing(a)
     try await stop(b, c)
-    let reason = "no majority of the voters can vote (b is away, c is away)"
+    let reason = "the voters have no quorum (b is away, c is away)"
     try await eventually("it names both") { log.contains(reason) }
     await #expect(throws: StoreError.notDone(.noMajority, because: reason)) { try await a.node.add(1) }
     try await stop(a)
   }
 
   @Test func `a write that is under way when its node stops is unknown`() async throws {
-    let (loops, end) = (MultiThreadedEventLoopGroup(numberOfThreads: 1), DispatchSemaphore(value: 0))
+    let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    let end = DispatchSemaphore(value: 0)
     let a = try await start("a")
     let b = try await start("b", joining: a, on: loops)
     let c = try await start("c", joining: a, on: loops)
@@ -176,7 +179,10 @@ import UnumCore
       // Another test may be starting a process, which holds all our files until its program runs.
       let error = try await waitFor("the directory is free") {
         await #expect(throws: StartError.self) {
-          try await start("a", of: voters) { ($0.initialGeneration, $0.dataDirectory) = (generation, directory + "/a") }
+          try await start("a", of: voters) {
+            $0.initialGeneration = generation
+            $0.dataDirectory = directory + "/a"
+          }
         }.flatMap { $0.cause == .data ? $0 : nil }
       }
       #expect(error.description.contains(advice))
@@ -188,9 +194,13 @@ import UnumCore
   }
 
   @Test func `a seed with the same key and other voters is not blamed for its key`() async throws {
-    let (keys, log) = (try ClusterKeys(text: ClusterKeys.generate()), Log())
+    let keys = try ClusterKeys(text: ClusterKeys.generate())
+    let log = Log()
     let a = try await start("a", of: ["a"]) { $0.keys = keys }
-    let d = try await start("d", joining: a, log: log) { ($0.keys, $0.tuning.joinTimeout) = (keys, .seconds(1)) }
+    let d = try await start("d", joining: a, log: log) {
+      $0.keys = keys
+      $0.tuning.joinTimeout = .seconds(1)
+    }
     try await eventually("it says why") { log.contains("other voters (setting `voters`)") }
     #expect(!log.contains("`keys`") && a.node.members.count == 1)
     try await stop(d, a)
@@ -208,7 +218,8 @@ import UnumCore
     ] as [([String], UInt64, String)])
   func `a wrong setting is one line`(voters: [String], generation: UInt64, words: String) {
     var configuration = UnumNode.Configuration(name: "a")
-    (configuration.voters, configuration.initialGeneration) = (voters, generation)
+    configuration.voters = voters
+    configuration.initialGeneration = generation
     let error = #expect(throws: StartError.self) { try configuration.validate() }
     #expect(
       error?.cause == .configuration && error?.description.contains(words) == true, "\(String(describing: error))")

@@ -2,7 +2,7 @@
 
 All times are in seconds and allow for a machine that is not idle. The protocol needs about 2 s to declare a death (a period
 until the probe, 1.4 s to refute), up to 1 s to contact a node that came back, and milliseconds to spread a value. After a
-long fault a node considers itself unwell and is several times slower. Tighter bounds would find more, but cry wolf on busy
+long fault a node has a poor local health score and is several times slower. Tighter bounds would find more, but raise false alarms on busy
 machines.
 """
 
@@ -16,11 +16,11 @@ class Bounds:
     # The time until all nodes list a node with its true status.
     members: float = 6.0
     # The same for a process that ended, as a median. Its kernel tells the nodes that watch it, and here all nodes know after
-    # 0.1 to 0.5 s. With pings alone it takes 1.5 s. A single case may take that long if packets are lost or a node is unwell.
+    # 0.1 to 0.5 s. With pings alone it takes 1.5 s. A single case may take that long if packets are lost or a node is unhealthy.
     members_ended: float = 1.0
     # The median is judged only if at least this many processes ended: a single one may end during heavy loss.
     ends: int = 3
-    # A node that hears nobody first doubts itself (Lifeguard's local health). Its probes become up to nine times as slow,
+    # A node that hears nobody first suspects a fault of its own (Lifeguard's local health). Its probes become up to nine times as slow,
     # 3.6 s for each of the others, so that it does not hastily blame others for its own trouble.
     members_alone_each: float = 3.6
     # The time until the lists also show who holds which stamp. A member's stamp comes with its packets, and an idle node
@@ -31,7 +31,7 @@ class Bounds:
     ready: float = 6.0
     # A write to healed nodes reaches all of them within milliseconds. So does the last write of a node that is asked to
     # stop, because it hands that over before it ends. A longer bound would find fewer lost writes: if one of the others
-    # fails within it, the write may be lost with that one, and nobody owes it.
+    # fails within it, the write may be lost with that one, and no node is required to hold it.
     last_write: float = 2.0
     start: float = 20.0
 
@@ -44,7 +44,7 @@ class Bounds:
 
     # The script reads every node three times a second, and nodes acknowledge about ten writes a second. A run that saw less
     # than a sixth of that has checked nothing, whatever it found.
-    looks_each: float = 0.5
+    observations_each: float = 0.5
     writes: float = 1.5
     # Events and hops of each watcher. It hops more than once a second and gets several events, but far fewer are enough:
     # with some planted bugs the stamp hardly rises, and the run must still count.

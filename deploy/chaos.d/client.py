@@ -89,7 +89,7 @@ def watch(address, seen, stays):
                     break
                 # A stream may stay without an event, so only its status tells it from a refusal.
                 is_answered = is_answered or bool(re.match(rb"HTTP/1\.[01] 200 ", rest + piece))
-                # The head of the answer, the sizes of chunks and signs of life are lines that we pass over.
+                # The head of the answer, the sizes of chunks and heartbeats are lines that we skip.
                 *events, rest = (rest + piece).split(b"\n\n")
                 for event in events:
                     if identity := re.search(rb"^id: (\d+)\.(-?\d+)$", event, re.MULTILINE):

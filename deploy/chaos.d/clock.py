@@ -3,7 +3,7 @@
 The kernel has a single wall clock for all processes; time namespaces only offset the clocks that count from boot. So
 libfaketime sits between the program and the C library, which the program loads dynamically like any other program, and
 returns a different time. Only the wall clock is wrong: intervals must stay right, as they do when a machine's time is set
-wrong. Rejected: an option in the program itself, which has no place in a database.
+wrong.
 """
 
 import glob
@@ -24,7 +24,7 @@ def library():
 
 
 def copy_library(path):
-    """Writes the library to `path`, without two habits that no variable of version 0.9.10 turns off.
+    """Writes the library to `path`, without two behaviours that no variable of version 0.9.10 turns off.
 
     It takes every deadline of a timer for a time of the wall clock, and moves it. Swift's `Task.sleep` gives times since boot, so
     with a clock that is an hour behind, each sleep would last an hour. We rename its `timerfd_settime`, so the C library's is used.

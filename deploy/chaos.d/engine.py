@@ -167,17 +167,17 @@ class Engine:
         self._cut(node, [node], outgoing=True)
 
     def _cut(self, node, group, incoming=False, outgoing=False):
-        friends = [self.gossip_address(friend) for friend in group]
-        rules = [f"-A INPUT -s {friend} -j ACCEPT" for friend in friends]
-        rules += [f"-A OUTPUT -d {friend} -j ACCEPT" for friend in friends]
+        peers = [self.gossip_address(peer) for peer in group]
+        rules = [f"-A INPUT -s {peer} -j ACCEPT" for peer in peers]
+        rules += [f"-A OUTPUT -d {peer} -j ACCEPT" for peer in peers]
         if incoming:
             rules.append(f"-A INPUT -s {self.gossip} -j DROP")
         if outgoing:
             rules.append(f"-A OUTPUT -d {self.gossip} {LOSE}")
         self._filter(node, rules)
 
-    def mend(self, *nodes):
-        """Ends cuts."""
+    def heal(self, *nodes):
+        """Ends partitions."""
         for node in nodes:
             self._filter(node, [])
 
@@ -189,16 +189,16 @@ class Engine:
     def end_delay(self, node):
         """Ends the process that holds packets back, if there is one."""
         if helper := self.delays.pop(node, None):
-            self._look_at(node, helper)
+            self._check_helper(node, helper)
             helper.kill()
             helper.wait()
 
     def failures(self):
-        """What went wrong with the tools that make faults. Without them the nodes had an easier life than the log says."""
+        """What went wrong with the tools that make faults. Without them the nodes met fewer faults than the log says."""
         for node, helper in list(self.delays.items()):
-            self._look_at(node, helper)
+            self._check_helper(node, helper)
         return list(self.broken)
 
-    def _look_at(self, node, helper):
+    def _check_helper(self, node, helper):
         if (status := helper.poll()) is not None:
             self.broken.add(f"what delays the packets of n{node + 1} ended by itself with status {status}")

@@ -17,7 +17,7 @@ SLOW = {"stop", "restart", "skew", "sync"}
 APART = object()
 PLAIN = {
     "kill": (DOWN, None), "start": (UP, TOGETHER), "pause": (PAUSED, None), "resume": (UP, None), "disconnect": (UP, APART),
-    "connect": (UP, TOGETHER), "split": (UP, APART), "deafen": (UP, APART), "mute": (UP, APART), "mend": (UP, TOGETHER),
+    "connect": (UP, TOGETHER), "split": (UP, APART), "deafen": (UP, APART), "mute": (UP, APART), "heal": (UP, TOGETHER),
 }
 
 
@@ -65,7 +65,7 @@ class Faults:
     def apply(self, action, nodes):
         name, side = PLAIN[action]
         self._change(nodes, lambda: getattr(self.engine, action)(*nodes), name, _side(nodes) if side is APART else side,
-                     new_life=action == "start", is_mute=action == "mute")
+                     new_process=action == "start", is_mute=action == "mute")
 
     def stop(self, nodes):
         """Returns the last stamp that a client was given."""
@@ -76,12 +76,12 @@ class Faults:
 
     def _departure(self, node):
         """A node that is asked to stop has time to pass on what it holds. A client writes to it until it closes its port."""
-        estate = self.truth.stops(node, time.monotonic())
+        handover = self.truth.stops(node, time.monotonic())
 
         def leave():
             last = self.watch.write_during(lambda: self.engine.stop(node), node)
-            if estate:
-                self.truth.left(node, estate, time.monotonic())
+            if handover:
+                self.truth.left(node, handover, time.monotonic())
             return last
 
         return leave
@@ -103,10 +103,10 @@ class Faults:
         `connect` brings the network back. Until then nobody writes, because a later write would hide a loss.
         """
         self.apply("kill", nodes)
-        self.watch.rest()
+        self.watch.pause_writers()
         for node in nodes:
             self.engine.disconnect(node)
-            self._change((node,), lambda: self.engine.start(node), UP, _side((node,)), new_life=True)
+            self._change((node,), lambda: self.engine.start(node), UP, _side((node,)), new_process=True)
 
     def rotate(self, _nodes):
         """Other faults go on meanwhile, and those of single nodes may last for longer than this."""

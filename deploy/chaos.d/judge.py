@@ -22,12 +22,12 @@ ALIVE, GONE = {"alive"}, {"dead", "left", "replaced", None}
 
 
 @dataclass(frozen=True)
-class Look:
+class Observation:
     """What a node answered, and what was true when it was asked."""
 
     node: int
     states: list
-    owed: tuple
+    required: tuple
     stamp: tuple = FIRST
     members: tuple = ()
     live: int = 200
@@ -41,18 +41,18 @@ class Streak:
     """How long something was wrong without a break, while the states involved stayed the same."""
 
     def __init__(self):
-        self.constellation = None
+        self.epochs = None
         self.wrong_since = None
         self.was_right = False
         self.told = False
 
-    def look(self, constellation, since, is_right, now):
+    def record(self, epochs, since, is_right, now):
         """Records a check; returns how long it has been wrong, and whether it is right for the first time.
 
         Something that was never right has been wrong since the last change, not just since the first check.
         """
-        if constellation != self.constellation:
-            self.constellation, self.wrong_since, self.was_right, self.told = constellation, since, False, False
+        if epochs != self.epochs:
+            self.epochs, self.wrong_since, self.was_right, self.told = epochs, since, False, False
         if is_right:
             became_right, self.wrong_since = not self.was_right, None
             self.was_right = True
@@ -88,7 +88,7 @@ class Written:
 
 
 class Judge:
-    """`violation(kind, text)` is called once for each fault. Each node's looks must come from one thread."""
+    """`violation(kind, text)` is called once for each fault. Each node's observations must come from one thread."""
 
     def __init__(self, truth, bounds, addresses, violation):
         self.truth, self.bounds, self.violation = truth, bounds, violation
@@ -102,7 +102,7 @@ class Judge:
         # For each node, the start time of the last process that was ready.
         self.ready = [None] * len(addresses)
         # When each node was last seen to start without a majority, and so had a reason not to become ready.
-        self.outnumbered = [float("-inf")] * len(addresses)
+        self.lacked_quorum_at = [float("-inf")] * len(addresses)
         # When each node was last seen to reach nobody.
         self.alone = [float("-inf")] * len(addresses)
         # For each direction: how long others took to notice, and who noticed whom.
@@ -111,7 +111,7 @@ class Judge:
         self.ends = {}
         # The directions in which something lasted longer than its bound, so that a node could miss it.
         self.outlasted = set()
-        self.looks = [0] * len(addresses)
+        self.observations = [0] * len(addresses)
         self.false_alarms = 0
 
     def locate(self, addresses):
@@ -120,13 +120,13 @@ class Judge:
 
     # Writes.
 
-    def wrote(self, node, before, owed, value, answer, asked, now):
+    def wrote(self, node, before, required, value, answer, asked, now):
         """A write was answered with a stamp, or with an error. `before` is the node's state when it was asked."""
         is_settled = self.truth.view()[node].epoch == before.epoch
         if isinstance(answer, client.Unanswered):
             # Once a majority is within its reach, the node needs a moment to meet it.
-            if self._is_outnumbered(node, self.truth.view(), now) or (
-                    before.born <= self.outnumbered[node] and asked - self.outnumbered[node] < self.bounds.ready):
+            if self._lacks_quorum(node, self.truth.view(), now) or (
+                    before.started_at <= self.lacked_quorum_at[node] and asked - self.lacked_quorum_at[node] < self.bounds.ready):
                 return
             # A process that starts or wakes up may need a moment until it answers. But once it does, it takes writes.
             if is_settled and (isinstance(answer, client.Refused) or asked - before.since >= self.bounds.answer):
@@ -136,8 +136,8 @@ class Judge:
             return self.violation("invented", f"n{node + 1} was given {value} and confirmed {answer}")
         self.truth.acknowledge(node, before.epoch, answer, now)
         # A greater value in the same generation would take the place of the write that the node held.
-        if is_settled and owed and answer[0] <= owed[0]:
-            self.violation("behind", f"n{node + 1} confirmed a write as {answer}, though it held {owed} or a greater one")
+        if is_settled and required and answer[0] <= required[0]:
+            self.violation("behind", f"n{node + 1} confirmed a write as {answer}, though it held {required} or a greater one")
 
     # Events.
 
@@ -151,59 +151,60 @@ class Judge:
 
     # Reads.
 
-    def looked(self, look, now):
-        node, state = look.node, look.states[look.node]
+    def observe(self, observation, now):
+        node, state = observation.node, observation.states[observation.node]
         current = self.truth.view()
         if current[node].epoch != state.epoch:
             return
         check = lambda what, kind, since, is_right, text, bound: self._check(
             (node, what), kind, state.epoch, since, is_right, now, f"n{node + 1} {text}", bound)
-        if isinstance(look.failure, client.Contradiction):
-            self.looks[node] += 1
-            return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {look.failure}")
-        answers, text = look.failure is None, f"does not answer: {look.failure}"
+        if isinstance(observation.failure, client.Contradiction):
+            self.observations[node] += 1
+            return self._tell_once("invented", node, "contradiction", f"n{node + 1} contradicts itself: {observation.failure}")
+        answers, text = observation.failure is None, f"does not answer: {observation.failure}"
         has_answered, _ = check("answer", "silent", state.since, answers, text, self.bounds.answer)
         if has_answered:
             self._count(node, "answer", "silent", answers, f"n{node + 1} {text}")
-        if look.failure:
+        if observation.failure:
             return
-        self.looks[node] += 1
-        is_written = self.written.can_be(look.stamp)
+        self.observations[node] += 1
+        is_written = self.written.can_be(observation.stamp)
         if is_written:
-            self.truth.saw(node, state.epoch, look.stamp, now)
-        is_enough = look.owed is None or look.stamp >= look.owed
-        check("value", "lost", now, is_enough, f"holds {look.stamp} but must hold {look.owed} or a greater one", 0)
-        check("stamp", "invented", now, is_written, f"holds {look.stamp}, which nobody wrote", 0)
-        check("livez", "unready", now, look.live == 200, f"is {state}, and /livez answers {look.live}", 0)
-        self._check_ready(check, look, state, now)
-        self._check_members(look, current, now)
+            self.truth.saw(node, state.epoch, observation.stamp, now)
+        is_enough = observation.required is None or observation.stamp >= observation.required
+        check("value", "lost", now, is_enough, f"holds {observation.stamp} but must hold {observation.required} or a greater one", 0)
+        check("stamp", "invented", now, is_written, f"holds {observation.stamp}, which nobody wrote", 0)
+        check("livez", "unready", now, observation.live == 200, f"is {state}, and /livez answers {observation.live}", 0)
+        self._check_ready(check, observation, state, now)
+        self._check_members(observation, current, now)
 
-    def _check_ready(self, check, look, state, now):
+    def _check_ready(self, check, observation, state, now):
         """A process may run for some time before it is ready. Later it may be unready for as long, but not often."""
-        node, is_ready, text = look.node, look.ready == 200, f"is {state}, and /readyz answers {look.ready}: {look.why}"
-        was_ready = self.ready[node] == state.born
-        is_excused = self._is_outnumbered(node, look.states, now)
-        since = now if was_ready else state.born + state.paused
+        node, is_ready = observation.node, observation.ready == 200
+        text = f"is {state}, and /readyz answers {observation.ready}: {observation.why}"
+        was_ready = self.ready[node] == state.started_at
+        is_excused = self._lacks_quorum(node, observation.states, now)
+        since = now if was_ready else state.started_at + state.paused
         check("readyz", "unready", since, is_ready or is_excused, text, self.bounds.ready)
         if was_ready:
             self._count(node, "readyz", "unready", is_ready, f"n{node + 1} {text}")
         elif is_ready:
-            self.ready[node] = state.born
+            self.ready[node] = state.started_at
 
-    def _is_outnumbered(self, node, states, now):
+    def _lacks_quorum(self, node, states, now):
         """Whether a new process may stay unready, and refuse writes, because it cannot meet a majority.
 
         With a value on its disk it waits for a minute at most, but no fault lasts that long.
         """
         state = states[node]
-        is_new = self.ready[node] != state.born
+        is_new = self.ready[node] != state.started_at
         if is_so := is_new and 2 * sum(map(state.reaches, states)) <= len(states):
-            self.outnumbered[node] = now
+            self.lacked_quorum_at[node] = now
         return is_so
 
-    def _check_members(self, look, current, now):
-        node, statuses = look.node, {}
-        for member in look.members:
+    def _check_members(self, observation, current, now):
+        node, statuses = observation.node, {}
+        for member in observation.members:
             address, status, stamp = member["address"], member["status"], (member["generation"], member["value"])
             subject = self.by_address.get(address)
             if subject is None or subject in statuses:
@@ -214,10 +215,10 @@ class Judge:
             if None not in stamp and not self.written.can_be(stamp):
                 text = f"n{node + 1} says that n{subject + 1} holds {stamp}, which nobody wrote"
                 self._tell_once("invented", node, address, text)
-        observer = look.states[node]
-        if not any(observer.reaches(state) for other, state in enumerate(look.states) if other != node):
+        observer = observation.states[node]
+        if not any(observer.reaches(state) for other, state in enumerate(observation.states) if other != node):
             self.alone[node] = now
-        for subject, state in enumerate(look.states):
+        for subject, state in enumerate(observation.states):
             # If the subject changed while we asked, either answer is right. The same goes for a mute node: it hears that
             # others are alive, but none of them answers it.
             is_open = current[subject].epoch != state.epoch or state.name == CHANGING or (
@@ -228,9 +229,9 @@ class Judge:
     def _check_pair(self, node, subject, observer, state, status, now):
         is_reachable = observer.reaches(state)
         is_right = status in (ALIVE if is_reachable else GONE)
-        # A sound node is alone, too, if all others are cut off, and it needs a while to trust itself again.
+        # A healthy node is alone, too, if all others are cut off, and its local health takes a while to recover.
         is_alone = not is_reachable and (observer.is_cut_off or now - self.alone[node] < self.bounds.members)
-        bound = self.bounds.members_alone(len(self.looks)) if is_alone else self.bounds.members
+        bound = self.bounds.members_alone(len(self.observations)) if is_alone else self.bounds.members
         since = max(state.since, observer.since)
         text = f"n{node + 1} is {observer} and lists n{subject + 1}, which is {state}, as {status or 'unknown'}"
         was_right, became_right = self._check(
@@ -270,11 +271,11 @@ class Judge:
 
     # What all checks share.
 
-    def _check(self, key, kind, constellation, since, is_right, now, text, bound):
-        """Returns whether it was right before in this constellation, and whether it is so for the first time."""
+    def _check(self, key, kind, epochs, since, is_right, now, text, bound):
+        """Returns whether it was right before in these epochs, and whether it is so for the first time."""
         streak = self.streaks.setdefault(key, Streak())
-        was_right = streak.constellation == constellation and streak.was_right
-        wrong_for, became_right = streak.look(constellation, since, is_right, now)
+        was_right = streak.epochs == epochs and streak.was_right
+        wrong_for, became_right = streak.record(epochs, since, is_right, now)
         if not is_right and wrong_for >= bound and not streak.told:
             streak.told = True
             self.violation(kind, f"{text} ({wrong_for:.1f} s)" if bound else text)

@@ -1,7 +1,7 @@
 """Changes the cluster's key while faults go on, as an operator does.
 
 First every node gets the new key beside the old one, then it encrypts with the new one, and then the old one is removed. Each
-step waits until all running nodes have applied the previous one. So the others can open whatever one of them encrypts.
+step waits until all running nodes have applied the previous one. So the others can decrypt whatever one of them encrypts.
 """
 
 import base64
@@ -16,8 +16,8 @@ from truth import DOWN, PAUSED, UP
 
 # How often we check whether the nodes have loaded their keys.
 POLL_INTERVAL = 0.1
-# What a node logs at its start and after each change: the name of the key that encrypts, and how many others it opens with.
-TAKEN = re.compile(r"Keys: ([0-9a-f]{16}) encrypts all datagrams[^;\n]*(?:; (\d+) more)?")
+# What a node logs at its start and after each change: the ID of the key that it encrypts with, and how many others it accepts.
+KEYS_LOADED = re.compile(r"Keys: ([0-9a-f]{16}) encrypts all datagrams[^;\n]*(?:; (\d+) more)?")
 
 
 def new():
@@ -74,8 +74,8 @@ class Keys:
             time.sleep(POLL_INTERVAL / self.pace)
 
     def _uses(self, node, keys):
-        taken = TAKEN.findall(self.engine.logs(node))
-        return bool(taken) and taken[-1] == (name(keys[0]), str(len(keys) - 1) if len(keys) > 1 else "")
+        loaded = KEYS_LOADED.findall(self.engine.logs(node))
+        return bool(loaded) and loaded[-1] == (name(keys[0]), str(len(keys) - 1) if len(keys) > 1 else "")
 
     def _listens(self, node):
         """Whether the node is ready for SIGHUP, which would end a process that has only just started."""

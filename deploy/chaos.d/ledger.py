@@ -11,9 +11,9 @@ import json
 import operator
 from dataclasses import asdict, dataclass
 
-# What a client asks. `SWAP` sets the counter to one more than it expects, if it still has that number. `LOOK` is a plain
+# What a client asks. `SWAP` sets the counter to one more than it expects, if it still has that number. `PLAIN_READ` is a plain
 # /get, which may be behind.
-ADD, SWAP, READ, LOOK = "add", "compare-and-set", "linearizable read", "plain read"
+ADD, SWAP, READ, PLAIN_READ = "add", "compare-and-set", "linearizable read", "plain read"
 # What comes of it.
 DONE, MISMATCH, NOT_APPLIED, UNKNOWN = "done", "mismatch", "not applied", "unknown"
 
@@ -90,7 +90,7 @@ def _stale(answered):
     for entry in answered:
         greatest.append(max([*greatest[-1:], entry], key=operator.attrgetter("number")))
     for entry in answered:
-        if entry.kind != LOOK and (before := bisect.bisect_left(ends, entry.begun)):
+        if entry.kind != PLAIN_READ and (before := bisect.bisect_left(ends, entry.begun)):
             found, earlier = entry.number - entry.has_written, greatest[before - 1]
             if found < earlier.number:
                 yield "lost", f"{entry} found {found}, but {earlier} had got {earlier.number}"

@@ -63,7 +63,7 @@ def make(rng, nodes, seconds, bounds=Bounds()):
     steps, busy_until, now = [], [0.0] * nodes, 1.0
     alone = bounds.members_alone(nodes)
     if alone <= seconds * ALONE:
-        # The bound on what a node says about another counts from the last change of either, so a second node is spared for as
+        # The bound on what a node says about another counts from the last change of either, so a second node gets no fault for as
         # long.
         hit, spared = rng.sample(range(nodes), 2)
         end = now + alone + rng.uniform(*BEYOND)
@@ -123,7 +123,7 @@ def steps_of(rng, kind, hit, now, end):
         case "forget":
             return [begin("disconnect"), over("replace")]
         case "split" | "deafen" | "mute":
-            return [begin(kind), over("mend")]
+            return [begin(kind), over("heal")]
         case "skew":
             return [begin("skew", f"{rng.choice([-SKEW, SKEW]):+d}s"), over("sync")]
         case _:

@@ -22,7 +22,7 @@ CRASH = re.compile(
     r"Fatal error|Precondition failed|Assertion failed|Program crashed|Segmentation fault|Illegal instruction"
     r"|Sanitizer:")
 # The action that ends each fault that may be unavailable. Without the fault there is nothing to end.
-ENDS = {"shape": "clear", "split": "mend", "deafen": "mend", "mute": "mend", "skew": "sync"}
+ENDS = {"shape": "clear", "split": "heal", "deafen": "heal", "mute": "heal", "skew": "sync"}
 
 
 class Run:
@@ -54,8 +54,8 @@ class Run:
         try:
             self._start()
             self.go()
-            self._look_at_logs()
-            self._look_at_ourselves()
+            self._check_logs()
+            self._check_coverage()
         except EngineError as error:
             self.report.failure(str(error))
         except Exception as error:
@@ -71,14 +71,14 @@ class Run:
         # The engine may have had to take another subnet than the first.
         self.judge.locate([self.engine.gossip_address(node) for node in range(self.engine.count)])
         for node in range(self.engine.count):
-            self.truth.change(node, UP, time.monotonic(), new_life=True)
+            self.truth.change(node, UP, time.monotonic(), new_process=True)
 
     def go(self):
         self.watch.start_reading()
         try:
-            self._await("all nodes know each other", self._is_whole, self.bounds.start)
+            self._await("all nodes know each other", self._is_fully_joined, self.bounds.start)
             self.watch.start_writing()
-            self._suffer()
+            self._inject_faults()
             self._heal()
             self.watch.stop_writing()
             self._judge()
@@ -96,7 +96,7 @@ class Run:
         left_out = {*missing, *(ENDS.get(action) for action in missing)}
         return [step for step in self.steps if step.action not in left_out]
 
-    def _suffer(self):
+    def _inject_faults(self):
         steps, started = self._possible_steps(), time.monotonic()
         for step in steps:
             self._pass_time(started + step.time)
@@ -110,32 +110,32 @@ class Run:
         """After a blackout, each node alone must hold what it ever acknowledged; then all must hold the greatest of those
         stamps."""
         nodes = range(self.engine.count)
-        owed = [self.truth.owed(node, time.monotonic()) or FIRST for node in nodes]
+        required = [self.truth.required(node, time.monotonic()) or FIRST for node in nodes]
         self._await("each node, still alone, holds what it acknowledged",
-                    lambda: all(map(operator.ge, self._stamps(nodes), owed)), self.bounds.answer, kind="lost")
+                    lambda: all(map(operator.ge, self._stamps(nodes), required)), self.bounds.answer, kind="lost")
         for node in nodes:
             self.faults.apply("connect", (node,))
         greatest = max(self.truth.acknowledged, default=FIRST)
         self._await(f"all nodes hold {greatest}, the greatest acknowledged write, or a greater one",
                     lambda: min(self._stamps(nodes)) >= greatest, self.bounds.spread, kind="lost")
-        self.watch.write_again()
+        self.watch.resume_writers()
 
     def _pass_time(self, until):
         """Waits, and meanwhile checks that the processes are still running."""
         while True:
-            self._look_for_ends()
+            self._check_processes()
             left = until - time.monotonic()
             if left <= 0:
                 return
             time.sleep(min(left, 1.0))
 
-    def _look_for_ends(self):
+    def _check_processes(self):
         for text in self.engine.failures():
             self.report.failure(text)
         for node, state in enumerate(self.truth.view()):
             if state.name in (DOWN, CHANGING) or (status := self.engine.ended(node)) is None:
                 continue
-            # Somebody may have asked it to stop while we looked.
+            # Somebody may have asked it to stop while we checked.
             if self.truth.view()[node].epoch != state.epoch:
                 continue
             self.truth.change(node, DOWN, time.monotonic())
@@ -155,7 +155,7 @@ class Run:
         self.judge.judge_ends()
         now = time.monotonic()
         self.value_after = self._await("all nodes hold the same value", self._is_agreed, self.bounds.spread)
-        self.members_after = self._await("all nodes know each other", self._is_whole, self.bounds.members, since=now)
+        self.members_after = self._await("all nodes know each other", self._is_fully_joined, self.bounds.members, since=now)
         if self.final:
             # Without disks a watcher may have a greater stamp, which was lost with the processes that held it.
             self.watchers_after = self._await(
@@ -200,7 +200,7 @@ class Run:
             if is_so:
                 self.report.say(f"{what}: after {taken:.2f} s")
                 return taken
-            self._look_for_ends()
+            self._check_processes()
             time.sleep(0.02 / self.pace)
 
     def _stamps(self, nodes):
@@ -218,7 +218,7 @@ class Run:
             self.final = stamps.pop()
         return self.final is not None
 
-    def _is_whole(self):
+    def _is_fully_joined(self):
         """Whether every node is ready and lists every node as alive."""
         wanted = set(self.judge.by_address)
         try:
@@ -241,18 +241,18 @@ class Run:
         except client.Unanswered:
             return False
 
-    def _look_at_logs(self):
+    def _check_logs(self):
         for node in range(self.engine.count):
             for line in self.engine.logs(node).splitlines():
                 if CRASH.search(line):
                     self.report.violation("ended", f"n{node + 1} wrote: {line.strip()[:200]}")
 
-    def _look_at_ourselves(self):
+    def _check_coverage(self):
         """A run that hardly asked anything would find nothing."""
         for what, seen, least in (
-            ("looks at nodes", sum(self.judge.looks), self.bounds.looks_each * self.engine.count * self.seconds),
+            ("observations of nodes", sum(self.judge.observations), self.bounds.observations_each * self.engine.count * self.seconds),
             ("acknowledged writes", sum(self.watch.confirmed), self.bounds.writes * self.seconds),
-            ("looks at the node that was seen least", min(self.judge.looks), 1),
+            ("observations of the node that was seen least", min(self.judge.observations), 1),
             ("events of the watcher that got fewest", min(self.watch.events), self.bounds.watched_each * self.seconds),
             ("hops of the watcher that hopped least", min(self.watch.hops), self.bounds.watched_each * self.seconds),
         ):

@@ -1,18 +1,18 @@
-"""The true state of the nodes, as far as the script that breaks them can know it, and what they owe.
+"""The true state of the nodes, as far as the script that breaks them can know it, and which stamps they must hold.
 
-A node owes a stamp if it must hold it, or a greater one, until its process ends:
+Each process has a lower bound: a stamp that it must hold, or a greater one, until it ends. A stamp raises that bound if:
 
-* it acknowledged the stamp as a write, or was seen to hold it;
-* it has been up, within reach of another node that owes the stamp, for the time in which a value must spread;
-* a node within its reach that owed the stamp was asked to stop, and so had the time to pass it on.
+* the node acknowledged the stamp as a write, or was seen to hold it;
+* it has been up, within reach of another node that must hold the stamp, for the time in which a value must spread;
+* a node within its reach that had to hold the stamp was asked to stop, and so had the time to pass it on.
 
 A database that keeps one integer in memory cannot promise more. If a node acknowledged a write while it was alone, or was
 killed before it could pass the write on, the write may be gone with that process. The script does not excuse such a write
-silently: the verdict counts it. When a node is killed, its debts are cancelled, but not those of others. So a value that had
+silently: the verdict counts it. When a node is killed, its lower bound is reset, but not those of others. So a value that had
 time to spread cannot be lost unnoticed, unless all nodes that held it were killed.
 
 Where nodes keep the value on disk, no acknowledged write may be lost. A node answers a write only after it is on its disk,
-so it owes that stamp in all its later lives as well, from their first moment on.
+so all its later processes must hold that stamp as well, from the moment they start.
 """
 
 import bisect
@@ -32,7 +32,7 @@ class State:
     # Counts changes of state, so that an answer from before a change is not judged by the state after it.
     epoch: int = 0
     # When the process started.
-    born: float = 0.0
+    started_at: float = 0.0
     # For how many seconds it has been paused since then.
     paused: float = 0.0
     # Nobody hears the node, but it hears the others.
@@ -50,8 +50,8 @@ class State:
 
 
 @dataclass
-class Debt:
-    """The stamps that one process owes: the greatest, and since when."""
+class LowerBound:
+    """The least stamp that one process may hold, and since when."""
 
     times: list = field(default_factory=list)
     stamps: list = field(default_factory=list)
@@ -64,76 +64,76 @@ class Debt:
         self.stamps.append(stamp)
 
     def at(self, time):
-        """What the process owed at that time; None if nothing."""
+        """The bound at that time; None if there was none."""
         index = bisect.bisect_right(self.times, time)
         return self.stamps[index - 1] if index else None
 
 
 @dataclass
 class Handover:
-    """What a node owed when it was asked to stop, and which nodes must hold it some time later.
+    """What a node had to hold when it was asked to stop, and which nodes must hold it some time later.
 
     The node hands its value to up to three others. We do not know which, so all nodes that were within its reach must stay as
-    they were until then. If one of them fails, it may have been the only heir, and nobody inherits.
+    they were until then. If one of them fails, it may have been the only recipient, so no bound is raised.
     """
 
-    heirs: dict
+    recipients: dict
     stamp: tuple = None
     due: float = float("inf")
 
 
 class Truth:
-    """The nodes' states and debts. One lock guards all of it, and nobody waits for anything else under it."""
+    """The nodes' states and lower bounds. One lock guards all of it, and nobody waits for anything else under it."""
 
     def __init__(self, count, spread_bound, handover_bound, keeps=False):
         """`keeps` says that nodes have disks."""
         self.states = [State() for _ in range(count)]
-        self.debts = [Debt() for _ in range(count)]
-        self.estates = []
+        self.lower_bounds = [LowerBound() for _ in range(count)]
+        self.handovers = []
         # The greatest stamp that each node ever acknowledged, which its disk must have; None without disks.
         self.keeps, self.disks = keeps, [None] * count
         self.spread_bound, self.handover_bound = spread_bound, handover_bound
         self.lock = threading.Lock()
         self.acknowledged = []
 
-    def change(self, node, name, now, side=None, new_life=False, is_mute=False):
-        """A node's state changed, or begins to change. A new process owes only what its disk has."""
+    def change(self, node, name, now, side=None, new_process=False, is_mute=False):
+        """A node's state changed, or begins to change. A new process must hold only what its disk has."""
         with self.lock:
-            self._share(now)
+            self._propagate(now)
             it = self.states[node]
-            paused = 0.0 if new_life else it.paused + (now - it.since if it.name == PAUSED else 0.0)
+            paused = 0.0 if new_process else it.paused + (now - it.since if it.name == PAUSED else 0.0)
             self.states[node] = replace(
                 it, name=name, paused=paused, side=it.side if side is None else side, since=now, epoch=it.epoch + 1,
-                born=now if new_life else it.born, is_mute=it.is_mute if side is None else is_mute)
-            if new_life:
-                self._forgive(node)
+                started_at=now if new_process else it.started_at, is_mute=it.is_mute if side is None else is_mute)
+            if new_process:
+                self._reset_lower_bound(node)
 
     def ended(self, node):
-        """The process has ended, and with it its debts, except for what its disk has."""
+        """The process has ended, so its lower bound falls to what its disk has."""
         with self.lock:
-            self._forgive(node)
+            self._reset_lower_bound(node)
 
-    def _forgive(self, node):
-        self.debts[node] = Debt()
+    def _reset_lower_bound(self, node):
+        self.lower_bounds[node] = LowerBound()
         if stamp := self.disks[node]:
-            self.debts[node].add(0.0, stamp)
+            self.lower_bounds[node].add(0.0, stamp)
 
     def stops(self, node, now):
-        """A node will be asked to stop: returns who inherits from it once `left` says that it is gone."""
+        """A node will be asked to stop: returns who must hold its value once `left` says that it is gone."""
         with self.lock:
-            self._share(now)
+            self._propagate(now)
             leaving = self.states[node]
-            heirs = {other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)}
+            recipients = {other: it.epoch for other, it in enumerate(self.states) if other != node and leaving.reaches(it)}
             # Somebody must have been there for long enough to be known to the node.
-            known = [other for other in heirs if self.states[other].since <= now - self.spread_bound]
-            return Handover(heirs) if known and leaving.since <= now - self.spread_bound else None
+            known = [other for other in recipients if self.states[other].since <= now - self.spread_bound]
+            return Handover(recipients) if known and leaving.since <= now - self.spread_bound else None
 
-    def left(self, node, estate, now):
-        """The process is gone. The others inherit what it owed in the end, with the writes that it took while it left."""
+    def left(self, node, handover, now):
+        """The process is gone. The others must hold its last stamp, which includes the writes that it took while it left."""
         with self.lock:
-            estate.stamp, estate.due = self.debts[node].at(now), now + self.handover_bound
-            if estate.stamp:
-                self.estates.append(estate)
+            handover.stamp, handover.due = self.lower_bounds[node].at(now), now + self.handover_bound
+            if handover.stamp:
+                self.handovers.append(handover)
 
     def view(self):
         """The states of all nodes at one moment."""
@@ -147,37 +147,37 @@ class Truth:
                 self.disks[node] = max(self.disks[node] or stamp, stamp)
             # An acknowledgement that arrives around a change may come from the previous process. Then only a disk has it.
             if self.keeps or self.states[node].epoch == epoch:
-                self.debts[node].add(now, stamp)
+                self.lower_bounds[node].add(now, stamp)
 
     def saw(self, node, epoch, stamp, now):
         """The node was seen to hold this stamp."""
         with self.lock:
             if self.states[node].epoch == epoch:
-                self.debts[node].add(now, stamp)
+                self.lower_bounds[node].add(now, stamp)
 
-    def owed(self, node, now):
+    def required(self, node, now):
         """What the node must hold now; None if nothing."""
         with self.lock:
-            self._share(now)
-            return self.debts[node].at(now)
+            self._propagate(now)
+            return self.lower_bounds[node].at(now)
 
     def floor(self, now):
-        """The greatest stamp that any process owes."""
+        """The greatest stamp that any process must hold."""
         with self.lock:
-            self._share(now)
-            return max((d for debt in self.debts if (d := debt.at(now)) is not None), default=None)
+            self._propagate(now)
+            return max((d for lower_bound in self.lower_bounds if (d := lower_bound.at(now)) is not None), default=None)
 
-    def _share(self, now):
-        """Nodes that reached each other for the whole bound owe what any of them owed when the bound began."""
+    def _propagate(self, now):
+        """Nodes that reached each other for the whole spread time must hold what any of them had to hold at its start."""
         then = now - self.spread_bound
         settled = [node for node, it in enumerate(self.states) if it.name == UP and it.since <= then]
-        for estate in [it for it in self.estates if it.due <= now]:
-            self.estates.remove(estate)
-            if all(self.states[heir].epoch == epoch for heir, epoch in estate.heirs.items()):
-                for heir in estate.heirs.keys() & set(settled):
-                    self.debts[heir].add(estate.due, estate.stamp)
+        for handover in [it for it in self.handovers if it.due <= now]:
+            self.handovers.remove(handover)
+            if all(self.states[recipient].epoch == epoch for recipient, epoch in handover.recipients.items()):
+                for recipient in handover.recipients.keys() & set(settled):
+                    self.lower_bounds[recipient].add(handover.due, handover.stamp)
         for side in {self.states[node].side for node in settled}:
             group = [node for node in settled if self.states[node].side == side]
-            owed = [d for node in group if (d := self.debts[node].at(then)) is not None]
-            for node in group if owed else []:
-                self.debts[node].add(now, max(owed))
+            required = [d for node in group if (d := self.lower_bounds[node].at(then)) is not None]
+            for node in group if required else []:
+                self.lower_bounds[node].add(now, max(required))

@@ -34,7 +34,7 @@ def _figures(run):
         f"all hold generation {run.final[0]} within {run.value_after:.1f} s, know each other "
         f"within {run.members_after:.1f} s, and know that all hold it within {run.copies_after:.1f} s; "
         f"{len(run.watch.hops)} watchers hopped {sum(run.watch.hops)} times, never saw the value go back, and had the last "
-        f"one within {run.watchers_after:.1f} s; {sum(judge.looks)} "
+        f"one within {run.watchers_after:.1f} s; {sum(judge.observations)} "
         f"checks of value, members, readyz and livez; longest time until noticed: a return {noticed['alive']}, an "
         f"ended process {noticed['ended']}, another loss {noticed['gone']}, a loss on a node alone {noticed['alone']}; "
         f"{judge.false_alarms} false alarms, and no node was "

@@ -1,7 +1,7 @@
 """A run with voters: clients raise one counter at every node while faults go on, and `ledger.py` judges what they were told.
 
 Who is alive, and how soon all know it, is checked by the other kind of run. Here a node may refuse any request during a
-fault, as long as it tells the truth about it, and every node must take writes again afterwards.
+fault, as long as it reports the outcome correctly, and every node must take writes again afterwards.
 """
 
 import collections
@@ -15,26 +15,26 @@ import ledger
 import plan
 from faults import Faults
 from judge import FIRST
-from ledger import ADD, DONE, LOOK, MISMATCH, NOT_APPLIED, READ, SWAP, UNKNOWN, Entry
+from ledger import ADD, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, UNKNOWN, Entry
 from plan import Step
 from run import Run
 
-# The first nodes vote, and the others pass their requests on.
+# The first nodes vote, and the others forward their requests.
 VOTERS = 3
 # Each round has each of these once. All but the last hit a voter.
 FAULTS = ["kill", "pause", "split", "wipe", "blackout"]
-# Half of the time one of these hits another node meanwhile, which often takes the majority away.
-BESIDE = ["kill", "stop", "pause", "disconnect", "deafen", "mute", "shape"]
+# Half of the time one of these hits another node meanwhile, which often leaves no quorum.
+CONCURRENT_FAULTS = ["kill", "stop", "pause", "disconnect", "deafen", "mute", "shape"]
 # Some faults end before a request's deadline of 2 s, and some after it, when the others have declared the node dead.
 LENGTH = (0.2, 3.5)
 REST = (0.2, 0.8)
 # Each client stays with its node, or a paused node would soon hold them all. Two make batches of more than one operation.
 CLIENTS_EACH = 2
 # The longest pause between two requests of a client: ten clients leave most of two cores to the nodes.
-THINKING = 0.04
+THINK_TIME = 0.04
 # A client waits this long after a failure. Each unknown write makes the upper bound of the counter one weaker.
-BACKING_OFF = 0.2
-# A poll answers a read only while no write is under way. Phases are about as long as faults, so most faults meet both kinds.
+BACKOFF = 0.2
+# A quorum read succeeds only while no write is under way. Phases are about as long as faults, so most faults meet both kinds.
 PHASE_SECONDS = 2.0
 # The share of writes in a read phase: a few a second, because no read can be stale while nothing changes.
 RARE_WRITES = 0.01
@@ -51,7 +51,7 @@ def make_plan(rng, nodes, seconds):
         for kind in rng.sample(FAULTS, len(FAULTS)):
             end = now + rng.uniform(*LENGTH)
             steps += sorted(_fault(rng, kind, nodes, now, end))
-            # A second empty disk before the first has its seat would be a lost majority, which no waiting mends.
+            # A second empty disk before the first has been added as a voter would lose the quorum permanently.
             if kind in ("wipe", "blackout"):
                 steps.append(Step(end, (), "recover"))
             now = end + rng.uniform(*REST)
@@ -69,12 +69,12 @@ def _fault(rng, kind, nodes, now, end):
         steps.append(Step((now + end) / 2, hit, "wipe"))
     if rng.random() < 0.5:
         other = rng.choice([node for node in range(nodes) if node not in hit])
-        steps += plan.steps_of(rng, rng.choice(BESIDE), (other,), *sorted(rng.uniform(now, end) for _ in range(2)))
+        steps += plan.steps_of(rng, rng.choice(CONCURRENT_FAULTS), (other,), *sorted(rng.uniform(now, end) for _ in range(2)))
     return steps
 
 
 class VoterFaults(Faults):
-    """The clients never rest here, and nobody else writes."""
+    """The clients never pause here, and nobody else writes."""
 
     def _departure(self, node):
         return lambda: self.engine.stop(node)
@@ -114,12 +114,12 @@ class Clients:
             # The counter moves quickly, so only a client that tries again at once has a chance.
             if entry.outcome == MISMATCH:
                 entry = self.ask(node, SWAP, entry.number)
-            known, pause = (known, BACKING_OFF) if entry.number is None else (entry.number, rng.uniform(0, THINKING))
+            known, pause = (known, BACKOFF) if entry.number is None else (entry.number, rng.uniform(0, THINK_TIME))
 
     def _next_kind(self, rng):
         if self.has_read_phases and (time.monotonic() - self.report.begun) // PHASE_SECONDS % 2:
             return ADD if rng.random() < RARE_WRITES else READ
-        return rng.choice([ADD, ADD, SWAP, READ, LOOK])
+        return rng.choice([ADD, ADD, SWAP, READ, PLAIN_READ])
 
     def ask(self, node, kind, expected=None):
         begun = time.monotonic()
@@ -135,7 +135,7 @@ class Clients:
         if kind == SWAP:
             request = f"/set/{FIRST[1] + expected + 1}", "POST", {"If-Match": f'"{expected}.{FIRST[1] + expected}"'}
         else:
-            request = {ADD: ("/add/1", "POST", {}), READ: ("/get?linearizable", "GET", {}), LOOK: ("/get", "GET", {})}[kind]
+            request = {ADD: ("/add/1", "POST", {}), READ: ("/get?linearizable", "GET", {}), PLAIN_READ: ("/get", "GET", {})}[kind]
         path, method, fields = request
         try:
             status, headers, text = client.ask(self.engine.client_address(node), path, method, client.WRITE_TIMEOUT, fields=fields)
@@ -170,14 +170,14 @@ class VotersRun(Run):
         self.clients.start()
         try:
             if self._recover():
-                self._suffer()
+                self._inject_faults()
                 self._heal()
                 self._recover()
         finally:
             self.clients.stop()
         self._judge()
 
-    def _suffer(self):
+    def _inject_faults(self):
         """The plan's clock stands still during a step, so that a slow engine does not shorten the faults."""
         now = 0.0
         for step in self._possible_steps():
@@ -188,7 +188,7 @@ class VotersRun(Run):
             elif not self._recover():
                 break
         self.faults.finish_all()
-        self._look_for_ends()
+        self._check_processes()
 
     def _recover(self):
         """Waits until every node has taken a new write, and says whether that was in time."""
@@ -203,15 +203,15 @@ class VotersRun(Run):
         entries, reported = self.clients.entries, collections.Counter()
         (self.directory / "ledger.log").write_text("".join(f"{entry!r}\n" for entry in entries))
         # Without that read the run has failed already, but the ledger may still say why.
-        self.counter = next((it.number for it in reversed(entries) if it.kind != LOOK and it.number is not None), 0)
+        self.counter = next((it.number for it in reversed(entries) if it.kind != PLAIN_READ and it.number is not None), 0)
         for kind, text in ledger.violations(entries, self.counter):
             reported[kind] += 1
             if reported[kind] <= MOST_REPORTED:
                 self.report.violation(kind, text)
 
-    def _look_at_ourselves(self):
+    def _check_coverage(self):
         seen = collections.Counter((entry.kind, entry.outcome) for entry in self.clients.entries)
-        for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (LOOK, DONE):
+        for kind, outcome in (ADD, DONE), (SWAP, DONE), (SWAP, MISMATCH), (READ, DONE), (PLAIN_READ, DONE):
             if seen[kind, outcome] < (least := LEAST_EACH * self.seconds):
                 self.report.failure(f"only {seen[kind, outcome]} times {kind}: {outcome}, and fewer than {least:g} prove nothing")
 

@@ -5,7 +5,7 @@ import threading
 import time
 
 import client
-from judge import FIRST, Look
+from judge import FIRST, Observation
 from truth import UP
 
 # Three checks a second per node: often enough to see each state, and rare enough to leave the machine to the nodes.
@@ -25,7 +25,7 @@ class Watch:
         self.report = report
         self.reading_ends, self.writing_ends = threading.Event(), threading.Event()
         # Whether the writers are paused; each holds its lock while it writes.
-        self.rests, self.turns = False, [threading.Lock() for _ in range(WRITERS)]
+        self.are_writers_paused, self.turns = False, [threading.Lock() for _ in range(WRITERS)]
         # How many writes each writer got confirmed.
         self.confirmed = [0] * WRITERS
         # For each watcher the stamp that it got last, how many it got, and how often it hopped until the writers ended.
@@ -62,15 +62,15 @@ class Watch:
             states = self.truth.view()
             if states[node].name != UP:
                 continue
-            owed = self.truth.owed(node, time.monotonic())
+            required = self.truth.required(node, time.monotonic())
             try:
                 stamp, members = client.stamp(address), client.members(address)
                 live, _, _ = client.ask(address, "/livez")
                 ready, _, why = client.ask(address, "/readyz")
-                look = Look(node, states, owed, stamp, members, live, ready, why.strip())
+                observation = Observation(node, states, required, stamp, members, live, ready, why.strip())
             except client.Unanswered as error:
-                look = Look(node, states, owed, failure=error)
-            self.judge.looked(look, time.monotonic())
+                observation = Observation(node, states, required, failure=error)
+            self.judge.observe(observation, time.monotonic())
 
     def _follow(self, number):
         """Watches one random live node after the other, and tells each what it got last.
@@ -99,29 +99,29 @@ class Watch:
         while not self.writing_ends.wait(rng.uniform(0, 2 * WRITE_INTERVAL) / self.pace):
             node, value = rng.randrange(self.engine.count), _value(rng)
             with self.turns[number]:
-                if not self.rests and self.truth.view()[node].name == UP and self.write(node, value):
+                if not self.are_writers_paused and self.truth.view()[node].name == UP and self.write(node, value):
                     self.confirmed[number] += 1
 
-    def rest(self):
+    def pause_writers(self):
         """Pauses the writers until further notice, and returns when none is in the middle of a write."""
-        self.rests = True
+        self.are_writers_paused = True
         for turn in self.turns:
             with turn:
                 pass
 
-    def write_again(self):
-        self.rests = False
+    def resume_writers(self):
+        self.are_writers_paused = False
 
     def write(self, node, value):
         """Writes a value to a node and returns the stamp that it was given; None if it was not taken."""
         before, asked = self.truth.view()[node], time.monotonic()
-        owed = self.truth.owed(node, asked)
+        required = self.truth.required(node, asked)
         self.judge.written.attempt(value)
         try:
             answer = client.write(self.engine.client_address(node), value)
         except client.Unanswered as error:
             answer = error
-        self.judge.wrote(node, before, owed, value, answer, asked, time.monotonic())
+        self.judge.wrote(node, before, required, value, answer, asked, time.monotonic())
         return None if isinstance(answer, client.Unanswered) else answer
 
     def write_during(self, act, node):

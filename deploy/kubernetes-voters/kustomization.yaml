@@ -3,12 +3,12 @@
 #   kubectl apply -k deploy/kubernetes-voters
 #
 # A StatefulSet gives a voter what it needs: a name and a disk that outlive the pod. The probes stay as they are. A pod
-# is ready without a majority of the voters, so the service still answers plain reads then. Only a pod with a new
-# disk is not ready until the others have given it its seat, so a rollout cannot replace two disks at once. The pods of
+# is ready without a quorum of the voters, so the service still answers plain reads then. Only a pod with a new
+# disk is not ready until the others add it as a voter, so a rollout cannot replace two disks at once. The pods of
 # a new cluster still meet, because they start in parallel, and the seeds' name includes those that are not ready.
 #
-# For a key, name ../kubernetes-encrypted under `resources`. Without one, any member can claim the seat of a voter that is
-# away.
+# For a key, name ../kubernetes-encrypted under `resources`. Without one, any member can impersonate a voter that is
+# down.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../kubernetes]

@@ -1,6 +1,6 @@
 # Nodes gossip with nodes over UDP, and also send each other the value over HTTP. Only pods in this namespace and in the
-# monitoring namespace may speak HTTP to them, because any HTTP client can write. Nobody else may gossip: an unverified peer's
-# datagrams cost work and could say anything.
+# monitoring namespace may speak HTTP to them, because any HTTP client can write. Nobody else may gossip: an outsider's
+# datagrams cost CPU time and could be forged.
 #
 # Ports are numbers, because Weave Net refuses a policy that names them, and then lets everything through.
 apiVersion: networking.k8s.io/v1

@@ -90,7 +90,7 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"
-          description: "An unverified peer, a faulty peer, or another version. Troubleshooting.md has the reasons."
+          description: "A non-member, a faulty peer, or another version. Troubleshooting.md has the reasons."
       - alert: UnumConnectionsNearLimit
         expr: unum_http_connections > 0.9 * unum_http_connections_limit
         for: 1m

@@ -121,7 +121,7 @@ tests:
           - exp_labels: {instance: a, reason: flood}
             exp_annotations:
               summary: "a refuses 10 datagrams a second: flood"
-              description: "An unverified peer, a faulty peer, or another version. Troubleshooting.md has the reasons."
+              description: "A non-member, a faulty peer, or another version. Troubleshooting.md has the reasons."
       - {eval_time: 25m, alertname: UnumDatagramsRefused, exp_alerts: []}
   - interval: 1m
     input_series:

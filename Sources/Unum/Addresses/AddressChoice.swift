@@ -8,7 +8,7 @@
 
 package import UnumCore
 
-/// All that the choice depends on, besides the machine.
+/// Selects an address from the node's configuration and the machine's interfaces.
 package struct AddressChoice: Sendable {
   private let bound: Address
   private let port: UInt16
@@ -26,10 +26,13 @@ package struct AddressChoice: Sendable {
     var mayBeLoopback = false
   }
 
-  /// A name can have thousands of addresses, and a cluster thousands of members. A few show where they are.
-  private static let mostOfOneKind = 8
+  /// A name can have thousands of addresses, and a cluster thousands of members. A few of each are enough to find a
+  /// route.
+  private static let maximumTargetsPerSource = 8
   /// 203.0.113.1 and 2001:db8::1 are for documentation (RFC 5737, RFC 3849): only the default route leads there.
-  private static let farAway = [Address(ipv4: 0xCB00_7101, port: 9), Address(high: 0x2001_0DB8 << 32, low: 1, port: 9)]
+  private static let defaultRouteProbes = [
+    Address(ipv4: 0xCB00_7101, port: 9), Address(high: 0x2001_0DB8 << 32, low: 1, port: 9),
+  ]
 
   /// - Parameters:
   ///   - port: the one to advertise.
@@ -39,8 +42,10 @@ package struct AddressChoice: Sendable {
     bound: Address, port: UInt16, scope: AdvertisedAddress.Scope? = nil, seeds: [(String, [Address])] = [],
     members: [Address] = []
   ) {
-    (self.bound, self.port, self.scope) = (bound, port, scope)
-    let few = { (all: [Address]) in all.filter(bound.canSend).prefix(AddressChoice.mostOfOneKind) }
+    self.bound = bound
+    self.port = port
+    self.scope = scope
+    let few = { (all: [Address]) in all.filter(bound.canSend).prefix(AddressChoice.maximumTargetsPerSource) }
     for (seed, addresses) in seeds {
       guard let host = HostPort(seed, defaultPort: DefaultPort.gossip)?.host else { continue }
       // Many systems list their own name as a loopback address. If all nodes share a list of seeds, it names us too,
@@ -51,7 +56,7 @@ package struct AddressChoice: Sendable {
     }
     targets += few(members).map { Target(address: $0, source: .member($0)) }
     hasOthers = targets.contains { !$0.address.isLoopback }
-    targets += few(AddressChoice.farAway).map { Target(address: $0, source: .defaultRoute) }
+    targets += few(AddressChoice.defaultRouteProbes).map { Target(address: $0, source: .defaultRoute) }
   }
 
   /// The best address; nil if the machine has none that others could use.
@@ -66,7 +71,7 @@ package struct AddressChoice: Sendable {
       guard let source = route(target.address), let used = machine.first(where: { $0.address == source }) else {
         continue
       }
-      if let own = lasting(near: used, among: usable, for: target) { return found(own, target.source) }
+      if let own = stableAddress(near: used, among: usable, for: target) { return found(own, target.source) }
     }
     let others = usable.filter { scope != nil || !$0.address.isLoopback && !$0.address.isLinkLocal }
     return (others.first { $0.state == .stable } ?? others.first).map { found($0, .interface($0.interface)) }
@@ -94,7 +99,7 @@ package struct AddressChoice: Sendable {
     return isPremature(best) && current.source != .loopback ? nil : best
   }
 
-  /// Whether the network is still to come: the cluster is elsewhere, and no route leads there from this address.
+  /// Whether the network is not up yet: the cluster is on other machines, and this address has no route to them.
   package func isPremature(_ found: AdvertisedAddress?) -> Bool {
     guard let found else { return hasOthers || hasUnresolved }
     return if case .interface = found.source { hasOthers } else { false }
@@ -114,7 +119,7 @@ package struct AddressChoice: Sendable {
   }
 
   /// The address that a route uses, or a better one of the same interface: a stable one, in the same network if any is.
-  private func lasting(near used: InterfaceAddress, among usable: [InterfaceAddress], for target: Target)
+  private func stableAddress(near used: InterfaceAddress, among usable: [InterfaceAddress], for target: Target)
     -> InterfaceAddress?
   {
     let siblings = usable.filter { own in

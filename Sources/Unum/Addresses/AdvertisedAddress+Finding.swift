@@ -1,5 +1,5 @@
 // Finds the address at which peers reach this node when it starts. `AddressChoice` says which of the machine's
-// addresses is best, and the agent checks it now and then afterwards.
+// addresses is best, and the agent checks it periodically afterwards.
 //
 // A machine may have no address yet: after a power cut the servers are up before the router. A node that started then
 // would give up waiting for its seeds, and serve a value that is not the cluster's. So it waits for a while.
@@ -55,7 +55,7 @@ extension AdvertisedAddress {
     case .name(let name) where machine.contains(where: { $0.interface == name.host }):
       return try await within(.interface(name.host), port: name.port)
     case .name(let name):
-      let found = await addresses([lookUp(name, loop)], loop: loop, within: max(time, ownNameTime))
+      let found = await addresses([lookUp(name, loop)], loop: loop, within: max(time, ownNameTimeout))
       return try checked(address(of: name, among: Array(found.joined()), bound: bound), bound: bound)
     case nil:
       guard bound.isUnspecified else { return AdvertisedAddress(address: bound, source: .bound) }
@@ -72,7 +72,7 @@ extension AdvertisedAddress {
   }
 
   /// A node cannot start without the name that it is to advertise, so it waits for two of the resolver's retries.
-  private static let ownNameTime: TimeAmount = .seconds(15)
+  private static let ownNameTimeout: TimeAmount = .seconds(15)
 
   private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
 
@@ -90,7 +90,8 @@ extension AdvertisedAddress {
   /// The address that a host name stands for: one of this machine if there is one, else that of a gateway.
   private static func address(of name: HostPort, among all: [Address], bound: Address) throws(StartError) -> Address {
     let real = all.filter { !$0.isLoopback || name.host == "localhost" }
-    let (usable, own) = (real.filter(bound.canSend), machine.map(\.address))
+    let usable = real.filter(bound.canSend)
+    let own = machine.map(\.address)
     if let address = usable.first(where: { own.contains($0.with(port: 0)) }) ?? usable.first ?? real.first {
       return address
     }
@@ -98,7 +99,7 @@ extension AdvertisedAddress {
     throw .unknownName(name.host, reason: reason)
   }
 
-  /// Returns when the machine has an address that is worth taking, or when the time is up.
+  /// Returns when the machine has a usable address, or when the time is up.
   private static func waitForNetwork(_ choice: AddressChoice) async {
     let deadline = ContinuousClock.now + networkTime
     try? await cancelWhenGracefulShutdown {

@@ -1,5 +1,5 @@
-// What an operator may say about the address to advertise. The image has no shell to work out an IP address, so an
-// interface, a network or a host name will do as well.
+// The forms in which an operator can configure the advertised address. The container image has no shell to work out an
+// IP address, so an interface, a network or a host name will do as well.
 
 package import UnumCore
 
@@ -64,7 +64,8 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
   /// Nil if the address does not have that many bits.
   package init?(_ base: Address, length: Int) {
     guard (0...(base.isIPv4 ? 32 : 128)).contains(length) else { return nil }
-    (self.base, self.length) = (base, length)
+    self.base = base
+    self.length = length
   }
 
   package func contains(_ address: Address) -> Bool {

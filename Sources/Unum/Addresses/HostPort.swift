@@ -67,7 +67,7 @@ package struct HostPort: Equatable, Sendable {
   }
 }
 
-// MARK: What people type
+// MARK: Validating input
 
 extension HostPort {
   /// The longest host name in DNS, as text (RFC 1035, section 2.3.4).
@@ -82,7 +82,7 @@ extension HostPort {
     if text.hasPrefix("["), !host.contains(":") { return nil }
   }
 
-  /// The address, if the host is a number.
+  /// The address, if the host is an IP literal.
   var address: Address? { Address(ip: host, port: port) }
 
   /// Whether a seed or peer is plausible: a reachable numeric address, or a possible name with a port other than 0. A
@@ -103,7 +103,7 @@ extension HostPort {
     guard isNumber, UInt16(port) == nil, HostPort(typed: String(text[...colon]) + "1", defaultPort: 1) != nil else {
       return nil
     }
-    // Nobody needs to see all digits of a long number.
+    // Keeps the error short.
     return port.prefix(20)
   }
 }

@@ -1,4 +1,4 @@
-// Turns a name into all of its addresses, v4 and v6. It asks afresh each time, off the event loops.
+// Resolves a name to all of its IPv4 and IPv6 addresses, without a cache, off the event loops.
 //
 // Rejected: NIO's own resolver, which gives one address of each family (a seed name in a compose file or of a headless
 // service stands for all of its members), and caching answers, because nodes seldom ask for a seed, and seeds move.
@@ -34,7 +34,7 @@ package final class NameResolver: Sendable {
 
   /// - Parameters:
   ///   - loop: on which `receiver` is called.
-  ///   - threads: wait for the system's resolver.
+  ///   - threads: run the blocking calls to the system's resolver.
   ///   - bound: the address of our socket. Addresses that it cannot send to are left out.
   package init(
     seeds: [String], loop: any EventLoop, threads: NIOThreadPool = .singleton, bound: Address,
@@ -75,13 +75,15 @@ package final class NameResolver: Sendable {
     }
   }
 
-  /// Calls the receiver, always from the loop and never from within `resolve`, because the caller may be in the middle
-  /// of something.
+  /// Calls the receiver, always from the loop and never from within `resolve`, so that the caller is not re-entered.
   private func deliver(_ seed: Int, _ result: Result<[Address], LookupFailure>) {
     loop.execute { [self] in
       switch result.flatMap(usable) {
       case .success(let addresses):
-        state.withLockedValue { ($0.unresolved[seed], $0.addresses[seed]) = (nil, addresses) }
+        state.withLockedValue {
+          $0.unresolved[seed] = nil
+          $0.addresses[seed] = addresses
+        }
         receiver(seed, addresses, nil)
       case .failure(let failure):
         state.withLockedValue { state in

@@ -1,9 +1,9 @@
 // The start and the stop of a node. Starting creates the sockets, then the identity that follows from them, then the
 // node. Stopping orders its steps so that nothing gets lost.
 //
-// Both have two halves, and an HTTP server does its part in between: it binds its port, which belongs to the identity,
-// and at the end it finishes what clients began, whose writes still spread. Every step of a stop has its own time
-// limit, so it takes under five seconds, whatever the network does.
+// Both have two phases, and an HTTP server acts between them. At the start it binds its port, which is part of the
+// identity. At the stop it finishes its requests, while the node can still gossip their writes. Every step of a stop
+// has its own time limit, so it takes under five seconds, whatever the network does.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -20,7 +20,7 @@ extension Agent {
     var resolver: NameResolver
   }
 
-  /// What is settled during the start, or changes seldom after it.
+  /// State that is set during the start, and seldom changes afterwards.
   struct Bindings {
     var identity: Identity
     /// The address that was found at the start.
@@ -33,7 +33,7 @@ extension Agent {
 
   /// The limit for the last stamp to reach the disk, which takes milliseconds. A hung disk cannot delay the stop any
   /// longer.
-  private static let diskTime: Duration = .seconds(1)
+  private static let diskCloseTimeout: Duration = .seconds(1)
 
   /// Opens the disk, binds the socket, and finds the advertised address.
   static func open(
@@ -68,7 +68,7 @@ extension Agent {
         shown: shown, advertised: advertised)
     } catch {
       await bound?.close()
-      await disk?.close(with: nil, within: diskTime, on: loop)
+      await disk?.close(with: nil, within: diskCloseTimeout, on: loop)
       throw error
     }
   }
@@ -96,7 +96,8 @@ extension Agent {
       self?.handle(.resolved(seed: seed, addresses, failure: failure))
     }
     bindings.withLockedValue { bindings in
-      (bindings.identity, bindings.http) = (identity, http)
+      bindings.identity = identity
+      bindings.http = http
       bindings.workers = Workers(notifier: notifier, resolver: resolver)
     }
     var settings = configuration.settings
@@ -146,7 +147,7 @@ extension Agent {
     if old?.areRequired == true, !signatures.areRequired { log.write(LogText.keysOpen) }
   }
 
-  /// Says that the node is not ready, and goes on as before for this long, so that load balancers notice.
+  /// Reports the node as not ready, and keeps serving for this long, so that load balancers notice.
   func turnUnready(for time: Duration) async {
     guard !isLeaving else { return }
     shown.change(.readiness) { $0.beginDraining() }
@@ -156,10 +157,10 @@ extension Agent {
         "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
       try? await Task.sleep(for: time)
     }
-    log.logger.info("Leaving: finishing requests, then telling the members", metadata: ["event": "leaving"])
+    log.logger.info("Leaving: finishing requests, then announcing the leave", metadata: ["event": "leaving"])
   }
 
-  /// Tells the members, and closes everything. It ignores cancellation, and may be called only once.
+  /// Announces the leave, and closes everything. It ignores cancellation, and may be called only once.
   func stop() async {
     await turnUnready(for: .zero)
     let workers = bindings.withLockedValue { $0.workers }
@@ -171,7 +172,8 @@ extension Agent {
       return core.waiting.values
     }
     for client in waiting { give(.notStored("the node stopped"), to: client) }
-    await disk?.close(with: core.withLockedValue { $0.node?.replica.register.latest }, within: Agent.diskTime, on: loop)
+    await disk?.close(
+      with: core.withLockedValue { $0.node?.replica.register.latest }, within: Agent.diskCloseTimeout, on: loop)
     await workers?.notifier.close()
     await joinPorts.close()
     await datagrams.close()
@@ -184,15 +186,15 @@ extension Agent {
     if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }
 
-  /// Sends other nodes to other voters, and finishes what they have forwarded. Once we have left, nobody would tell us
-  /// what became of it.
+  /// Redirects other nodes to other voters, and finishes the operations that they have forwarded. After the leave we
+  /// would not learn the results.
   private func drain() async {
     handle(.drainRequested)
-    // A forwarding token's way out, its batch's way back, and a round: enough across a continent.
+    // Time to hand out a forwarding token, receive its batch and run a round, even across a continent.
     try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
   }
 
-  /// Lets the node say goodbye. The node itself bounds the time; this timer is a backstop in case it fails to.
+  /// Lets the node announce its leave. The node itself bounds the time; this timer is a backstop in case it fails to.
   private func announceLeaving() async {
     let bound = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTime)) { [left] in
       _ = left.open()
@@ -203,7 +205,7 @@ extension Agent {
   }
 }
 
-// MARK: The shell's own metrics
+// MARK: The agent's own metrics
 
 extension Agent {
   func metrics() -> [Metric] {
@@ -219,13 +221,13 @@ extension Agent {
         value: Double(counts.receiveErrors)))
     metrics.append(
       Metric(
-        name: "unum_datagram_rebinds_total", help: "Times that the datagram socket was lost and bound again.",
+        name: "unum_datagram_rebinds_total", help: "Times that the UDP socket closed unexpectedly and was bound again.",
         value: Double(counts.rebinds)))
     if let workers = bindings.withLockedValue({ $0.workers }) {
       metrics += workers.notifier.metrics()
       metrics.append(
         Metric(
-          name: "unum_seed_lookup_failures_total", help: "Look-ups of a seed that gave no address.",
+          name: "unum_seed_lookup_failures_total", help: "DNS lookups of a seed that returned no address.",
           value: Double(workers.resolver.failures)))
     }
     return metrics + tracer.metrics + (disk?.metrics(hasFailed: shown.readiness.hasDiskFailed) ?? [])

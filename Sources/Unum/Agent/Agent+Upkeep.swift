@@ -1,4 +1,4 @@
-// What a running node does now and then besides the protocol: it sums up drops, tends its disk, and checks its address.
+// A running node's periodic tasks outside the protocol: it logs dropped datagrams, and checks its disk and its address.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -10,7 +10,7 @@ extension Agent {
   /// Runs on the loop.
   func beginUpkeep(at advertised: AdvertisedAddress, _ resolver: NameResolver) {
     summarise(since: Counters(), 0)
-    tendDisk()
+    checkDisk()
     checkLater(advertised, resolver)
   }
 
@@ -32,13 +32,13 @@ extension Agent {
 
   /// Checks that the disk still has the stamp, stores the members' addresses there, and schedules itself again. Runs on
   /// the loop.
-  private func tendDisk() {
+  private func checkDisk() {
     guard let disk, !stopped.isOpen else { return }
     // Even if nobody writes, this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] in self?.handle(.storeFailed($0)) }
     disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
     // A crash loses the members that joined since then.
-    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.tendDisk() }
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
   }
 
   /// The interval of the other periodic lines, or a minute if those are turned off.
@@ -53,7 +53,8 @@ extension Agent {
 // A detected address is a guess, and machines change: a new DHCP lease, a network that comes late, a seed whose name
 // resolves only after the node has settled for the default route. A move makes the node a new member, and the others
 // declare the old one dead. So it moves only when its address is useless, and never just because there is a better one.
-// Rejected: the kernel's notices of changes (netlink), which exist only on Linux and do not say that members complain.
+// Rejected: the kernel's notices of changes (netlink), which exist only on Linux and do not show that members cannot
+// reach us.
 
 extension Agent {
   /// A check reads the list of addresses and nothing else, so an idle node stays idle. The others take about as long to
@@ -65,7 +66,7 @@ extension Agent {
     guard current.source != .configured, current.source != .bound else { return }
     loop.scheduleTask(in: Agent.addressInterval) { [weak self] in
       guard let self, !isLeaving else { return }
-      // The kernel may hold back the list for seconds while it removes a container's network.
+      // The kernel may block this call for seconds while it removes a container's network.
       threads.runIfActive(eventLoop: loop) { self.successor(of: current, resolver) }.whenSuccess { next in
         if let next { self.move(from: current.address, to: next.address, because: next.reason) }
         self.checkLater(next?.address ?? current, resolver)

@@ -1,4 +1,4 @@
-// The node's connection to the world: sockets, clocks, log and HTTP around the one `Node`, which decides everything.
+// The I/O layer around the core's `Node`, a state machine that makes all decisions: sockets, timers, disk and log.
 //
 // Everything that happens is an event. The node handles it under one short lock, and the agent carries out its effects
 // after releasing the lock. So no system call, log line or client ever holds up the protocol, and a client's write
@@ -38,8 +38,12 @@ final class Agent: Sendable {
     configuration: AgentConfiguration, datagrams: Datagrams, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
     shown: Published, advertised: AdvertisedAddress
   ) {
-    (self.configuration, self.datagrams, self.disk, self.threads) = (configuration, datagrams, disk, threads)
-    (self.log, self.shown) = (log, shown)
+    self.configuration = configuration
+    self.datagrams = datagrams
+    self.disk = disk
+    self.threads = threads
+    self.log = log
+    self.shown = shown
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
     core = NIOLockedValueBox(AgentCore(shown: shown, recorder: Recorder(limit: configuration.given.traceMemory)))
@@ -58,7 +62,7 @@ final class Agent: Sendable {
 
   var isLeaving: Bool { shown.readiness == .leaving }
 
-  // MARK: What clients ask; each completion is called exactly once, on any thread
+  // MARK: Client requests; each completion is called exactly once, on any thread
 
   func set(_ value: Int64, by writer: History.Source?, completion: @escaping UnumNode.Completion) {
     request(for: .init(request: .write, writer: writer, completion: completion)) { .setRequested(value, $0) }
@@ -117,7 +121,7 @@ extension Agent {
     return outcome
   }
 
-  /// Lets the node handle a datagram, or only count it if its encryption is invalid. Runs on the loop.
+  /// Lets the node handle a datagram, or only count it if it cannot be decrypted. Runs on the loop.
   func received(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
     switch encryption.opened(bytes, from: source) {
     case .failure(let error):
@@ -166,11 +170,12 @@ extension Agent {
 
 extension Agent {
   /// Carries out the effects in order. Datagrams are collected and go to the loop in one hop.
-  /// - Parameter sender: whose notify this is the outcome of.
+  /// - Parameter sender: the client whose notify caused these effects.
   func perform(_ outcome: AgentCore.PendingWork, via sender: History.Client? = nil) {
     for wakeup in outcome.wakeups { wakeup.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
-    var (hasAgreed, beginsRound) = (false, false)
+    var hasAgreed = false
+    var beginsRound = false
     for effect in outcome.effects {
       switch effect {
       case .send(let bytes, let target): outgoing.append((bytes, target))
@@ -195,13 +200,14 @@ extension Agent {
       case .left: left.open()
       }
     }
-    // If another round begins, the voters can sync it while we answer. Otherwise only our clients are in a hurry.
+    // If another round begins, the voters can sync it while we answer. Otherwise our clients' answers go first.
     if hasAgreed, !beginsRound { announceAgreed(outcome.effects) }
     dispatch(outgoing, mustArm: outcome.mustArm)
     if hasAgreed, beginsRound { announceAgreed(outcome.effects) }
   }
 
-  /// Answers the clients of agreed operations. The new value comes last: the log then knows whether it was written here.
+  /// Answers the clients of agreed operations. The new value comes last: the log then knows whether it was written
+  /// here.
   private func announceAgreed(_ effects: [Effect]) {
     for case .answer(let request, .agreed(let outcome)) in effects {
       give(.agreed(outcome), to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
@@ -235,8 +241,8 @@ extension Agent {
     if mustArm { arm() }
   }
 
-  /// The seeds' addresses that may be balanced. An active member's is not, and a join to it checks our own address:
-  /// the member tells only one of our ports that it cannot reach us.
+  /// The seeds' addresses that may belong to a load balancer. An active member's does not. A join to it also tests our
+  /// advertised address, and must keep its source port: the member reports a failure to only one of our ports.
   private func unmetSeeds() -> Set<Address> {
     let active = (core.withLockedValue { $0.node?.lastSeen } ?? []).filter { $0.lost == nil }
     return Set((workers?.resolver.addresses ?? []).joined()).subtracting(active.map(\.address))

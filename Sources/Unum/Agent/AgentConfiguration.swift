@@ -1,4 +1,4 @@
-// The configuration of a node, once its texts are read and checked.
+// The configuration of a node, parsed and validated.
 //
 // If a value is certainly wrong before a socket is opened, that is an error here. If only the network can tell, as with
 // a seed that does not resolve, it is not: the value may be right in a minute.
@@ -15,7 +15,7 @@ package struct AgentConfiguration: Sendable {
   package let name: String
   /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.
   package private(set) var settings: Settings
-  /// The rest needs no check.
+  /// The configuration as given, for the settings that need no validation.
   package let given: UnumNode.Configuration
 
   package var cluster: String { settings.cluster }
@@ -27,7 +27,7 @@ package struct AgentConfiguration: Sendable {
   private static let maximumHosts = 64
   /// The largest cluster that has been tried, in the simulation.
   private static let maximumSize = 10_000
-  /// Nobody wants log lines less often than once a day.
+  /// The upper bound of the report interval: one day.
   private static let longestInterval: Duration = .seconds(86_400)
 
   /// Below the ceiling of every clock (see `Ceiling`), and it leaves room for 8 * 10^15 writes.
@@ -74,7 +74,8 @@ package struct AgentConfiguration: Sendable {
 
   /// The voters and the stamp that they begin with; nil without voters.
   private static func voterSet(_ given: UnumNode.Configuration) throws(StartError) -> VoterSet? {
-    let (names, generation) = (given.voters, given.initialGeneration)
+    let names = given.voters
+    let generation = given.initialGeneration
     guard generation <= highestInitialGeneration else {
       throw .wrong(.initial, "generation \(generation) is too high", "give at most \(highestInitialGeneration)")
     }
@@ -94,10 +95,10 @@ package struct AgentConfiguration: Sendable {
   private static func mistake(in names: [String]) throws(StartError) -> String? {
     for (index, name) in names.enumerated() {
       if name.allSatisfy({ $0 == " " }) { return "name number \(index + 1) is blank" }
-      let shown = UntrustedText.name(try label(name, .voters))
+      let escaped = UntrustedText.name(try label(name, .voters))
       // That is a list that was split wrongly, or an address, and no node would have it as its name.
-      if name.contains(where: ", :".contains) { return "\(shown) has a comma, a space or a colon" }
-      if names[..<index].contains(name) { return "\(shown) is named twice" }
+      if name.contains(where: ", :".contains) { return "\(escaped) has a comma, a space or a colon" }
+      if names[..<index].contains(name) { return "\(escaped) is named twice" }
     }
     if names.count == 1, Int(names[0]) != nil { return "\(names[0]) is a number, not a list of names" }
     return VoterSet.sizes.contains(names.count) ? nil : "\(names.count) names"
@@ -114,8 +115,8 @@ package struct AgentConfiguration: Sendable {
     return text
   }
 
-  /// The system's host name as a label. A name that is too long is nobody's mistake, so we cut it; an empty one becomes
-  /// "unnamed".
+  /// The system's host name as a label. The operator did not configure it, so a long one is truncated, not refused; an
+  /// empty one becomes "unnamed".
   package static func cut(_ hostName: String) -> String {
     var name = ""
     for character in hostName where UntrustedText.isVisible(String(character)) {

@@ -7,7 +7,7 @@ struct AgentCore {
   /// What is left to do after the lock is released.
   struct PendingWork {
     var effects: [Effect] = []
-    /// Those who wait for what has just been published.
+    /// The subscribers to wake for what has just been published.
     var wakeups: [Changes.Wakeup] = []
     /// Whether the timer would fire too late for the new deadline, or much too early.
     var mustArm = false
@@ -23,7 +23,7 @@ struct AgentCore {
     }
   }
 
-  /// What a client waits for. The same answer of the core means something else to each.
+  /// What a client waits for. It determines how the core's answer is interpreted.
   enum Request: Equatable {
     /// A write without voters, or a merge.
     case write
@@ -54,7 +54,7 @@ struct AgentCore {
   /// Requests that are not answered yet.
   var waiting: [RequestID: Client] = [:]
 
-  /// The node and its recent past, for a replay beside it. Nil before the node exists, or if nothing is recorded.
+  /// A copy of the node and its recorded events, for a replay. Nil before the node exists, or if nothing is recorded.
   mutating func copy(at now: Instant) -> (node: Node, past: Recorder)? {
     guard recorder.isOn, let node else { return nil }
     let past = recorder
@@ -80,8 +80,8 @@ struct AgentCore {
     return outcome
   }
 
-  /// A timer that is early by more than this is set again. After each ack it would otherwise wake an idle node for a second
-  /// ping that is not needed. Setting it at every change would cost a stream of writes more than it saves.
+  /// A timer that is early by more than this is set again. After each ack it would otherwise wake an idle node for a
+  /// second ping that is not needed. Setting it at every change would cost a stream of writes more than it saves.
   private static let slack: Duration = .milliseconds(100)
 
   private func publish(_ effect: Effect, waking wakeups: inout [Changes.Wakeup]) {

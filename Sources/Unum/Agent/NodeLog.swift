@@ -1,8 +1,8 @@
 // The log of one node. Its lines go to the application's logger, and to clients that watch the node over HTTP.
 //
-// Any thread may log. What others can cause at any rate stays within `LogLimits`. That decision takes a short lock, and
-// the text is only made for lines that are written, so a flood costs next to nothing here. A timer is set only while an
-// entry is pending, so that the last value of a burst appears even if nothing happens after it.
+// Any thread may log. Lines that other parties can trigger are rate-limited by `LogLimits`. That decision takes a short
+// lock, and the text is only made for lines that are written, so a flood costs next to nothing here. A timer is set
+// only while an entry is pending, so that the last value of a burst appears even if nothing happens after it.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -15,7 +15,7 @@ final class NodeLog: Sendable {
   private let renameSettings: @Sendable (String) -> String
   private let shown: Published
   private let loop: any EventLoop
-  private let wording: NIOLockedValueBox<LogText>
+  private let formatter: NIOLockedValueBox<LogText>
   private let limits: NIOLockedValueBox<LogLimits>
 
   /// - Parameter loop: for the timers.
@@ -25,18 +25,18 @@ final class NodeLog: Sendable {
     self.logger = logger
     self.shown = shown
     self.loop = loop
-    wording = NIOLockedValueBox(LogText(seeds: settings.seeds))
+    formatter = NIOLockedValueBox(LogText(seeds: settings.seeds))
     limits = NIOLockedValueBox(LogLimits(hasVoters: settings.voters != nil))
   }
 
-  /// Puts reports into words.
-  var text: LogText { wording.withLockedValue { $0 } }
+  /// Formats reports.
+  var text: LogText { formatter.withLockedValue { $0 } }
 
   /// Notes the node's address, for the lines about it.
-  func use(_ advertised: AdvertisedAddress) { wording.withLockedValue { $0.advertised = advertised } }
+  func use(_ advertised: AdvertisedAddress) { formatter.withLockedValue { $0.advertised = advertised } }
 
-  /// - Parameter isNews: false for lines that are logged periodically even if nothing happened. They would push out the
-  ///   real news.
+  /// - Parameter isNews: false for periodic lines, which would displace other lines from the recent ones that clients
+  ///   see.
   /// - Parameter writer: goes only to the logger. Any reader may watch the lines, but only admins may know who wrote.
   func write(_ line: LogLine, isNews: Bool = true, by writer: LogLimits.Writer? = nil) {
     let metadata = line.metadata.merging(writer.map(Self.metadata) ?? [:]) { $1 }

@@ -1,4 +1,4 @@
-// Replays a node's last minutes alongside the node, and shows what happened.
+// Replays a node's recent events on a copy of it, and shows what happened.
 //
 // The node is held up only for as long as it takes to copy it. At the end the replay is compared with the node. So each
 // replay also checks, in production, that a node depends on nothing but its events; trials can only check that in
@@ -23,7 +23,7 @@ final class Tracer: Sendable {
 
   init(log: NodeLog) { self.log = log }
 
-  /// Starts a replay of the last stretch of time.
+  /// Starts a replay of the events within `last`.
   /// - Parameters:
   ///   - about: a member's name or address; everything if nil.
   ///   - copy: copies the node, and what happened to it before.
@@ -48,7 +48,7 @@ final class Tracer: Sendable {
     let now = state.withLockedValue { $0 }
     return [("exact", now.exact), ("different", now.different)].map { outcome, count in
       Metric(
-        name: "unum_replays_total", help: "Replays of this node's past, by whether they ended in its present state.",
+        name: "unum_replays_total", help: "Trace replays, by whether they ended in the node's current state.",
         labels: [("outcome", outcome)], value: Double(count))
     }
   }
@@ -80,14 +80,17 @@ package final class Trace: Sendable {
   private let isOver = Latch()
   private let began = Instant.sinceBoot
   private let node: Node
-  private let teller: ReplayText
+  private let formatter: ReplayText
   private let tracer: Tracer
 
-  /// The events of one piece, which is some 50 KB of text and a few milliseconds of work.
-  private static let piece = 256
+  /// The number of events in one chunk, which is some 50 KB of text and a few milliseconds of work.
+  private static let chunkSize = 256
 
-  fileprivate init(_ replay: Recorder.Replay, of node: Node, _ teller: ReplayText, by tracer: Tracer) {
-    (progress, self.node, self.teller, self.tracer) = (NIOLockedValueBox((replay, 0)), node, teller, tracer)
+  fileprivate init(_ replay: Recorder.Replay, of node: Node, _ formatter: ReplayText, by tracer: Tracer) {
+    progress = NIOLockedValueBox((replay, 0))
+    self.node = node
+    self.formatter = formatter
+    self.tracer = tracer
   }
 
   deinit { release() }
@@ -99,11 +102,11 @@ package final class Trace: Sendable {
   /// Runs the next few events again, and returns their lines; nil after the last event.
   package func nextLines() -> [Line]? {
     let steps = progress.withLockedValue { progress in
-      let steps = (0..<Trace.piece).compactMap { _ in progress.replay.next() }
+      let steps = (0..<Trace.chunkSize).compactMap { _ in progress.replay.next() }
       progress.events += steps.count
       return steps
     }
-    return steps.isEmpty ? nil : steps.flatMap(teller.lines)
+    return steps.isEmpty ? nil : steps.flatMap(formatter.lines)
   }
 
   /// Compares the end of the replay with the node. Call it once, after the last lines.
@@ -118,7 +121,7 @@ package final class Trace: Sendable {
   }
 }
 
-/// Puts into words what a node received and what it did, as traces and the log do.
+/// Formats a node's events and effects as the lines of a trace.
 struct ReplayText {
   /// A line is shown only if it mentions one of these names; nil shows all lines.
   private let names: [String]?

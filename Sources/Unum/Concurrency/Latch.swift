@@ -1,4 +1,4 @@
-// A latch that opens once, which is all it takes to wait until something is over.
+// A one-shot latch, to wait until something has finished.
 
 import NIOConcurrencyHelpers
 

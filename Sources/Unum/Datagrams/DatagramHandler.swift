@@ -13,7 +13,7 @@ final class DatagramHandler: ChannelInboundHandler {
   private let isSelfTest: ([UInt8]) -> Bool
   private let noteError: () -> Void
   private let closed: () -> Void
-  /// What the present read has brought so far.
+  /// The datagrams of the current read so far.
   private var batch: [AddressedEnvelope<ByteBuffer>] = []
   private var backlog = Backlog()
   /// The last datagram read. It is handed on when the next one, or the end of this read, shows whether more follow.
@@ -31,7 +31,7 @@ final class DatagramHandler: ChannelInboundHandler {
   }
 
   func handlerAdded(context: ChannelHandlerContext) {
-    // The kernel notes times of arrival only after somebody has asked for one.
+    // The kernel records arrival times only after the first query for one.
     _ = context.channel.withSocket(Sockets.ageOfLastDatagram)
   }
 

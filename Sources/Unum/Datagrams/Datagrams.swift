@@ -2,8 +2,8 @@
 //
 // It reads through NIO, many datagrams per wake-up, and writes by `sendto` on the same loop. Rejected: writing through
 // NIO, which closes the whole channel on most send errors (a member gossips an impossible address, a route is gone for
-// a second) and so would leave the node deaf. Here a send error only adds to a counter, and sending never waits: if the
-// socket buffer is full, the datagram is dropped, as the network might do.
+// a second) so that the node would receive nothing more. Here a send error only adds to a counter, and sending never
+// waits: if the socket buffer is full, the datagram is dropped, as the network might do.
 
 import NIOConcurrencyHelpers
 package import NIOCore
@@ -32,7 +32,7 @@ package final class Datagrams: Sendable {
     var selfTest: [UInt8]?
   }
 
-  /// What has gone wrong so far.
+  /// Error counters.
   package struct Counts: Equatable, Sendable {
     /// Datagrams that the system refused to send, by reason.
     package var sendErrors: [Errno: UInt64] = [:]
@@ -102,16 +102,18 @@ package final class Datagrams: Sendable {
   /// - Parameter dropped: called with the source of each datagram that has waited for too long.
   package func open(_ receiver: @escaping Receiver, dropped: (@Sendable (Address) -> Void)? = nil) {
     onLoop { [self] in
-      (state.value.receiver, state.value.dropped) = (receiver, dropped)
+      state.value.receiver = receiver
+      state.value.dropped = dropped
       if let channel = state.value.channel { adopt(channel) }
     }
   }
 
-  /// Stops for good.
+  /// Closes the socket permanently.
   package func close() async {
     let closing = loop.flatSubmit { [self] in
       state.value.isClosed = true
-      (state.value.receiver, state.value.dropped) = (nil, nil)
+      state.value.receiver = nil
+      state.value.dropped = nil
       return state.value.channel?.close() ?? loop.makeSucceededVoidFuture()
     }
     // Closing fails only if it is closed already.
@@ -139,7 +141,7 @@ package final class Datagrams: Sendable {
 
   package var currentCounts: Counts { counts.withLockedValue { $0 } }
 
-  /// The channel while there is one, for tests in which the system takes it away.
+  /// The channel while there is one, for tests that close it.
   package func currentChannel() async throws -> (any Channel)? {
     try await loop.submit { [self] in state.value.channel }.get()
   }

@@ -1,9 +1,10 @@
 // Short-lived sockets from which a node contacts its seeds.
 //
-// A seed's address may be balanced over many nodes, as a Kubernetes service is. Connection tracking draws a backend for
-// the first datagram from a port, and keeps it for as long as more follow. If every join left from the node's own port,
-// all would reach one backend, often the node itself. So most joins leave from a new port, and get a new draw.
-// Rejected: a new port for all of them, because a firewall without state lets answers in only at the node's own port.
+// A seed's address may be load-balanced over many nodes, as a Kubernetes service is. Connection tracking picks a
+// backend for the first datagram from a port, and keeps it for as long as more follow. If every join left from the
+// node's own port, all would reach one backend, often the node itself. So most joins leave from a new port, and may
+// reach another backend. Rejected: a new port for all of them, because a stateless firewall lets answers in only at the
+// node's own port.
 
 import NIOCore
 import NIOPosix
@@ -26,25 +27,27 @@ final class JoinPorts: Sendable {
   }
 
   /// Of this many joins to one address, the first leaves from the usual socket. With a longer cycle, a node behind a
-  /// firewall without state would wait longer after a lost join.
+  /// stateless firewall would wait longer after a lost join.
   private static let cycle = 3
-  /// Enough for a few seeds that are all contacted every second. Each socket takes a file from the clients.
+  /// Enough for a few seeds that are all contacted every second. Each socket uses a file descriptor that clients might
+  /// need.
   static let mostOpen = 8
   /// Twice the addresses that one name can have. Only seeds that keep moving fill the table, and then it starts over.
-  private static let mostTurns = 8192
+  private static let maximumTurns = 8192
 
   /// - Parameter lifetime: how long a socket waits for answers. The last one is a seed's notice that it cannot reach
   ///   our advertised address, after a second or two.
   init(beside usual: Datagrams, lifetime: TimeAmount = .seconds(3)) {
-    (self.usual, self.lifetime) = (usual, lifetime)
+    self.usual = usual
+    self.lifetime = lifetime
     state = .makeBoxSendingValue(State(), eventLoop: usual.loop)
   }
 
   /// Takes out the joins whose turn it is to leave from a new port. The datagrams must not be encrypted yet.
-  /// - Parameter seeds: the addresses that may be balanced.
+  /// - Parameter seeds: the addresses that may belong to a load balancer.
   func divide(_ batch: Batch, seeds: () -> Set<Address>) -> (usual: Batch, joins: Batch) {
     guard batch.contains(where: { Peek($0.bytes)?.kind == .join }) else { return (batch, []) }
-    if state.value.turns.count > JoinPorts.mostTurns { state.value.turns = [:] }
+    if state.value.turns.count > JoinPorts.maximumTurns { state.value.turns = [:] }
     let seeds = seeds()
     var parts: (usual: Batch, joins: Batch) = ([], [])
     for datagram in batch {
@@ -54,8 +57,8 @@ final class JoinPorts: Sendable {
     return parts
   }
 
-  /// A datagram from this address could not be opened. Nodes with different keys know each other only by the source of
-  /// their joins, and need a few of them to stay unready. So the next ones leave from the usual socket.
+  /// A datagram from this address could not be decrypted. Nodes with different keys know each other only by the source
+  /// of their joins, and need a few of them to stay unready. So the next ones leave from the usual socket.
   func keepUsualPort(for source: Address) {
     if state.value.turns[source] != nil { state.value.turns[source] = 1 - JoinPorts.cycle }
   }
@@ -66,7 +69,7 @@ final class JoinPorts: Sendable {
     return turn
   }
 
-  /// Sends datagrams from one new port, or from the usual socket if there is none to be had.
+  /// Sends datagrams from one new port, or from the usual socket if no new one can be bound.
   func send(_ batch: Batch) {
     guard !state.value.isClosed, state.value.open.count + state.value.opening < JoinPorts.mostOpen,
       let anyPort = try? SocketAddress(usual.localAddress.with(port: 0))

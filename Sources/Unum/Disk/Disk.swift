@@ -1,13 +1,12 @@
-// A node's stamp on its disk.
+// Persists a node's stamp, its votes and the addresses of its members.
 //
 // One thread writes and syncs, so no loop ever waits for the disk. The node asks for one stamp at a time
 // (`PendingWrites`), so the thread has nothing to decide. Rejected: NIO's file system module (a task and two hops for
-// each write), and io_uring, which many containers forbid.
+// each write).
 //
 // An open file takes writes and syncs even after somebody has removed or replaced it, but the next start would not find
 // them. So around each write we check that the path still leads to our file, and that the file holds what we wrote.
-// Both come from the kernel's memory. Rejected: putting the file back (whoever restored a backup would lose it), and
-// inotify, which reports too late for the write that is under way.
+// Both come from the kernel's memory. We do not put the file back, because that would overwrite a restored backup.
 
 import NIOConcurrencyHelpers
 import NIOPosix
@@ -24,7 +23,7 @@ package final class Disk: Sendable {
     var store: StoreFile
     /// What the file must hold.
     var content: [UInt8]
-    /// How long it took to put stamps there.
+    /// The latency of each write and sync.
     var syncs = TimeHistogram()
     var members: [LastSeen] = []
     /// Why the disk failed, if it did. We then stop writing, because the state of the file is unknown.
@@ -62,10 +61,12 @@ package final class Disk: Sendable {
     path = directory + "/value"
     lock = try Disk.lock(directory)
     let members = Disk.members(in: directory)
-    (lastSeen, forgotten) = forgetsMembers ? ([], members.count) : (members, 0)
+    lastSeen = forgetsMembers ? [] : members
+    forgotten = forgetsMembers ? members.count : 0
     do throws(StartError) {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster), hasVoters: hasVoters)
-      (self.file, self.wasTorn) = (file, wasTorn)
+      self.file = file
+      self.wasTorn = wasTorn
       restored = VersionedStamp(found.store.last.stamp, found.store.last.lineage)
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
@@ -78,14 +79,14 @@ package final class Disk: Sendable {
   }
 
   private static func lock(_ directory: String) throws(StartError) -> FileDescriptor {
-    try refusing(directory) {
+    try mappingErrors(directory) {
       try Directory.createParents(of: FilePath(directory))
       let isNew = try Directory.create(directory)
       // Sync it even if it is not new: the process that made it may have been killed before it did this.
       do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
     }
     let path = directory + "/lock"
-    let lock = try refusing(path) { try FileDescriptor.own(path, isNew: true) }
+    let lock = try mappingErrors(path) { try FileDescriptor.own(path, isNew: true) }
     do {
       try lock.lock()
       return lock
@@ -105,13 +106,14 @@ package final class Disk: Sendable {
       file = try FileDescriptor.own(path, isNew: false)
     } catch {
       guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
-      let (file, store) = try refusing(path) {
+      let (file, store) = try mappingErrors(path) {
         try create(path, in: directory, cluster: cluster)
       }
       return (file, State(store: store, content: store.image), false)
     }
-    var bytes = try refusing(path) { try content(of: file) }
-    var (store, wasTorn): (StoreFile, Bool)
+    var bytes = try mappingErrors(path) { try content(of: file) }
+    var store: StoreFile
+    let wasTorn: Bool
     do {
       (store, wasTorn) = try StoreFile.reading(bytes, cluster: cluster)
     } catch {
@@ -119,7 +121,7 @@ package final class Disk: Sendable {
       throw .damaged(path, error, hasVoters: hasVoters)
     }
     let (offset, slot) = store.again()
-    try refusing(path) {
+    try mappingErrors(path) {
       try file.overwrite(slot, at: offset)
       try file.sync()
       // Sync the name too: the process that made the file may have been killed before it did this.
@@ -148,7 +150,7 @@ package final class Disk: Sendable {
     return (file, store)
   }
 
-  private static func refusing<Result>(
+  private static func mappingErrors<Result>(
     _ path: String, _ body: () throws -> Result
   ) throws(StartError) -> Result {
     do { return try body() } catch { throw .unusable(path, error) }
@@ -168,7 +170,8 @@ extension Disk {
     thread.submit { [self] work in if work == .active { completion(put(stamp, lineage, votes: votes)) } }
   }
 
-  /// Checks that the next start would find the last stamp. If not, it calls back from the disk's thread, with the reason.
+  /// Checks that the next start would find the last stamp. If not, it calls back from the disk's thread, with the
+  /// reason.
   func check(onFailure: @escaping @Sendable (String) -> Void) {
     thread.submit { [self] work in if work == .active, let reason = failure() { onFailure(reason) } }
   }
@@ -176,7 +179,8 @@ extension Disk {
   /// Writes and syncs a stamp. Runs on the disk's thread.
   /// - Returns: the reason, if the disk has failed.
   private func put(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil) -> String? {
-    // The first check keeps us from writing into somebody's backup; the last one makes the confirmation true.
+    // The first check keeps us from writing into somebody's backup; the last one ensures that a restart finds the
+    // write.
     if let reason = failure() { return reason }
     let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage, votes: votes) }
     let start = Instant.sinceBoot
@@ -215,13 +219,13 @@ extension Disk {
   }
 
   /// Counters for `/metrics`.
-  /// - Parameter hasFailed: the node's verdict, because only the node knows that it has given up waiting for a sync.
+  /// - Parameter hasFailed: comes from the node, because only the node knows that it has given up waiting for a sync.
   func metrics(hasFailed: Bool) -> [Metric] {
     let syncs = state.withLockedValue { $0.syncs }
     return [
-      Metric(name: "unum_disk_sync_seconds", help: "How long it took to put a stamp on the disk.", syncs),
+      Metric(name: "unum_disk_sync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs),
       Metric(
-        name: "unum_disk_failed", help: "Whether the disk failed or hangs, so that this node takes no writes.",
+        name: "unum_disk_failed", help: "Whether the disk has failed or hangs, so that this node accepts no writes.",
         isCounter: false,
         value: hasFailed ? 1 : 0),
     ]
@@ -254,7 +258,7 @@ extension Disk {
   func keep(_ members: [LastSeen]) {
     let minute: UInt64 = 60_000_000
     // Rounded, because clocks differ by some microseconds each time.
-    let members = members.prefix(Disk.mostMembers).map { member in
+    let members = members.prefix(Disk.maximumMembers).map { member in
       LastSeen(address: member.address, lost: member.lost.map { $0 / minute * minute })
     }
     // A process that knows no members must not overwrite the previous process's list.
@@ -279,7 +283,7 @@ extension Disk {
   private static func members(in directory: String) -> [LastSeen] {
     guard let file = try? FileDescriptor.own(directory + "/members", isNew: false) else { return [] }
     defer { try? file.close() }
-    let bytes = (try? file.content(limit: mostMembers * 96)) ?? []
+    let bytes = (try? file.content(limit: maximumMembers * 96)) ?? []
     return String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
       guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
@@ -289,16 +293,16 @@ extension Disk {
     }
   }
 
-  /// Removes the list for good. If we only ignored it, one later start without `--join none` would lead a copy of the
+  /// Deletes the list. If we only ignored it, one later start without `--join none` would lead a copy of the
   /// directory back to the original cluster, with everything that was written to the copy meanwhile.
   private static func forgetMembers(in directory: String) throws(StartError) {
     let path = directory + "/members"
-    try refusing(path) {
+    try mappingErrors(path) {
       try Directory.remove(path)
       try Directory.sync(directory)
     }
   }
 
   /// As many as the address book holds.
-  private static let mostMembers = 64
+  private static let maximumMembers = 64
 }

@@ -7,7 +7,7 @@ import UnumFiles
 
 /// Why a node or its server does not start.
 public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// What is to blame.
+  /// The kind of failure.
   public enum Cause: Sendable {
     /// A setting is wrong on any machine. Starting again will not help.
     case configuration
@@ -47,7 +47,7 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
     case https
   }
 
-  /// What is to blame.
+  /// The kind of failure.
   public let cause: Cause
   /// What went wrong, with the address or the path.
   public let problem: String
@@ -58,7 +58,10 @@ public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// Makes an error, for a program that checks more before it starts a node.
   public init(_ cause: Cause, _ problem: String, remedy: String, with settings: [Setting] = []) {
-    (self.cause, self.problem, self.remedy, self.settings) = (cause, problem, remedy, settings)
+    self.cause = cause
+    self.problem = problem
+    self.remedy = remedy
+    self.settings = settings
   }
 
   /// All of it in one line.

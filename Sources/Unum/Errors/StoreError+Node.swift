@@ -3,7 +3,7 @@
 package import UnumCore
 
 extension Answer {
-  /// - Parameter voters: who can vote, for the words of a failure.
+  /// - Parameter voters: who can vote, for error messages.
   func result(of request: AgentCore.Request, voters: @autoclosure () -> AgreementStatus?) -> Result<
     WriteResult, StoreError
   > {
@@ -27,7 +27,7 @@ extension Answer {
     case (.notStored(let reason), .read): .failure(.notDone(.notReady, because: reason))
     case (.notStored(let reason), .agreedWrite): .failure(.undecided(because: reason))
     case (.notStored(let reason), .write):
-      .failure(.unknown("This write waited for the disk in vain (\(reason)), and may still appear after a restart"))
+      .failure(.unknown("This write was not confirmed by the disk (\(reason)), and may still appear after a restart"))
     }
   }
 }
@@ -43,7 +43,8 @@ extension Receipt {
         .tooFewCopies,
         "The value is written here, as generation \(stamp.generation), but after \(waited.inWords) only "
           + "\(copies) of the \(needed) members that you want are known to hold it"
-          + "\(behind.isEmpty ? ", and no other is active" : ""). Nothing is undone: the others get it as soon as they can."
+          + "\(behind.isEmpty ? ", and no other is active" : ""). Nothing is undone: the others get it as soon as they "
+          + "can."
       )
     case .overwritten:
       error = StoreError(
@@ -67,7 +68,8 @@ extension StoreError {
 
   package static let noSize = StoreError(
     .noSize,
-    "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or for all."
+    "Nothing was written: a majority needs the cluster's size. Give the nodes one, or wait for a number of copies, or "
+      + "for all."
   )
 
   package static let noVoters = StoreError(
@@ -131,7 +133,8 @@ extension StoreError {
   fileprivate static func unknown(_ facts: String) -> StoreError {
     StoreError(
       .unknown,
-      "\(facts). Sending it again is safe only if it has a condition, and keeps the same one; otherwise both may take effect."
+      "\(facts). Sending it again is safe only if it has a condition, and keeps the same one; otherwise both may take "
+        + "effect."
     )
   }
 }

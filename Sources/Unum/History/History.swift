@@ -1,8 +1,8 @@
 // The last values that a node held, and where each came from.
 //
-// A write only appends to a ring; text, order and the fate of writes are worked out when somebody asks. Threads may
-// deliver a write and its loss in either order, so losses have their own ring, and name writes by their stamps.
-// Rejected: gossiping the writer, which every datagram would pay for. `unum history` asks the members instead.
+// A write only appends to a ring buffer; text, order and the status of writes are worked out when somebody asks.
+// Threads may deliver a write and its loss in either order, so losses have their own ring, and name writes by their
+// stamps. Rejected: gossiping the writer, which every datagram would pay for. `unum history` asks the members instead.
 
 import NIOCore
 package import UnumCore
@@ -22,7 +22,7 @@ package struct History: Sendable {
     case notifier(String, via: Client?)
     /// What the node started with.
     case disk, initial
-    /// It replaced a stamp that no clock allows.
+    /// It replaced a stamp that was above the ceiling after the clock was set back.
     case clock
   }
 
@@ -45,7 +45,7 @@ package struct History: Sendable {
     values.append((stamp, source, time))
   }
 
-  /// Takes what a report says about values, if anything.
+  /// Records a report if it concerns a value.
   /// - Parameter client: whose request led to the report.
   mutating func add(_ report: Report, via client: Client?, at time: @autoclosure () -> UInt64) {
     switch report {
@@ -69,14 +69,15 @@ package struct History: Sendable {
     let written = entries.filter(\.isWrite).map(\.stamp)
     entries.removeAll { $0.origin == .notifier && written.contains($0.stamp) }
     entries.sort { $0.stamp < $1.stamp }
-    // Our writes that nothing has been said about yet, in order.
+    // Our writes for which no loss has been seen yet, in order.
     var open = entries.indices.filter { entries[$0].isWrite }
     for loss in losses {
       switch loss {
       case .overwritten(let write, let winner):
         guard let place = open.firstIndex(where: { entries[$0].stamp == write }) else { continue }
         let index = open.remove(at: place)
-        (entries[index].fate, entries[index].overwrittenBy) = (.overwritten, winner)
+        entries[index].fate = .overwritten
+        entries[index].overwrittenBy = winner
       case .unknown(let count, let stamp):
         // The report does not name them. They are the latest that the new stamp has passed.
         let places = open.prefix { entries[$0].stamp < stamp }.indices.suffix(Int(clamping: count))

@@ -5,7 +5,7 @@ import UnumText
 
 /// A value that a node held. Tools rely on the names: we may add some, but never change one.
 public struct HistoryEntry: Codable, Sendable {
-  /// How a node came by a value.
+  /// Where a node got a value from.
   public enum Origin: String, Codable, Sendable {
     /// A client wrote it over HTTP.
     case client
@@ -23,7 +23,7 @@ public struct HistoryEntry: Codable, Sendable {
 
   /// What became of a write that no longer leads to the value, as far as its node can tell.
   public enum WriteStatus: String, Codable, Sendable {
-    /// It gave way to a write that was not made on top of it.
+    /// A concurrent write overwrote it.
     case overwritten
     /// The node cannot tell whether the value was written on top of it.
     case unknown
@@ -35,7 +35,7 @@ public struct HistoryEntry: Codable, Sendable {
   public let time: String
   /// The node's name.
   public let node: String
-  /// How the node came by it.
+  /// Where the node got it from.
   public let origin: Origin
   /// The client's IP address, or the notifier's name.
   public private(set) var from: String?
@@ -45,16 +45,24 @@ public struct HistoryEntry: Codable, Sendable {
   public private(set) var token: String?
   /// Nil unless it is a write that may be lost.
   public internal(set) var fate: WriteStatus?
-  /// The write that it gave way to, if that is known.
+  /// The write that overwrote it, if that is known.
   public internal(set) var overwrittenBy: Stamp?
 
   init(_ stamp: Stamp, from source: History.Source, at time: UInt64, on node: String) {
-    (self.stamp, self.time, self.node) = (stamp, Timestamp.text(microseconds: time), node)
+    self.stamp = stamp
+    self.time = Timestamp.text(microseconds: time)
+    self.node = node
     switch source {
-    case .client(let client): (origin, from, token) = (.client, client.address?.host, client.token)
+    case .client(let client):
+      origin = .client
+      from = client.address?.host
+      token = client.token
     case .application: origin = .application
     case .notifier(let name, let client):
-      (origin, from, via, token) = (.notifier, name, client?.address?.host, client?.token)
+      origin = .notifier
+      from = name
+      via = client?.address?.host
+      token = client?.token
     case .disk: origin = .disk
     case .initial: origin = .initial
     case .clock: origin = .clock
@@ -64,7 +72,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether its node accepted it as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
-  /// A table for people, as `/history` shows it. Names in it are escaped, because they may come from unverified peers.
+  /// A table for people, as `/history` shows it. Names in it are escaped, because they are untrusted.
   public static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
@@ -100,6 +108,8 @@ public struct NodeHistory: Codable, Sendable {
   public let entries: [HistoryEntry]
 
   package init(address: String, httpsPort: UInt16?, entries: [HistoryEntry]) {
-    (self.address, self.httpsPort, self.entries) = (address, httpsPort, entries)
+    self.address = address
+    self.httpsPort = httpsPort
+    self.entries = entries
   }
 }

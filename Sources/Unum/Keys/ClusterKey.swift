@@ -1,4 +1,4 @@
-// The cluster's keys, with real cryptography: AES-256-GCM, and HKDF with SHA-256 (RFC 5869), from swift-crypto.
+// The cluster's keys, implemented with swift-crypto's AES-256-GCM and HKDF-SHA-256 (RFC 5869).
 
 import Crypto
 package import UnumCore
@@ -45,9 +45,6 @@ extension ClusterKey {
 }
 
 /// The key of one process.
-///
-/// Rejected: calling the BoringSSL inside swift-crypto, which would save another microsecond or more for each datagram.
-/// It is not part of the package's interface, and is missing on macOS.
 private struct GCMKey: ProcessKey {
   let key: SymmetricKey
 

@@ -7,7 +7,7 @@ import UnumText
 public struct ClusterKeys: Sendable {
   package let ring: KeyRing<ClusterKey>
 
-  /// Reads the text of a key file. A node encrypts with the first key, and opens with any.
+  /// Reads the text of a key file. A node encrypts with the first key, and decrypts with any.
   /// - Parameters:
   ///   - text: a key on each line, as ``generate()`` makes it. Empty lines and those that begin with `#` are skipped.
   ///   - mode: what to do about plain datagrams, unless a line of the text names another mode. Such a line is how a

@@ -1,11 +1,11 @@
-// The encryption of a running node, which several threads use: the protocol's loop for datagrams, and other threads for
-// status requests.
+// Gossip encryption for a running node. It has a lock, because the protocol's loop uses it for datagrams, and other
+// threads for status requests.
 
 import NIOConcurrencyHelpers
 import NIOCore
 package import UnumCore
 
-/// The encryption of one node. Without keys it lets everything through as it is.
+/// Encrypts and decrypts one node's datagrams. Without keys it passes them through unchanged.
 package final class DatagramEncryption: Sendable {
   private let encryption: NIOLockedValueBox<Encryption<ClusterKey>?>
   private let ownHosts: NIOLockedValueBox<Set<Address>>
@@ -34,7 +34,7 @@ package final class DatagramEncryption: Sendable {
     }
   }
 
-  /// A received datagram as the protocol reads it, or the reason to drop it.
+  /// A received datagram in plaintext, or the reason to drop it.
   package func opened(_ bytes: [UInt8], from source: Address) -> Result<[UInt8], DecodeError> {
     encryption.withLockedValue { encryption in
       guard encryption != nil else { return .success(bytes) }
@@ -48,7 +48,7 @@ package final class DatagramEncryption: Sendable {
     }
   }
 
-  /// Looks at the machine's addresses again. One that it has lost may be somebody else's by now.
+  /// Reloads the machine's addresses. One that it has lost may belong to another machine by now.
   func addressesChanged() {
     let hosts = DatagramEncryption.findOwnHosts()
     ownHosts.withLockedValue { $0 = hosts }

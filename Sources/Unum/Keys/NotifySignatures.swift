@@ -1,4 +1,4 @@
-// How members show that a notify over HTTP is theirs.
+// Authenticates the notifies that members send over HTTP.
 //
 // A signature has no timestamp. Anybody who records a notify can send it again, but merging a stamp twice changes
 // nothing, and a cluster that starts over with its first value needs a new key (see `SECURITY.md`). Rejected: a time in

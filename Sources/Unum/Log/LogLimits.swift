@@ -1,4 +1,4 @@
-// Keeps a flood of events from becoming a flood of lines.
+// Rate-limits the log.
 //
 // A client can raise the generation thousands of times a second, and a member can come and go as fast as it likes. So
 // each kind of line has a budget, a token bucket. Entries beyond the budget wait, and the last of them becomes one line
@@ -17,7 +17,7 @@ package struct LogLimits: Sendable {
     case log
     /// The entry waits. Call `release` at this time.
     case wait(until: Instant)
-    /// The entry is summed up with those that are already waiting.
+    /// The entry is coalesced with those that are already waiting.
     case join
     /// The log has this value already, or a later one.
     case skip
@@ -38,8 +38,8 @@ package struct LogLimits: Sendable {
   }
 
   private struct Budget {
-    /// When all lines so far are paid for; a line costs `interval`.
-    var paid = Instant(microseconds: 0)
+    /// When the bucket is full again; each line adds `interval`.
+    var refilledAt = Instant(microseconds: 0)
     var waiting: Sum?
   }
 
@@ -64,9 +64,9 @@ package struct LogLimits: Sendable {
     if budgets[kind.rawValue].waiting?.join(entry) != nil { return .join }
     let now = now()
     // The first moment at which one more line would not exceed the budget.
-    let free = budgets[kind.rawValue].paid - LogLimits.interval * Int(kind.burst - 1)
+    let free = budgets[kind.rawValue].refilledAt - LogLimits.interval * Int(kind.burst - 1)
     guard now < free else {
-      pay(kind, at: now)
+      takeToken(kind, at: now)
       return .log
     }
     budgets[kind.rawValue].waiting = Sum(last: entry, others: 0)
@@ -77,7 +77,7 @@ package struct LogLimits: Sendable {
   package mutating func release(_ kind: Kind, at now: Instant) -> Sum? {
     guard let sum = budgets[kind.rawValue].waiting else { return nil }
     budgets[kind.rawValue].waiting = nil
-    pay(kind, at: now)
+    takeToken(kind, at: now)
     return sum
   }
 
@@ -89,8 +89,8 @@ package struct LogLimits: Sendable {
     return kind.flatMap { release($0, at: now) }
   }
 
-  private mutating func pay(_ kind: Kind, at now: Instant) {
-    budgets[kind.rawValue].paid = max(budgets[kind.rawValue].paid, now) + LogLimits.interval
+  private mutating func takeToken(_ kind: Kind, at now: Instant) {
+    budgets[kind.rawValue].refilledAt = max(budgets[kind.rawValue].refilledAt, now) + LogLimits.interval
   }
 }
 
@@ -180,8 +180,8 @@ extension LogLimits {
     /// How many lines may come at once after a quiet time.
     ///
     /// Five values are enough to show everything that a person writes by hand. When a partition begins, half of the
-    /// cluster may die at once, and people want to know who; 32 is also the most members that are listed in each line of
-    /// members. With more, a flood could write more lines before it is summed up.
+    /// cluster may die at once, and people want to know who; 32 is also the most members that are listed in each line
+    /// of members. With more, a flood could write more lines before it is summed up.
     fileprivate var burst: Int64 {
       switch self {
       case .alive, .suspect, .dead, .left, .replaced, .forgotten, .elsewhere: 32

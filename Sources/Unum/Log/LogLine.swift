@@ -1,4 +1,4 @@
-// A line of a node's log. The node keeps its last ones, so that a client can show them without its standard error.
+// A line of a node's log. The node keeps the most recent ones, so that clients can fetch them over HTTP.
 
 package import Logging
 import UnumText
@@ -19,7 +19,7 @@ package struct LogLine: Equatable, Sendable {
     self.message = message
   }
 
-  /// The same line with the word for its kind, and with fields. They may come from unverified peers, so they are escaped.
+  /// The same line with an event name and fields. The fields are untrusted, so they are escaped.
   package func event(_ word: String, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
     var line = self
     line.metadata = fields.compactMapValues { $0.map { .string(UntrustedText.host($0.description)) } }

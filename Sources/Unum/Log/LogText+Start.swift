@@ -32,12 +32,12 @@ extension LogText {
     return LogLine(
       .warning,
       "Anyone who can reach \(open.map(\.port).joined(separator: " or ")) can replace the value: require "
-        + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on a network "
-        + "that you trust"
+        + "\(open.map(\.remedy).joined(separator: " and ")), or keep \(open.count == 1 ? "the port" : "both ports") on "
+        + "a network that you trust"
     ).event("unauthenticated")
   }
 
-  /// Says which key encrypts datagrams, and how many more can open them.
+  /// Says which key encrypts datagrams, and how many more can decrypt them.
   package static func encrypting(with keys: KeyRing<ClusterKey>) -> LogLine {
     let others = keys.keys.count - 1
     let more = others == 0 ? "" : "; \(others) more \(others == 1 ? "key is" : "keys are") accepted"
@@ -48,7 +48,7 @@ extension LogText {
         LogLine(.warning, "Keys: \(keys.first.id) encrypts our datagrams, and plain ones are accepted too\(more)")
       case .accept:
         LogLine(
-          .warning, "Keys: \(keys.first.id) opens datagrams, but does not encrypt ours yet: they are plain\(more)")
+          .warning, "Keys: \(keys.first.id) decrypts datagrams, but does not encrypt ours yet: they are plain\(more)")
       }
     return line.event("keys_loaded", ["key": keys.first.id, "mode": keys.mode.rawValue])
   }
@@ -68,11 +68,12 @@ extension LogText {
     let line = LogLine(.info, "Data: \(disk.path) has \(held ?? "no value yet")")
     let torn = LogLine(
       .notice,
-      "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest whole one")
+      "A record of \(disk.path) is incomplete, as after a crash in the middle of a write; using the newest complete "
+        + "one")
     let forgot = LogLine(
       .notice,
-      "Data: because of `forgetsMembers`, this node ignores the members of its last run (\(disk.forgotten)), and has removed "
-        + "their list")
+      "Data: because of `forgetsMembers`, this node ignores the members of its last run (\(disk.forgotten)), and has "
+        + "removed their list")
     let lines = (disk.wasTorn ? [torn] : []) + [line] + (disk.forgotten > 0 ? [forgot] : [])
     return lines.map { $0.event("data_loaded", ["path": disk.path]) }
   }
@@ -92,8 +93,8 @@ extension LogText {
     ).event("started", ["member": identity.name, "address": identity.address, "cluster": settings.cluster])
   }
 
-  /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let a
-  /// unverified peer flood the log.
+  /// Sums up the drops between two readings of the counters; nil if there were none. A line for each drop would let any
+  /// sender flood the log.
   static func dropped(_ now: Counters, since last: Counters, over interval: Duration) -> LogLine? {
     let news = DropReason.allCases.filter { now.dropped($0) > last.dropped($0) }
     guard !news.isEmpty else { return nil }
@@ -101,7 +102,7 @@ extension LogText {
     return LogLine(.notice, "Dropped in the last \(interval.inWords): \(list)").event("datagrams_dropped")
   }
 
-  /// New keys let in datagrams that the old ones kept out.
+  /// The new keys no longer require encryption.
   package static let keysOpen = LogLine(
     .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
   ).event("unauthenticated")

@@ -1,4 +1,5 @@
-// What the log, the errors and `/members` say about the voters. All of it comes from the states that the voters measure.
+// What the log, the errors and `/members` say about the voters. All of it comes from the states that the voters
+// measure.
 
 import Logging
 package import UnumCore
@@ -42,10 +43,10 @@ extension AgreementProblem {
   /// The problem, as a clause without a full stop.
   package var inWords: String {
     switch self {
-    case .noMajority: "no majority of the voters can vote"
+    case .noMajority: "the voters have no quorum"
     case .notBootstrapped: "the voters have not all met yet, which they must do once"
     case .noSeat: "the voter has a new disk, and the others have not given it its seat yet"
-    case .disksLost: "too many voters have lost their disks, which no waiting mends"
+    case .disksLost: "too many voters have lost their disks, which needs manual recovery"
     case .timeout: "the voters did not answer in time"
     case .belowKnown: "the voters that answer hold an older value than nodes have shown"
     }
@@ -65,12 +66,12 @@ extension AgreementProblem {
     case .notBootstrapped: "start a node with each `name` in `voters`, and check `seeds`"
     case .noSeat: "that takes a majority of the others, and no second node with its name"
     case .disksLost:
-      "stop the writers, and start all nodes on empty directories with `initialValue` <generation>.<value>, both above any "
-        + "that can have been issued"
+      "stop the writers, and start all nodes on empty directories with `initialValue` <generation>.<value>, both above "
+        + "any that can have been issued"
     case .timeout: "check their disks, and UDP between them"
     case .belowKnown:
-      "a disk was restored from a copy, all were emptied, or a member lies. Start the voters that are away; if that "
-        + "does not help, \(AgreementProblem.disksLost.remedy)"
+      "a disk was restored from a copy, all were emptied, or a member reports a false value. Start the voters that are "
+        + "away; if that does not help, \(AgreementProblem.disksLost.remedy)"
     }
   }
 }
@@ -79,7 +80,7 @@ extension LogText {
   static func line(for report: AgreementReport) -> LogLine {
     switch report {
     case .seated: LogLine(.info, "Voters: this node has its seat, and its vote counts")
-    case .proposing(let ballot): LogLine(.info, "Voters: this node proposes, in ballot \(ballot)")
+    case .proposing(let ballot): LogLine(.info, "Voters: this node is the proposer, in ballot \(ballot)")
     case .failing(let problem, let voters):
       LogLine(
         problem == .notBootstrapped || problem == .noSeat ? .warning : .error,
@@ -97,6 +98,7 @@ extension LogText {
   static func role(of name: String, among voters: VoterSet?) -> String {
     guard let voters else { return "" }
     return
-      ", voters \(UntrustedText.list(voters.names)): this node \(voters.seat(of: name) == nil ? "does not vote" : "votes")"
+      ", voters \(UntrustedText.list(voters.names)): this node "
+      + "\(voters.seat(of: name) == nil ? "does not vote" : "votes")"
   }
 }

@@ -36,7 +36,9 @@ package struct LogText: Sendable {
   /// The lines for a report. There is one, except for the summary, which has one for the members and one for the state.
   /// - Parameter unresolved: why each seed currently has no address, by seed number.
   package func lines(for report: Report, unresolved: [Int: String] = [:]) -> [LogLine] {
-    if case .noSeedAnswered(let attempts) = report { return [silenceLine(attempts, unresolved).describing(report)] }
+    if case .noSeedAnswered(let attempts) = report {
+      return [noSeedAnsweredLine(attempts, unresolved).describing(report)]
+    }
     if case .summary(let members, let active, let stamp) = report {
       return [
         LogText.membersLine(members, active: active),
@@ -53,7 +55,7 @@ package struct LogText: Sendable {
     case .writeOverwritten(let write, let winner): LogText.overwrittenLine(write, winner)
     case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
-      LogText.givenUpLine(stamp, other)
+      LogText.discardedLine(stamp, other)
     case .initialValuesDiffer(let name, let address, let theirs, let ours):
       LogText.initialLine(name, address, theirs, ours)
     case .clocksDiffer(let name, let address, let duration):
@@ -63,7 +65,8 @@ package struct LogText: Sendable {
     case .memberElsewhere(let name, let address, let source):
       LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) sends from \(source) instead, which is harmless")
     case .memberForgotten(let name, let address):
-      LogLine(.info, "Member: \(UntrustedText.name(name)) \(address) is forgotten: it was gone long enough")
+      LogLine(
+        .info, "Member: \(UntrustedText.name(name)) \(address) is removed from the list: its tombstone has expired")
     case .ready(let readiness):
       readyLine(readiness)
     case .summary(let members, let active, _):
@@ -79,7 +82,7 @@ package struct LogText: Sendable {
           ?? "No member reports our advertised address as unreachable any more")
     case .seedUnresolved(let seed, let failure):
       LogLine(.warning, "Seed \(seedName(seed)) does not resolve (\(UntrustedText.host(failure))); trying again")
-    case .noSeedAnswered(let attempts): silenceLine(attempts, [:])
+    case .noSeedAnswered(let attempts): noSeedAnsweredLine(attempts, [:])
     case .heldBack(let obstacle): LogLine(.error, obstacle.whyNotReady)
     case .goesOn(let obstacle): LogLine(.warning, obstacle.whyAlone)
     case .withoutMajority(let met, let needed): LogText.majorityLine(met, needed)
@@ -87,7 +90,7 @@ package struct LogText: Sendable {
     case .sizeTooSmall(let size): LogText.sizeLine(size)
     case .answersOnlyHTTP(let name, let address): LogText.blockedLine(name, address)
     case .storeFailed(let reason): LogText.diskLine(reason)
-    case .storeRecovered: LogLine(.notice, "The disk has answered at last: this node takes writes again")
+    case .storeRecovered: LogLine(.notice, "The disk has recovered: this node accepts writes again")
     case .agreement(let report): LogText.line(for: report)
     case .refuted(let status, let incarnation):
       LogLine(.info, "Refuted a claim that this node is \(status.rawValue); our incarnation is now \(incarnation)")
@@ -119,7 +122,7 @@ package struct LogText: Sendable {
   }
 
   /// No seed answers. Two causes are likely enough to name: there is no such name, or the port is that of HTTP.
-  private func silenceLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
+  private func noSeedAnsweredLine(_ attempts: Int, _ unresolved: [Int: String]) -> LogLine {
     let list = seeds.enumerated().map { index, seed in
       UntrustedText.host(seed) + (unresolved[index].map { " does not resolve: \(UntrustedText.host($0))" } ?? "")
     }
@@ -142,7 +145,7 @@ package struct LogText: Sendable {
     }
   }
 
-  /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`, as in the original.
+  /// `Members: n1 10.0.0.1:7946 alive, n2 10.0.0.2:7946 dead`, as in the Go tutorial.
   private static func membersLine(_ members: [MemberSummary], active: Int) -> LogLine {
     let list = members.map { "\(UntrustedText.name($0.name)) \($0.address) \($0.status.rawValue)" }.joined(
       separator: ", ")
@@ -175,17 +178,17 @@ package struct LogText: Sendable {
   private static func majorityLine(_ met: Int, _ needed: Int) -> LogLine {
     LogLine(
       .warning,
-      "Not ready: this node has met \(met) of the \(needed) nodes that are a majority, and others may hold a later value; "
-        + "start more nodes, or check `seeds`, UDP and `size` (with a value on disk it goes on after a minute; `startsAlone` "
-        + "starts without a majority)")
+      "Not ready: this node has met \(met) of the \(needed) nodes that are a majority, and others may hold a later "
+        + "value; start more nodes, or check `seeds`, UDP and `size` (with a value on disk it goes on after a minute; "
+        + "`startsAlone` starts without a majority)")
   }
 
   private static func mergeLine(through address: Address, member: Address) -> LogLine {
     LogLine(
       .warning,
       "Possibly merged with another cluster: a node answers at \(address), where a member was lost, and has brought in "
-        + "\(member), which this node has never known. If so, both now hold the value with the greater generation; give "
-        + "each cluster its own name (setting `cluster`), and restart their nodes")
+        + "\(member), which this node has never known. If so, both now hold the value with the greater generation; "
+        + "give each cluster its own name (setting `cluster`), and restart their nodes")
   }
 
   private static func sizeLine(_ size: Int) -> LogLine {
@@ -205,7 +208,7 @@ package struct LogText: Sendable {
   private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .warning,
-      "Overwritten write: \(write.value) of generation \(write.generation), accepted here, gave way to \(winner.value) of "
+      "Overwritten write: \(write.value) of generation \(write.generation), accepted here, lost to \(winner.value) of "
         + "generation \(winner.generation), which was not written on top of it")
   }
 
@@ -216,11 +219,12 @@ package struct LogText: Sendable {
         + "\(stamp.generation) was written on top of them")
   }
 
-  private static func givenUpLine(_ stamp: Stamp, _ other: Stamp) -> LogLine {
+  private static func discardedLine(_ stamp: Stamp, _ other: Stamp) -> LogLine {
     LogLine(
       .error,
-      "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with value "
-        + "\(stamp.value), which no other node accepts; the value is now \(other.value) of generation \(other.generation)"
+      "The clock of this node was years ahead and has been set back: it discarded generation \(stamp.generation) with "
+        + "value \(stamp.value), which no other node accepts; the value is now \(other.value) of generation "
+        + "\(other.generation)"
     )
   }
 
@@ -234,9 +238,9 @@ package struct LogText: Sendable {
   private static func clockLine(_ name: String, _ address: Address, _ ahead: Duration) -> LogLine {
     LogLine(
       .error,
-      "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days ahead of "
-        + "ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may refuse each "
-        + "other's writes. No restart is needed")
+      "The clock of member \(UntrustedText.name(name)) \(address) is or was \(Int64(ahead.inSeconds) / 86_400) days "
+        + "ahead of ours: correct the clocks of all nodes. A day off does no harm; more than a year off, nodes may "
+        + "refuse each other's writes. No restart is needed")
   }
 
   private static func changeLine(
@@ -253,15 +257,15 @@ package struct LogText: Sendable {
     case .ourselves: "this node"
     case .joined: "it answered at its advertised address"
     // An unknown member that answers us has joined.
-    case .told(let member) where to == .alive: "\(member) reaches it, and we do not"
-    case .told(let member): "\(member) told us"
-    case .presumed(let member): "\(member) told us, and we have not pinged it yet"
+    case .told(let member) where to == .alive: "reachable only indirectly, through \(member)"
+    case .told(let member): "reported by \(member)"
+    case .presumed(let member): "reported by \(member), and not probed yet"
     case .refuted: "it answered again"
-    case .probeFailed: "it answered neither our pings nor our helpers'"
-    case .suspicionExpired(let pings): "it did not refute the suspicion in time, nor answer \(pings) pings"
+    case .probeFailed: "no ack to direct or indirect pings"
+    case .suspicionExpired(let pings): "the suspicion timed out, with \(pings) pings unanswered"
     case .connectionLost: "its connection ended, and its port refuses a new one"
     case .portRefused(let pings): "its port refuses connections, and it did not answer \(pings) pings"
-    case .announced: "it said that it was leaving"
+    case .announced: "it left gracefully"
     }
   }
 }
@@ -270,8 +274,8 @@ extension LogText {
   /// The line for a replay that did not end in the node's own state.
   static let replayDiffers = LogLine(
     .error,
-    "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please report it, with "
-      + "what /trace says"
+    "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "
+      + "report it, with what /trace says"
   ).event("replay_differs")
 
   private static func diskLine(_ reason: String) -> LogLine {

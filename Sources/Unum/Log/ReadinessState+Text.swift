@@ -6,7 +6,7 @@ extension ReadinessState {
   /// Whether `/readyz` says yes.
   package var isReady: Bool { if case .ready = self { true } else { false } }
 
-  /// How the node came by its value, if it serves clients. A voter without its seat does, although it is not ready.
+  /// How the node became ready, if it serves clients. A voter without its seat does, although it is not ready.
   package var serving: Readiness? {
     switch self {
     case .ready(let readiness), .withoutSeat(let readiness): readiness
@@ -39,33 +39,34 @@ extension ReadinessState {
 }
 
 extension IncompatiblePeer {
-  /// The obstacle as a sentence, without a full stop.
+  /// The incompatibility as a sentence, without a full stop.
   package var inWords: String {
     switch why {
     case .version(let version):
       "seed \(node) speaks version \(version) of the protocol, and this node version \(Wire.version)"
     case .cluster:
-      "seed \(node) belongs to a cluster with another name (setting `cluster`), other voters (setting `voters`), or voters with "
-        + "another initial stamp (setting `initialValue`)"
+      "seed \(node) belongs to a cluster with another name (setting `cluster`), other voters (setting `voters`), or "
+        + "voters with another initial stamp (setting `initialValue`)"
     case .otherKey: "seed \(node) encrypts its datagrams with a key that this node does not have (setting `keys`)"
     case .noKey: "seed \(node) does not encrypt its datagrams, and this node takes only encrypted ones (setting `mode`)"
-    case .heldBack: "member \(node) does not know the value either, and cannot understand one of its seeds"
+    case .heldBack: "member \(node) does not know the value either, and is incompatible with one of its seeds"
     }
   }
 
   var whyNotReady: String {
-    "Not ready: \(inWords); this node waits for a member that knows the value (`startsAlone` starts without one)\(remedy)"
+    "Not ready: \(inWords); this node waits for a member that knows the value (`startsAlone` starts without "
+      + "one)\(remedy)"
   }
 
-  /// A key that comes to a running cluster in one step would split it.
+  /// Adding or changing a key in one step would partition a running cluster.
   private var remedy: String {
     switch why {
     case .noKey:
       ". Give a running cluster its first key in three steps, each on all nodes: 1. add the line 'accept' to the key "
         + "file, 2. change it to 'prefer', 3. remove it"
     case .otherKey:
-      ". Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. make "
-        + "it the first, 3. remove the old one"
+      ". Change a key in three steps, each on all nodes: 1. add the new key as the second line of the key file, 2. "
+        + "make it the first, 3. remove the old one"
     case .version, .cluster, .heldBack: ""
     }
   }

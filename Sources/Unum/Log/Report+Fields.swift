@@ -1,4 +1,4 @@
-// The metadata of the log's lines. People build alerts on these words: add some, but never change one.
+// The metadata of the log's lines. Alerts depend on these names: add some, but never change one.
 
 import UnumCore
 

@@ -18,13 +18,14 @@ extension Metric {
       gauge("unum_generation", "The generation of the value.", status.stamp.generation),
       counter("unum_sets_total", "Writes that this node accepted from clients.", status.sets),
       counter(
-        "unum_overwritten_writes_total", "Writes accepted here that gave way to a write not made on top of them.",
+        "unum_overwritten_writes_total", "Writes accepted here that a concurrent write overwrote.",
         status.overwrittenWrites),
       counter(
         "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
         status.unknownWrites),
       counter(
-        "unum_given_up_total", "Values given up because this node's clock had been wrong by years.", status.retractions),
+        "unum_given_up_total", "Values discarded because this node's clock had been wrong by years.", status.retractions
+      ),
     ]
   }
 
@@ -41,7 +42,7 @@ extension Metric {
     let used = status.members.compactMap(\.encryptionKey?.description)
     let keys = Set(used).sorted().map { key in
       gauge(
-        "unum_members_keys", "Members, by the key of their last datagram.", used.count { $0 == key },
+        "unum_members_keys", "Members, by the encryption key of their last datagram.", used.count { $0 == key },
         labels: [("key", key)])
     }
     let counts = status.convergence
@@ -55,20 +56,21 @@ extension Metric {
 
   private static func detection(_ counters: Counters) -> [Metric] {
     [
-      counter("unum_probe_failures_total", "Probes that ended without any answer.", counters.failedProbes),
-      counter("unum_suspicions_total", "Suspicions raised or passed on.", counters.suspicions),
-      counter("unum_deaths_total", "Deaths declared.", counters.deaths),
-      counter("unum_refutations_total", "Accusations of this node that it refuted.", counters.refutations),
+      counter("unum_probe_failures_total", "Probes without a direct or indirect ack.", counters.failedProbes),
+      counter("unum_suspicions_total", "Suspicions raised or gossiped on.", counters.suspicions),
+      counter("unum_deaths_total", "Members declared dead.", counters.deaths),
       counter(
-        "unum_advertised_address_refusals_total", "Times that another process said that it cannot reach this node.",
+        "unum_refutations_total", "Suspect or dead messages about this node that it refuted.", counters.refutations),
+      counter(
+        "unum_advertised_address_refusals_total", "Reports from peers that the advertised address is unreachable.",
         counters.addressNotices),
-      counter("unum_stalls_total", "Times that this process did not run for a while.", counters.stalls),
-      counter("unum_pulls_total", "Member lists requested because digests differed.", counters.pulls),
-      Metric(name: "unum_round_trip_seconds", help: "From a request over UDP to its answer.", counters.roundTrips),
+      counter("unum_stalls_total", "Pauses of this process that the failure detector noticed.", counters.stalls),
+      counter("unum_pulls_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
+      Metric(name: "unum_round_trip_seconds", help: "Round-trip time of UDP requests.", counters.roundTrips),
       Metric(
         name: "unum_write_spread_seconds",
         help:
-          "From a write here until pings happened to show most active members with it; ?wait=majority has the real time.",
+          "Time until pings showed a write of this node on most active members; an upper bound.",
         counters.spreads),
     ]
   }
@@ -88,7 +90,7 @@ extension Metric {
     }
     let drops = DropReason.allCases.map {
       counter(
-        "unum_refused_total", "Input from the network that was dropped, by reason.", counters.dropped($0),
+        "unum_refused_total", "Incoming messages that were dropped, by reason.", counters.dropped($0),
         labels: [("reason", $0.rawValue)])
     }
     return kinds + bytes + drops
@@ -102,7 +104,7 @@ extension Metric {
     let states = status.voters.flatMap { voter in
       VoterState.allCases.map {
         gauge(
-          "unum_voter_state", "1 for the state that each voter is in: it votes, or why it cannot.",
+          "unum_voter_state", "1 for each voter's current state, and 0 for the others.",
           voter.state == $0 ? 1 : 0, labels: [("voter", voter.name), ("state", $0.word)])
       }
     }
@@ -110,7 +112,7 @@ extension Metric {
       gauge(
         "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
         status.problem == nil ? 0 : 1),
-      gauge("unum_proposer", "Whether this node proposes.", own?.role == .proposer ? 1 : 0),
+      gauge("unum_proposer", "Whether this node is the proposer (leader).", own?.role == .proposer ? 1 : 0),
       gauge("unum_agreement_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
       gauge("unum_agreement_round", "The last round that this voter knows to be decided.", status.round),
     ]
@@ -131,15 +133,15 @@ extension Metric {
   private static func health(_ status: StatusSnapshot, _ readiness: ReadinessState) -> [Metric] {
     let isHeldBack = if case .heldBack = readiness { true } else { false }
     return [
-      gauge("unum_local_health", "Slowness that this node noticed in itself; 0 is healthy.", status.localHealth),
+      gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),
       gauge(
         "unum_advertised_address_refused",
-        "Whether members say that they cannot reach this node at its advertised address.",
+        "Whether members report this node's advertised address as unreachable.",
         status.addressProblem == nil ? 0 : 1),
       gauge(
-        "unum_held_back", "Whether this node is not ready because it cannot understand a seed that may hold the value.",
+        "unum_held_back", "Whether this node is not ready because a seed that may hold the value is incompatible.",
         isHeldBack ? 1 : 0),
-      gauge("unum_ready", "Whether /readyz says yes.", readiness.isReady ? 1 : 0),
+      gauge("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady ? 1 : 0),
     ]
   }
 }

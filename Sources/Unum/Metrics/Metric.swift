@@ -1,4 +1,4 @@
-// One figure about a node. `/metrics` and `MetricsReporter` both read lists of these.
+// A metric of a node. `/metrics` and `MetricsReporter` both read lists of these.
 
 package import UnumCore
 

@@ -1,5 +1,5 @@
-// A lineage as 32 hexadecimal digits, as notifies over HTTP carry it (`?lineage=`). Rejected: base64, which is ten
-// characters shorter and needs escaping in a URL.
+// A lineage as 32 hexadecimal digits, as notifies over HTTP carry it (`?lineage=`). Unlike base64, they need no
+// escaping in a URL.
 
 package import UnumCore
 

@@ -1,9 +1,9 @@
 // Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`,
 // with `&lineage=<hashes>` if it is known.
 //
-// This is the slow safety net beside the datagrams, and all that the original program understands. Each peer has at
-// most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it. Rejected:
-// a client library, whose pool would hide the end of a connection. That end is how we learn of a death.
+// This is the slow fallback for the datagrams, and the only transport that the Go tutorial understands. Each peer has
+// at most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it.
+// Rejected: a client library, whose pool would hide the end of a connection. We use that to detect a crashed member.
 
 import NIOConcurrencyHelpers
 package import NIOCore
@@ -15,13 +15,13 @@ package import UnumCore
 package final class Notifier: Sendable {
   /// The outcome of one post.
   package enum PostResult: String, CaseIterable, Sendable {
-    /// The answer was 200, or that of a member which is behind and waits for the voters' word.
+    /// The answer was 200, or that of a member which is behind and waits for the voters' decision.
     case delivered = "delivered"
     /// The answer was something else.
     case rejected = "rejected"
     /// Nothing listens there.
     case refused = "refused"
-    /// There was no connection, no answer in time, or nonsense.
+    /// There was no connection, no answer in time, or an invalid one.
     case failed = "failed"
     /// The post was not tried, because too many were in flight.
     case dropped = "dropped"
@@ -41,8 +41,8 @@ package final class Notifier: Sendable {
   private struct State {
     var signatures: NotifySignatures?
     var peers: [Key: Peer] = [:]
-    /// Members whose connections are kept for as long as they last, because their end may mean a death.
-    var sentinels: [Key] = []
+    /// Members whose connections are kept for as long as they last, because a close may mean a crash.
+    var monitored: [Key] = []
     var isClosed = false
   }
 
@@ -60,7 +60,7 @@ package final class Notifier: Sendable {
 
   private struct Peer {
     /// The peer's current address or host.
-    var place: Place
+    var destination: Destination
     /// Whether a request is in flight.
     var isBusy = false
     /// Whether the place has changed since that request began.
@@ -72,7 +72,7 @@ package final class Notifier: Sendable {
     var idle: Scheduled<Void>?
   }
 
-  private enum Place: Equatable {
+  private enum Destination: Equatable {
     case address(Address)
     case host(HostPort)
   }
@@ -91,7 +91,7 @@ package final class Notifier: Sendable {
   ///   - cluster: the name of its cluster.
   ///   - threads: look up the names of peers.
   ///   - times: how long each step may take.
-  ///   - signatures: show that the posts are ours; nil for a node without keys.
+  ///   - signatures: authenticate the posts; nil for a node without keys.
   ///   - report: called when a member's port refuses, and when a member answers.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
@@ -124,9 +124,9 @@ package final class Notifier: Sendable {
   /// Keeps the connections to these members, and only these, for as long as they last. Any thread may call it.
   package func keepConnections(to members: [Address]) {
     loop.execute { [self] in
-      let others = state.value.sentinels
-      state.value.sentinels = members.map { .member($0) }
-      for key in state.value.sentinels { state.value.peers[key]?.idle?.cancel() }
+      let others = state.value.monitored
+      state.value.monitored = members.map { .member($0) }
+      for key in state.value.monitored { state.value.peers[key]?.idle?.cancel() }
       for key in others where state.value.peers[key]?.isBusy == false { keepIdle(key) }
     }
   }
@@ -144,7 +144,8 @@ package final class Notifier: Sendable {
     }
   }
 
-  /// Closes all connections for good. A connection in the middle of a request closes after the answer, or its timeout.
+  /// Closes all connections permanently. A connection in the middle of a request closes after the answer, or its
+  /// timeout.
   package func close() async {
     let closing = loop.submit { [self] in
       state.value.isClosed = true
@@ -163,22 +164,22 @@ package final class Notifier: Sendable {
 // MARK: One post, step by step; all on the loop
 
 extension Notifier {
-  private func post(_ notify: Notify, _ key: Key, _ place: Place) {
+  private func post(_ notify: Notify, _ key: Key, _ destination: Destination) {
     guard !state.value.isClosed else { return }
-    var peer = state.value.peers[key] ?? Peer(place: place)
+    var peer = state.value.peers[key] ?? Peer(destination: destination)
     if peer.isBusy {
-      peer.hasMoved = peer.hasMoved || peer.place != place
-      peer.place = place
+      peer.hasMoved = peer.hasMoved || peer.destination != destination
+      peer.destination = destination
       if peer.next.map({ $0.stamp < notify.stamp }) ?? true { peer.next = notify }
       state.value.peers[key] = peer
       return
     }
     guard mayBegin(key) else { return count(.dropped) }
-    if peer.place != place {
+    if peer.destination != destination {
       // The member restarted with another HTTP port.
       peer.connection?.close()
       peer.connection = nil
-      peer.place = place
+      peer.destination = destination
     }
     peer.isBusy = true
     peer.idle?.cancel()
@@ -188,7 +189,7 @@ extension Notifier {
     peer.connection = nil
     state.value.peers[key] = peer
     if hasEnded { reportEnd(key) }
-    if let kept { deliver(kept, notify, key, isFresh: false) } else { connect(notify, key, place) }
+    if let kept { deliver(kept, notify, key, isFresh: false) } else { connect(notify, key, destination) }
   }
 
   /// Only members count towards the limit, so extra peers never delay them: a hung name server keeps a peer busy for
@@ -201,9 +202,9 @@ extension Notifier {
     return busy < Notifier.maximumBusy
   }
 
-  private func connect(_ notify: Notify, _ key: Key, _ place: Place) {
+  private func connect(_ notify: Notify, _ key: Key, _ destination: Destination) {
     let addresses =
-      switch place {
+      switch destination {
       case .address(let address): loop.makeSucceededFuture([address])
       case .host(let host): NameResolver.lookUp(host, on: loop, threads: threads)
       }
@@ -242,10 +243,10 @@ extension Notifier {
         if !isFresh, (error as? NotifyFailure) != .tooLate { reportEnd(key) }
         // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
         // notify twice does no harm, so try a new connection.
-        guard !isFresh, !state.value.isClosed, let place = state.value.peers[key]?.place else {
+        guard !isFresh, !state.value.isClosed, let destination = state.value.peers[key]?.destination else {
           return conclude(key, .failed, nil)
         }
-        connect(notify, key, place)
+        connect(notify, key, destination)
       }
     }
   }
@@ -270,7 +271,7 @@ extension Notifier {
     peer.connection = connection.flatMap { $0.isOpen && !peer.hasMoved ? $0 : nil }
     peer.hasMoved = false
     state.value.peers[key] = peer
-    if let next { post(next, key, peer.place) } else { keepIdle(key) }
+    if let next { post(next, key, peer.destination) } else { keepIdle(key) }
     guard case .member(let member) = key else { return }
     if outcome == .delivered { report(.notifyDelivered(member)) }
     if outcome == .refused { report(.connectionRefused(member)) }
@@ -278,7 +279,7 @@ extension Notifier {
 
   /// Keeps the peer's connection for a while, if there is one and room for it; otherwise forgets the peer.
   private func keepIdle(_ key: Key) {
-    if state.value.sentinels.contains(key), state.value.peers[key]?.connection != nil { return }
+    if state.value.monitored.contains(key), state.value.peers[key]?.connection != nil { return }
     let kept = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
     guard state.value.peers[key]?.connection != nil, kept <= Notifier.keptConnections else { return forget(key) }
     state.value.peers[key]?.idle = loop.assumeIsolated().scheduleTask(in: times.idle) { [weak self] in
@@ -293,9 +294,9 @@ extension Notifier {
     reportEnd(key)
   }
 
-  /// A peer ended its connection. If it is a sentinel, that may mean that its process ended.
+  /// A peer ended its connection. If it is a monitored member, that may mean that its process ended.
   private func reportEnd(_ key: Key) {
-    if case .member(let member) = key, state.value.sentinels.contains(key) { report(.connectionEnded(member)) }
+    if case .member(let member) = key, state.value.monitored.contains(key) { report(.connectionEnded(member)) }
   }
 
   private func forget(_ key: Key) {

@@ -92,7 +92,7 @@ final class NotifyConnection: Sendable {
   }
 
   /// Sends the request, and returns the head of the answer.
-  /// - Parameter signature: shows that a member sent it.
+  /// - Parameter signature: authenticates the sender.
   func post(_ uri: String, signature: String? = nil) -> EventLoopFuture<HTTPResponseHead> {
     var headers: HTTPHeaders = ["Host": host, "Content-Length": "0"]
     if let signature { headers.add(name: NotifySignatures.field, value: signature) }

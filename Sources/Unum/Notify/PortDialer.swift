@@ -9,9 +9,9 @@ import UnumCore
 enum PortDialer {
   /// Returns whether the port accepted a connection, and closes that at once. The future fails if nothing answers.
   ///
-  /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we try several
-  /// times ourselves, and give up all but the first and the last for the next one: those two are for distant members.
-  /// Call it on any thread.
+  /// Networks lose packets, and the kernel waits for a second before it sends the first one again. So we make several
+  /// attempts, each of which ends when the next begins. Only the first and the last wait for the full timeout, for
+  /// distant members. Call it on any thread.
   static func dial(_ address: Address, on loop: any EventLoop) -> EventLoopFuture<Bool> {
     let answer = loop.makePromise(of: Bool.self)
     let tries = (0..<tries).map { number in

@@ -1,8 +1,8 @@
-// What a node shows, and who waits for it to change.
+// A node's published state, and the subscribers that wait for changes.
 //
-// A change wakes only those who have looked since the last one, and nothing is queued for them: they look again, and
-// see the newest state. So a thousand writes a second cost no more wake-ups than the readers have time for. Rejected: a
-// stream of events for each reader, which makes every write pay for every reader.
+// A change wakes only the subscribers that have read the state since the last one. Nothing is queued for them: they
+// read again, and get the newest state. So a thousand writes a second cost no more wake-ups than the readers have time
+// for. Rejected: a stream of events for each reader, which makes every write pay for every reader.
 
 import NIOConcurrencyHelpers
 import ServiceLifecycle
@@ -44,7 +44,7 @@ final class Published: Sendable {
     for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
   }
 
-  /// The same for a caller that holds a lock, and rings the wakeups once it has released that. Waking a task takes the
+  /// The same for a caller that holds a lock, and must yield the wakeups after releasing it. Waking a task takes the
   /// task's own lock, which is also held while the task's cancellation calls the node.
   func wakeupsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [Changes.Wakeup] {
     state.withLockedValue { state in
@@ -70,9 +70,9 @@ final class Published: Sendable {
       state.lastListener += 1
       return state.lastListener
     }
-    let (rings, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    let (signals, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     wakeup.yield()
-    return Changes(wakeup: wakeup, rings: rings.makeAsyncIterator()) { [state] in
+    return Changes(wakeup: wakeup, signals: signals.makeAsyncIterator()) { [state] in
       let isOver = state.withLockedValue { state in
         state.listeners[listener] = (topics, wakeup)
         return state.isOver
@@ -84,28 +84,31 @@ final class Published: Sendable {
   }
 }
 
-/// Tells one reader when to look: at once, and then after each change.
+/// Tells one subscriber when to read the state: at once, and then after each change.
 package final class Changes {
   package typealias Wakeup = AsyncStream<Void>.Continuation
 
-  /// Lets others ask for an extra look with `yield`, or end the changes with `finish`.
+  /// Lets others trigger an extra read with `yield`, or end the subscription with `finish`.
   package let wakeup: Wakeup
-  private var rings: AsyncStream<Void>.Iterator
+  private var signals: AsyncStream<Void>.Iterator
   private let listen: () -> Void
   private let forget: () -> Void
 
   fileprivate init(
-    wakeup: Wakeup, rings: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
+    wakeup: Wakeup, signals: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
   ) {
-    (self.wakeup, self.rings, self.listen, self.forget) = (wakeup, rings, listen, forget)
+    self.wakeup = wakeup
+    self.signals = signals
+    self.listen = listen
+    self.forget = forget
   }
 
   deinit { forget() }
 
-  /// Returns when it is time to look; false if the node has ended, or the task is cancelled.
+  /// Returns when it is time to read the state; false if the node has ended, or the task is cancelled.
   package func next() async -> Bool {
-    guard await rings.next(isolation: #isolation) != nil, !Task.isCancelled else { return false }
-    // This comes before the look, so that no change falls between the two.
+    guard await signals.next(isolation: #isolation) != nil, !Task.isCancelled else { return false }
+    // Subscribe before the caller reads, so that no change is missed.
     listen()
     return true
   }

@@ -21,7 +21,7 @@ struct PublishedState {
 
   /// The answer to `/readyz`.
   var readiness: ReadinessState { isDraining ? .leaving : announced }
-  /// What the value is worth to clients; nil if the node does not serve them. Draining does not change it.
+  /// How the node became ready; nil if it does not serve clients. Draining does not change it.
   var serving: Readiness? { announced.serving }
 
   /// Shows a stop at once, before the protocol hears of it.

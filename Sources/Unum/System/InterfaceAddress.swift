@@ -14,7 +14,7 @@ import UnumFiles
   import Darwin
 #endif
 
-/// One address of an interface that is switched on.
+/// One address of an interface that is up.
 package struct InterfaceAddress: Equatable, Sendable {
   package var interface: String
   /// Its port is 0.
@@ -27,13 +27,16 @@ package struct InterfaceAddress: Equatable, Sendable {
   package enum State: Sendable {
     case stable
     /// It is temporary (RFC 8981) or deprecated: it works, but will go away.
-    case passing
+    case temporary
     /// It receives nothing: the check for duplicates still runs, or has failed.
     case tentative
   }
 
   package init(_ interface: String, _ address: Address, _ state: State = .stable, hasCarrier: Bool = true) {
-    (self.interface, self.address, self.state, self.hasCarrier) = (interface, address, state, hasCarrier)
+    self.interface = interface
+    self.address = address
+    self.state = state
+    self.hasCarrier = hasCarrier
   }
 
   /// All of them, in the system's order. It may block while the kernel changes interfaces.
@@ -74,7 +77,7 @@ package struct InterfaceAddress: Equatable, Sendable {
       else { continue }
       // IFA_F_TENTATIVE and IFA_F_DADFAILED; IFA_F_DEPRECATED and IFA_F_TEMPORARY.
       states[Address(high: high, low: low, port: 0)] =
-        flags & 0x48 != 0 ? .tentative : flags & 0x21 != 0 ? .passing : nil
+        flags & 0x48 != 0 ? .tentative : flags & 0x21 != 0 ? .temporary : nil
     }
     return states
   }

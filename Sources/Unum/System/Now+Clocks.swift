@@ -1,8 +1,8 @@
 // The two clocks of this machine, read together for each event.
 //
 // The boot-time clock keeps running while the process or the whole machine is stopped, so that a node that slept
-// through a night sees a stall, and not a silent cluster. Rejected: the clocks of the standard library (an existential
-// and 128-bit arithmetic for one call into the kernel's shared page).
+// through a night sees a stall, and not a silent cluster. The standard library's clocks would add an existential and
+// 128-bit arithmetic to each vDSO call.
 
 package import UnumCore
 

@@ -1,5 +1,5 @@
 // Non-blocking sends and peeks on a socket's descriptor, for the places where NIO costs too much or closes the channel
-// on an error; and questions to the routing table.
+// on an error; and queries of the routing table.
 
 package import NIOCore
 import SystemPackage
@@ -33,13 +33,14 @@ package enum Sockets {
   static func transmit(_ bytes: [UInt8], to target: Address, on socket: CInt, isV6: Bool) -> Errno? {
     unsafe target.withSocketAddress(isV6: isV6 || !target.isIPv4) { address, size in
       unsafe bytes.withUnsafeBytes { buffer in
-        let sent = unsafe sendto(socket, buffer.baseAddress, buffer.count, withoutWaiting, address, size)
+        let sent = unsafe sendto(socket, buffer.baseAddress, buffer.count, sendFlags, address, size)
         return sent < 0 ? Errno.last : nil
       }
     }
   }
 
-  /// How long ago the datagram that was read last had arrived. NIO does not pass that on. Zero if the system does not say.
+  /// How long ago the datagram that was read last had arrived. NIO does not pass that on. Zero if the system does not
+  /// say.
   static func ageOfLastDatagram(on socket: CInt) -> Duration {
     #if os(Linux)
       // SIOCGSTAMP, which Swift does not import.
@@ -77,7 +78,7 @@ package enum Sockets {
 
   /// If the reader went away, the call fails and there is no signal. On Darwin that is a socket option, which NIO sets
   /// on all its sockets.
-  private static let withoutWaiting: Int32 = {
+  private static let sendFlags: Int32 = {
     #if canImport(Darwin)
       Int32(MSG_DONTWAIT)
     #else
@@ -88,7 +89,7 @@ package enum Sockets {
 
 extension Channel {
   /// Lends the channel's descriptor, which is valid only within `body`; nil once the channel is closed. Call it on the
-  /// channel's loop. Rejected: keeping the descriptor, which belongs to another file once the channel is closed.
+  /// channel's loop. Do not keep the descriptor: after the close, its number may belong to another file.
   package func withSocket<Result>(_ body: (NIOBSDSocket.Handle) -> Result) -> Result? {
     try? pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self, body)
   }

@@ -7,7 +7,10 @@ public struct SecretProblem: Error, Equatable, Sendable, CustomStringConvertible
   /// What would be right.
   public var remedy: String
 
-  package init(problem: String, remedy: String) { (self.problem, self.remedy) = (problem, remedy) }
+  package init(problem: String, remedy: String) {
+    self.problem = problem
+    self.remedy = remedy
+  }
 
   /// Both, in one line.
   public var description: String { "\(problem); \(remedy)" }

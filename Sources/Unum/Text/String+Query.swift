@@ -1,4 +1,4 @@
-// Percent-encoding that every server reads alike.
+// Percent-encoding that all servers decode in the same way.
 
 #if canImport(FoundationEssentials)
   import FoundationEssentials

@@ -1,7 +1,7 @@
-// What the commands that ask nodes share. They are `UnumClient` for shells.
+// Options and error handling shared by the client commands, which wrap `UnumClient` for the shell.
 //
-// The user names the session file. Rejected: a default one, through which a new cluster at the same address would get
-// back the value of the old one.
+// There is no default session file: through it, a new cluster at the same address would inherit the value of the old
+// one.
 
 import ArgumentParser
 import AsyncHTTPClient
@@ -22,7 +22,7 @@ struct ClientOptions: ParsableArguments {
   @OptionGroup var trust: TrustOptions
 
   static let statuses = """
-    An address is host, host:port, or an http or https URL. A node in touch with its cluster is used first. Default: \
+    An address is host, host:port, or an http or https URL. A node connected to its cluster is preferred. Default: \
     UNUM_ADDR, else 127.0.0.1:8080. UNUM_TOKEN_FILE stands in for --token-file, \
     UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session.
 
@@ -105,16 +105,16 @@ extension ClusterClient {
 }
 
 extension MultiThreadedEventLoopGroup {
-  /// The loop of the process's clients. It is never shut down: the end of the process does that more quickly.
+  /// The event loop of all clients. It is never shut down, because exiting the process is quicker.
   static let ofClients = Result {
     try OpenFiles.raiseToAsk()
-    // Not NIO's shared loops: there is one for each processor, and each takes three of the files that may be open.
+    // Not NIO's shared loops: there is one for each processor, and each takes three file descriptors.
     return MultiThreadedEventLoopGroup(numberOfThreads: 1)
   }
 }
 
 extension StoreError {
-  /// Prints the node's own JSON, or else a line for people.
+  /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool) {
     if json, let refusal { Terminal.say(refusal.body) } else { Terminal.complain(advice) }
   }
@@ -139,7 +139,7 @@ extension StoreError {
 }
 
 extension Quantity {
-  /// The time of an option that goes to a node, which reads a bare number as seconds.
+  /// Parses a duration option. As on a node, a bare number means seconds.
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
     guard let time = time(text) ?? time(text + "s"), time <= longest else {
       throw ConfigurationError(

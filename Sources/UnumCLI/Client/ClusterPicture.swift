@@ -1,8 +1,8 @@
 // What a node knows of its cluster, as lines for a terminal of any size.
 //
-// It is a value that takes answers and events and gives lines, so tests need no terminal. Even the smallest terminal
-// shows what people look for first: the value, unhealthy members, and the end of the log. Rejected: the table of
-// /members, cut at the edge, which loses the very columns that change.
+// It is a value type that turns responses and events into lines, so tests need no terminal. Even the smallest terminal
+// shows what people look for first: the value, unhealthy members, and the end of the log. Truncating the table of
+// /members instead would lose the columns that change.
 
 import Unum
 import UnumClient
@@ -31,7 +31,10 @@ struct ClusterPicture: Sendable {
   /// When the node last answered.
   private var answered: ContinuousClock.Instant
 
-  init(of node: String, at now: ContinuousClock.Instant) { (self.node, answered) = (node, now) }
+  init(of node: String, at now: ContinuousClock.Instant) {
+    self.node = node
+    answered = now
+  }
 
   /// How long to wait before `/members` is asked again: hardly at all while a value spreads, so that the user can
   /// watch; otherwise a second, or more for a long answer.
@@ -59,7 +62,9 @@ struct ClusterPicture: Sendable {
   }
 
   mutating func take(_ list: MemberList, at now: ContinuousClock.Instant) {
-    (answered, members, agreement) = (now, list.members, list.agreement)
+    answered = now
+    members = list.members
+    agreement = list.agreement
     roles = [:]
     for member in members { roles[member.address] = member.role }
     take(list.stamp, at: now)
@@ -72,7 +77,8 @@ struct ClusterPicture: Sendable {
   private mutating func take(_ stamp: Stamp?, at now: ContinuousClock.Instant) {
     // An answer may be older than the last event.
     guard let stamp, self.stamp.map({ $0 < stamp }) ?? true else { return }
-    (self.stamp, changed) = (stamp, now)
+    self.stamp = stamp
+    changed = now
   }
 
   // MARK: Lines
@@ -84,7 +90,7 @@ struct ClusterPicture: Sendable {
     let table = table(rows: max(room - 1 - ClusterPicture.leastLog, 2), columns: columns)
     let entries = log.flatMap { ClusterPicture.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
     return (head + table + [""] + entries).prefix(max(rows - 1, 1)).map { line in
-      // A node that we do not know could send anything.
+      // The node's text is untrusted.
       let line = UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
       return ClusterPicture.cut(line, to: columns)
     }
@@ -141,7 +147,7 @@ struct ClusterPicture: Sendable {
       guard let column = cells[0].firstIndex(of: title) else { continue }
       for row in cells.indices { cells[row].remove(at: column) }
     }
-    // If the table is still too wide, a name is to blame.
+    // If the table is still too wide, truncate the names.
     let excess = ClusterPicture.width(of: cells) - columns
     if excess > 0 {
       let room = max((cells.map { $0[0].count }.max() ?? 0) - excess, 8)
@@ -190,7 +196,7 @@ extension MemberList.Agreement {
 }
 
 extension MemberList.Voter.State {
-  /// As people read it.
+  /// The state for display.
   var inWords: String { rawValue.replacing("_", with: " ") }
 }
 

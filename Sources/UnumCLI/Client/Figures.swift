@@ -1,4 +1,4 @@
-// A node's own figures, as the page shows them: how well it hears the others, and how much it sends.
+// A node's statistics for `unum top`, as on the web page: RTT, ping loss, local health and datagram rates.
 
 import UnumClient
 
@@ -19,13 +19,15 @@ struct Figures: Sendable {
   private var roundTrips: [Duration] = []
   private var health = 0
   private var writes: UInt64 = 0
-  /// How many writes were overwritten; a range if the node cannot tell of some.
+  /// How many writes were overwritten; a range if the outcome of some is unknown.
   private var overwritten = "0"
 
   mutating func take(_ list: MemberList) {
     roundTrips = list.members.filter(\.isActive).compactMap(\.roundTrip).sorted()
-    (health, writes) = (list.localHealth, list.sets)
-    let (least, most) = (list.overwrittenWrites, list.overwrittenWrites &+ list.unknownWrites)
+    health = list.localHealth
+    writes = list.sets
+    let least = list.overwrittenWrites
+    let most = least &+ list.unknownWrites
     overwritten = most > least ? "\(least) to \(most)" : "\(least)"
   }
 
@@ -46,15 +48,14 @@ struct Figures: Sendable {
   /// Three lines, in two columns.
   var lines: [String] {
     let trips =
-      roundTrips.last.map { longest in
-        "\(Figures.inMilliseconds(roundTrips[roundTrips.count / 2])), longest \(Figures.inMilliseconds(longest))"
+      roundTrips.last.map { maximum in
+        let median = roundTrips[roundTrips.count / 2]
+        return "median \(Figures.inMilliseconds(median)), max \(Figures.inMilliseconds(maximum))"
       } ?? "-"
     return [
-      Figures.line("Round trips", trips, "Local health", "\(health) (0 is healthy)"),
-      Figures.line(
-        "Pings unanswered", unanswered, "Overwritten", "\(overwritten) of \(writes)"
-      ),
-      Figures.line("Datagrams a second", rates, "", ""),
+      Figures.line("RTT", trips, "Local health", "\(health) (0 is healthy)"),
+      Figures.line("Ping loss", unanswered, "Overwritten", "\(overwritten) of \(writes)"),
+      Figures.line("Datagrams/s", rates, "", ""),
     ]
   }
 
@@ -90,6 +91,6 @@ struct Figures: Sendable {
     return "\(tenths / 10).\(tenths % 10)"
   }
 
-  /// None of these figures is negative.
+  /// None of these numbers is negative.
   private static func rounded(_ number: Double) -> UInt64 { UInt64(exactly: number.rounded()) ?? 0 }
 }

@@ -10,7 +10,7 @@ struct GetCommand: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
-  @Flag(help: "Ask the voters, so that the value is never behind.") var linearizable = false
+  @Flag(help: "Ask the voters, so that the value is never stale.") var linearizable = false
   @Option(help: ArgumentHelp("How long to wait for the voters, up to 2m; 2s if unset.", valueName: "time"))
   var timeout: String?
   @Flag(help: "Print the stamp, <generation>.<value>, as --if and --initial take it.") var etag = false

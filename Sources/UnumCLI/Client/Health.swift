@@ -1,8 +1,8 @@
 // `unum health`: asks the node on this machine or in this container whether it is ready. The exit status is the answer.
 //
 // It is for anything that runs commands as health checks, such as Docker: the image then needs no other HTTP client. It
-// asks over HTTP as any client would, so it also catches a node whose server hangs. Rejected: a file that the node
-// touches (the image is read-only, and a node that hangs leaves it there).
+// asks over HTTP as any client would, so it also catches a node whose server hangs. A marker file would not do: the
+// image is read-only, and a hung node would leave the file in place.
 
 import ArgumentParser
 import AsyncHTTPClient
@@ -12,7 +12,7 @@ import UnumClient
 import UnumHTTP
 import UnumText
 
-/// Asks the local node's `/readyz`, or runs a `SeatCheck`.
+/// Asks the local node's `/readyz`, or runs a `VoterCheck`.
 struct Health: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "health",
@@ -20,8 +20,8 @@ struct Health: AsyncParsableCommand {
     discussion: """
       Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
 
-      With --voter it is 0 only if that voter is ready, holds its seat, and reaches a majority of the voters. The voter \
-      itself is asked; any node can say where it is. Addresses and tokens then work as for unum get.
+      With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
+      asked; any node can say where it is. Addresses and tokens then work as for unum get.
       """)
 
   /// Named like the node's own option, so that one environment serves both.
@@ -50,9 +50,9 @@ struct Health: AsyncParsableCommand {
     let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
     let asked = isLocal ? ["\(try Health.target(.ofProcess(["http": http])))"] : addresses
     try await ClusterClient.run(asked, trust: trust) { client in
-      let obstacle = try await SeatCheck(name: name, client: client).obstacle()
-      Health.say(obstacle.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
-      if obstacle != nil { throw ExitCode.failure }
+      let problem = try await SeatCheck(name: name, client: client).problem()
+      Health.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
+      if problem != nil { throw ExitCode.failure }
     }
   }
 
@@ -79,7 +79,7 @@ struct Health: AsyncParsableCommand {
 
   private static func say(_ line: String) { Terminal.say(UntrustedText.visible(line, limit: .max)) }
 
-  /// An answer takes a millisecond. Docker's check allows three seconds, and our own message beats being killed by it.
+  /// An answer takes a millisecond. Docker's check allows three seconds, and we should report before it kills us.
   private static let timeLimit: Duration = .seconds(2)
 
   /// The address at which its own machine reaches a node with these options.

@@ -1,6 +1,6 @@
 // `unum history`: who wrote what, when, and what was overwritten.
 //
-// Only the node that accepted a write knows its client and its fate, so the command asks all members.
+// Only the node that accepted a write knows its client and whether it was overwritten, so the command asks all members.
 
 import ArgumentParser
 import Unum
@@ -12,8 +12,8 @@ struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "history", abstract: "Print who wrote what, and what was overwritten.",
     discussion: """
-      It asks all active members, and warns of those that do not answer. If the node that you name speaks TLS, it asks the \
-      others over TLS, on the same port. Where there are tokens, it needs the scope admin.
+      It asks all active members, and warns of those that do not answer. If the node that you name uses TLS, it asks \
+      the others over TLS, on the same port. If the nodes require tokens, it needs the admin scope.
 
       \(ClientOptions.statuses)
       """)
@@ -23,8 +23,9 @@ struct HistoryCommand: AsyncParsableCommand {
   @Flag(help: "Print the list as JSON.") var json = false
   @OptionGroup var trust: TrustOptions
 
-  /// How many nodes are asked at once. Each takes a file, and one that hangs holds up its group for five seconds.
-  private static let group = 32
+  /// How many nodes are asked at once. Each takes a file descriptor, and one that hangs delays its batch for five
+  /// seconds.
+  private static let batchSize = 32
 
   func run() async throws {
     try await ClusterClient.run(addresses, trust: trust, json: json) { client in
@@ -37,7 +38,7 @@ struct HistoryCommand: AsyncParsableCommand {
       }
       let others = members.filter { answers.histories[$0.address.description] == nil }
       let securePort = answers.histories.values.compactMap(\.httpsPort).min()
-      // Behind a proxy that speaks TLS, we know no way to the others that keeps the token secret.
+      // Behind a TLS-terminating proxy, we have no route to the others that keeps the token secret.
       let isProxied = securePort == nil && client.addresses.contains { $0.hasPrefix("https://") }
       if !isProxied {
         let urls = others.compactMap { $0.url(securePort: securePort) }
@@ -61,9 +62,9 @@ struct HistoryCommand: AsyncParsableCommand {
 
   private func ask(_ nodes: [ClusterClient], adding earlier: Answers = Answers()) async -> Answers {
     var answers = earlier
-    for start in stride(from: 0, to: nodes.count, by: Self.group) {
+    for start in stride(from: 0, to: nodes.count, by: Self.batchSize) {
       await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
-        for node in nodes[start...].prefix(Self.group) {
+        for node in nodes[start...].prefix(Self.batchSize) {
           tasks.addTask { (node.addresses[0], await history(at: node)) }
         }
         for await (address, result) in tasks {
@@ -101,7 +102,7 @@ struct HistoryCommand: AsyncParsableCommand {
 }
 
 extension Member {
-  /// Where to ask it; nil if other machines cannot reach that.
+  /// The member's HTTP address; nil if other machines cannot reach that.
   func url(securePort: UInt16?) -> String? {
     guard httpPort != 0 else { return nil }
     var target = address

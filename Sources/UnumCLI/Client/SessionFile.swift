@@ -1,7 +1,7 @@
 // The greatest stamp that a user's commands have seen, and the name of its cluster, in a file that they share.
 //
 // Commands may run at the same time, such as `unum watch` beside `unum set`. So each compares and writes under a lock.
-// Rejected: renaming a new file into place (the slower command would bring back an older stamp).
+// With an atomic rename alone, the slower command could restore an older stamp.
 
 import SystemPackage
 import Unum
@@ -53,7 +53,7 @@ struct SessionFile {
     }
   }
 
-  /// Opens the file, and keeps all other commands out of it meanwhile.
+  /// Opens the file, and holds an exclusive lock on it during `use`.
   func locked<Result>(_ use: (FileDescriptor) throws -> Result) throws -> Result {
     do {
       try Directory.createParents(of: FilePath(path))

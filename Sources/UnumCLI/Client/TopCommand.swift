@@ -1,8 +1,8 @@
 // `unum top`: the cluster in a terminal, kept up to date.
 //
 // It shows what the page shows (`ClusterPicture`), and learns it in the same way: `/watch` says when the value or a
-// member changes, and sends the log. Round trips, copies and this node's figures change all the time, so nobody sends
-// events about them, and we ask for them once a second. Without a terminal it prints the members once.
+// member changes, and sends the log. RTTs, convergence and statistics change too often for events, so we poll them.
+// Without a terminal it prints the members once.
 
 import ArgumentParser
 import NIOConcurrencyHelpers
@@ -42,7 +42,7 @@ struct TopCommand: AsyncParsableCommand {
     let isOver = NIOLockedValueBox(false)
     await withTaskGroup(of: Void.self) { tasks in
       tasks.addTask { await TopCommand.follow(client, shown, picture) }
-      tasks.addTask { await TopCommand.look(shown, picture) }
+      tasks.addTask { await TopCommand.poll(shown, picture) }
       tasks.addTask {
         for await _ in signals {
           isOver.withLockedValue { $0 = true }
@@ -83,14 +83,15 @@ struct TopCommand: AsyncParsableCommand {
   }
 
   /// Polls the displayed node for the data that no event carries.
-  private static func look(_ shown: ShownNode, _ picture: Shared) async {
+  private static func poll(_ shown: ShownNode, _ picture: Shared) async {
     var measured: ContinuousClock.Instant?
     while !Task.isCancelled {
       guard let client = shown.withLockedValue({ $0 }) else {
         try? await Task.sleep(for: tick)
         continue
       }
-      let (name, asked) = (client.addresses[0], ContinuousClock.now)
+      let name = client.addresses[0]
+      let asked = ContinuousClock.now
       if let list = try? await client.members() {
         // The picture may have switched to another node meanwhile.
         picture.withLockedValue { if $0.node == name { $0.take(list, at: .now) } }
@@ -115,7 +116,7 @@ struct TopCommand: AsyncParsableCommand {
     }
   }
 
-  /// Keys and news wait this long at most. Redrawing more often would look like flicker.
+  /// The longest delay for key presses and updates. Redrawing more often would look like flicker.
   private static let tick: Duration = .milliseconds(100)
   /// The page measures rates over the same time.
   private static let timeBetweenFigures: Duration = .seconds(5)

@@ -4,7 +4,7 @@ import ArgumentParser
 import UnumClient
 import UnumHTTP
 
-/// Prints a node's last minutes.
+/// Prints a node's recent trace.
 struct TraceCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "trace",
@@ -18,7 +18,7 @@ struct TraceCommand: AsyncParsableCommand {
   @Argument(help: ArgumentHelp("Nodes to ask.", valueName: "address"), completion: .nothing)
   var addresses: [String] = []
   @Option(help: ArgumentHelp("How far back, such as 60s; 10m at most.", valueName: "time")) var last = "60s"
-  @Option(help: ArgumentHelp("Only what concerns this member, by name or address.", valueName: "member")) var about:
+  @Option(help: ArgumentHelp("Only events about this member, by name or address.", valueName: "member")) var about:
     String?
   @Flag(help: "Print JSON, as the node sends it.") var json = false
   @OptionGroup var trust: TrustOptions

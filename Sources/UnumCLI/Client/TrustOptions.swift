@@ -1,4 +1,4 @@
-// The files with which a command and a node trust each other: the command's token, and the authorities for https.
+// The credentials of a client command: its token, and the CA certificates for https.
 
 import ArgumentParser
 import UnumClient
@@ -7,7 +7,7 @@ import UnumHTTP
 /// The options of every command that takes addresses.
 struct TrustOptions: ParsableArguments {
   @Option(
-    help: ArgumentHelp("Send the strongest token in this file, which is like a node's.", valueName: "file"),
+    help: ArgumentHelp("Send the token with the widest scope in this token file.", valueName: "file"),
     completion: .file())
   var tokenFile: String?
   @Option(
@@ -16,7 +16,7 @@ struct TrustOptions: ParsableArguments {
     completion: .file())
   private var caFile: String?
 
-  /// Gives the client what the files hold now, and returns them to be followed.
+  /// Loads the files into the client, and returns their reloaders.
   func load(into client: ClusterClient) throws(ConfigurationError) -> [FollowedFiles] {
     var followed: [FollowedFiles] = []
     if let file = try Self.given(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens) {
@@ -42,7 +42,7 @@ struct TrustOptions: ParsableArguments {
     return FollowedFiles(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
   }
 
-  /// Somebody who types the option expects TLS, and must not send a token in clear for want of a scheme.
+  /// A user who gives `--ca-file` expects TLS. A forgotten `https://` must not send the token in cleartext.
   func checkIsUsed(for addresses: [String]) throws(ConfigurationError) {
     guard let caFile, let plain = addresses.first(where: { !$0.hasPrefix("https://") }) else { return }
     throw ConfigurationError(

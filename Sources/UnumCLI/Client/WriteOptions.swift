@@ -35,7 +35,8 @@ struct AddCommand: AsyncParsableCommand {
       \(ClientOptions.statuses)
 
       It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
-      try could count twice, unless both have the same --if. It is 4 if the condition does not hold, or the sum does not fit into 64 bits.
+      try could count twice, unless both have the same --if. \
+      It is 4 if the condition does not hold, or the sum does not fit into 64 bits.
       """)
 
   @Argument(
@@ -122,7 +123,7 @@ struct WriteOptions: ParsableArguments {
       let result = try await client.write(write)
       return etag ? result.stamp.text : options.line(result.stamp, result)
     } catch {
-      // Scripts repeat a write that needs voters after status 1, so that must never stand for one that was taken.
+      // Scripts repeat a write that needs voters after status 1, so an applied write must never exit with 1.
       guard error.code.wasWritten == true, write.needsVoters else { throw error }
       error.report(asJSON: options.json)
       throw ExitCode(3)

@@ -1,4 +1,4 @@
-// The two files of TLS, which only make sense together.
+// The TLS certificate and private key files, which must be given together.
 
 import UnumHTTP
 
@@ -25,7 +25,7 @@ struct CertificateFiles: Sendable {
 }
 
 extension GivenOptions {
-  /// Refuses some of the options of TLS without the others.
+  /// Requires all TLS options or none.
   func checkTLS(among settings: [Setting]) throws(ConfigurationError) {
     let options = settings.filter { Setting.tls.map(\.name).contains($0.name) }
     let missing = options.filter { given($0) == nil }.map { "\($0.flag) (\($0.variable))" }

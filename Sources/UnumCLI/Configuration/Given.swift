@@ -1,5 +1,4 @@
-// The value of an option, and a way to read each kind of value from it. Each kind has its check, and its message for a
-// value that is wrong.
+// The raw value of an option, with a parser and an error message for each kind of value.
 
 import Unum
 import UnumHTTP
@@ -62,7 +61,7 @@ struct Given {
     return hosts
   }
 
-  /// Whether a list was given as `none`, in small letters or capitals.
+  /// Whether a list was given as `none`, in any case.
   func isNone() throws(ConfigurationError) -> Bool {
     let items = Given.items(text.lowercased())
     guard items.contains("none") else { return false }
@@ -82,7 +81,7 @@ struct Given {
     return names
   }
 
-  /// Sites as browsers name them. A path or a wildcard would match nothing, and nobody would learn why.
+  /// Web origins (RFC 6454). A path or a wildcard would match nothing, and nobody would learn why.
   func origins() throws(ConfigurationError) -> [String] {
     let origins = try hosts()
     for origin in origins where !UnumRoutes.Configuration.isValid(origin: origin) {
@@ -93,13 +92,13 @@ struct Given {
     return origins
   }
 
-  /// The names of the voters, or none for the word `none`. Blanks stay, for the library to refuse: `"$A,$B,$C"` with
-  /// unset variables must not become a shorter list, or turn agreement off.
+  /// The names of the voters, or none for the word `none`. Empty items stay, for the library to refuse: `"$A,$B,$C"`
+  /// with unset variables must not become a shorter list, or turn agreement off.
   var voters: [String] {
     label.lowercased() == "none" ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(Given.trimmed)
   }
 
-  /// What stands between the commas, trimmed, without the blanks.
+  /// The non-empty items of a comma-separated list, trimmed.
   static func items(_ list: String) -> [String] { list.split(separator: ",").map(trimmed).filter { !$0.isEmpty } }
 
   private static func trimmed(_ text: Substring) -> String {
@@ -131,8 +130,8 @@ struct Given {
   }
 
   func isYes() throws(ConfigurationError) -> Bool {
-    enum Decision: String, CaseIterable { case yes, no }
-    return try choice(of: Decision.self) == .yes
+    enum YesOrNo: String, CaseIterable { case yes, no }
+    return try choice(of: YesOrNo.self) == .yes
   }
 
   /// A value, which has generation 0; or with voters also `<generation>.<value>`.

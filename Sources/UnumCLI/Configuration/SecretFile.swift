@@ -1,4 +1,4 @@
-// The files of secrets, as an operator names them, and the checks that each reading of one must pass.
+// Files of tokens, keys and certificates, and the checks of type, permissions and size on every read.
 
 import SystemPackage
 import Unum
@@ -36,12 +36,13 @@ struct SecretFile: Equatable, Sendable {
     }
   }
 
-  /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's authorities.
+  /// The size limit in bytes: room for far more than a hundred tokens or keys, or four times a system's CA bundle.
   private var longest: Int { kind == .certificates ? 1 << 20 : 65_536 }
 
   /// Reads the file as it is now.
   func read() throws(ConfigurationError) -> Content {
-    let (file, text): (Stat, [UInt8])
+    let file: Stat
+    let text: [UInt8]
     do {
       let stored = try FileDescriptor.reading(path)
       defer { try? stored.close() }

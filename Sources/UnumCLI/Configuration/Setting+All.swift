@@ -13,12 +13,15 @@ extension Setting {
   static let network: [Setting] = [
     Setting(
       "advertise", .text("where[:port]"), variable: "ADVERTISE_ADDR", default: "detected",
-      help: "Where peers reach this node: an IP, interface, network or host name."
+      help: "The address for peers to use: an IP, interface, network or host name."
     ) { $0.node.advertise = $1.text },
     Setting(
       "join", .list("host[:port],…"), variable: "CLUSTER_ADDR", default: "none",
-      help: "Members to join, UDP; names are looked up again on every attempt."
-    ) { ($0.node.seeds, $0.node.forgetsMembers) = (try $1.hosts(), try $1.isNone()) },
+      help: "Seeds to join, over UDP; names are resolved again on every attempt."
+    ) {
+      $0.node.seeds = try $1.hosts()
+      $0.node.forgetsMembers = try $1.isNone()
+    },
     Setting(
       "bind", .text("ip:port"), variable: "BIND_ADDR", default: "0.0.0.0:\(DefaultPort.gossip)",
       help: "The UDP address to listen on."
@@ -52,7 +55,8 @@ extension Setting {
     ) { configuration, given in
       // Settings are applied in the order of this list, so the voters are known by now.
       let stamp = try given.initial(hasVoters: !configuration.node.voters.isEmpty)
-      (configuration.node.initialGeneration, configuration.node.initialValue) = (stamp.generation, stamp.value)
+      configuration.node.initialGeneration = stamp.generation
+      configuration.node.initialValue = stamp.value
     },
     Setting(
       "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",
@@ -64,7 +68,7 @@ extension Setting {
     ) { $0.node.dataDirectory = $1.text },
     Setting(
       "alone", .flag, variable: "ALONE", default: "no",
-      help: "Start even without a majority, or if a seed is not understood."
+      help: "Start even without a majority, or if a seed is incompatible."
     ) { $0.node.startsAlone = try $1.isYes() },
   ]
 
@@ -75,11 +79,11 @@ extension Setting {
     ) { $0.server.routes.allowedHosts = try $1.hostNames() },
     Setting(
       "allowed-origin", .list("origin,…"), variable: "ALLOWED_ORIGINS", default: "none",
-      help: "Sites whose pages may read flags, /get and /watch, but never write."
+      help: "Origins that may read flags, /get and /watch (CORS), but never write."
     ) { $0.server.routes.allowedOrigins = try $1.origins() },
     Setting(
       "token-file", .file, variable: "TOKEN_FILE", default: "none", mayGetSecret: true,
-      help: "Tokens that clients need: a scope, a token and maybe a name per line."
+      help: "Client tokens: a scope, a token and an optional name on each line."
     ) { $0.secrets.tokens = try $1.file(of: .tokens) },
     Setting(
       "open-notify", .flag, variable: "OPEN_NOTIFY", default: "no",
@@ -87,11 +91,11 @@ extension Setting {
     ) { $0.server.routes.opensNotify = try $1.isYes() },
     Setting(
       "key-file", .file, variable: "KEY_FILE", default: "none", mayGetSecret: true,
-      help: "Keys that encrypt datagrams, one per line; the first one encrypts."
+      help: "Gossip encryption keys, one per line; the first encrypts, all decrypt."
     ) { $0.secrets.keys = try $1.file(of: .keys) },
     Setting(
       "encrypt", .choice("mode", of: EncryptionMode.self), variable: "ENCRYPT", default: "require", mayGetSecret: true,
-      help: "require, prefer or accept encrypts, while a cluster gets its first key."
+      help: "require, prefer or accept encryption; for rolling out the first key."
     ) { configuration, given in
       configuration.secrets.encryption = try given.choice(of: EncryptionMode.self)
       // Settings are applied in the order of this list, so the file of keys is known by now.
@@ -104,7 +108,7 @@ extension Setting {
   static let tls: [Setting] = [
     Setting(
       "https", .text("ip:port"), variable: "HTTPS_ADDR", default: "none",
-      help: "Also listen here, with TLS; other machines must send tokens this way."
+      help: "The HTTPS address to listen on; remote clients must send tokens here."
     ) { $0.server.secureAddress = $1.text },
     Setting(
       "tls-cert-file", .file, variable: "TLS_CERT_FILE", default: "none", mayGetSecret: true,
@@ -119,7 +123,7 @@ extension Setting {
   static let clients: [Setting] = [
     Setting(
       "connections-per-client", .text("count"), variable: "CONNECTIONS_PER_CLIENT", default: "a sixteenth",
-      help: "Connections that one machine may keep when the node is full."
+      help: "Connections that one client host may keep at the connection limit."
     ) { $0.server.routes.connectionsPerClient = try $1.count() },
     Setting(
       "watchers", .text("count"), variable: "WATCHERS", default: "1024",
@@ -157,7 +161,7 @@ extension Setting {
 
   static let logFormat = Setting(
     "log-format", .choice("format", of: LogFormat.self), variable: "LOG_FORMAT", default: "text",
-    help: "text for people or json for machines, on standard error."
+    help: "text or json; the log goes to standard error."
   ) { $0.log.format = try $1.choice(of: LogFormat.self) }
 }
 

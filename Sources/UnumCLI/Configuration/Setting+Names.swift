@@ -1,4 +1,4 @@
-// Puts the program's options into the libraries' advice, which names Swift properties between backticks.
+// The libraries' messages name Swift properties in backticks. This replaces them with the program's options.
 
 extension Setting {
   /// The option for each property that the libraries name.

@@ -1,8 +1,8 @@
 // What an option of a node is, and how flags and environment become a configuration.
 //
-// Nothing here opens anything, so all options are tested as a table. The libraries check what is theirs, and we put the
-// name of the option on their errors. Rejected: ArgumentParser's own defaults. It silently swallows a bad environment
-// value that is used as one, and a flag that repeats the default could not win over the environment.
+// Nothing here opens anything, so all options are tested as a table. The libraries validate their own settings, and we
+// add the option's name to their errors. Rejected: ArgumentParser's own defaults. It silently swallows a bad
+// environment value that is used as one, and a flag that repeats the default could not win over the environment.
 
 import Unum
 import UnumHTTP
@@ -47,7 +47,7 @@ struct Setting: Sendable {
   let mayGetSecret: Bool
   /// One sentence of at most 74 characters, to fit a terminal.
   let help: String
-  /// Puts a value in its place, or throws a `ConfigurationError`.
+  /// Stores a value in the configuration, or throws a `ConfigurationError`.
   let apply: @Sendable (inout ServeConfiguration, Given) throws -> Void
 
   init(
@@ -63,7 +63,7 @@ struct Setting: Sendable {
     self.apply = apply
   }
 
-  /// The setting that our own code names.
+  /// The setting with this name, which must exist.
   static func named(_ name: String) -> Setting {
     guard let setting = all.first(where: { $0.name == name }) else { preconditionFailure("no option --\(name)") }
     return setting

@@ -3,9 +3,8 @@
 // The reader of a program's standard error may stop reading: a pager, a full disk, a stuck container engine. Then a
 // write blocks, and a node that logs from its protocol's loop falls silent and is declared dead. So lines go into a
 // bounded queue, which a separate thread writes out. Lines for which the queue has no room, or that could not be
-// written, are counted, and the count is logged before the next line that fits. Rejected: swift-log's own stream
-// handler, which writes on the caller's thread, and a non-blocking descriptor, because every other process at the same
-// terminal shares that flag.
+// written, are counted, and the count is logged before the next line that fits. swift-log's own stream handler writes
+// on the caller's thread, and O_NONBLOCK would affect every other process on the same terminal.
 
 import Logging
 import SystemPackage
@@ -52,7 +51,7 @@ struct LogSink: LogHandler {
     write(event.level, event.message.description, pairs)
   }
 
-  /// The message of a library's event says all that its fields do, except who wrote. People need not read it twice.
+  /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.
   private func shown(_ fields: Logger.Metadata) -> Logger.Metadata {
     format == .text && fields["event"] != nil ? fields.filter { $0.key == "client" || $0.key == "token_name" } : fields
   }
@@ -67,7 +66,7 @@ struct LogSink: LogHandler {
     _ level: Logger.Level, _ message: String, _ pairs: [(String, String)], telling loss: LogWriter.Loss? = nil
   ) {
     let time = Timestamp.text(microseconds: now())
-    // A message of several lines becomes several complete lines for people, and one object for machines.
+    // A message of several lines becomes several complete lines in text, and one object in JSON.
     switch format {
     case .json:
       writer.write(LogSink.object(time: time, level: level, message: message, pairs), telling: loss)
@@ -82,17 +81,17 @@ struct LogSink: LogHandler {
   private static func line(time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
     let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
     // The last defence: whatever a message contains, it cannot end its line or control a terminal.
-    return "\(time) \(level.rawValue) \(LogSink.seen(message))\(suffix)\n"
+    return "\(time) \(level.rawValue) \(LogSink.sanitized(message))\(suffix)\n"
   }
 
-  private static func seen(_ message: String) -> String {
+  private static func sanitized(_ message: String) -> String {
     UntrustedText.isVisible(message) ? message : UntrustedText.visible(message, limit: .max)
   }
 
   private static func object(
     time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]
   ) -> String {
-    // The time comes first, for people who read it all the same, so the pieces are encoded one by one.
+    // The fields are encoded one by one, so that the time comes first for human readers.
     let fields = [("time", time), ("level", level.rawValue), ("message", message)] + pairs
     return "{" + fields.map { "\(json($0.0)):\(json($0.1))" }.joined(separator: ",") + "}\n"
   }

@@ -1,8 +1,8 @@
 // The queue between the code that logs and a descriptor that may block, or fail.
 //
 // Lines that the descriptor did not take are counted like those for which the queue had no room, because a silent gap
-// is worse than a reported one. Rejected: writing them again later (a disk stays full for hours, and then old lines
-// would take the place of new ones).
+// is worse than a reported one. They are not retried: a disk stays full for hours, and old lines would crowd out new
+// ones.
 
 import NIOConcurrencyHelpers
 import NIOPosix
@@ -21,7 +21,7 @@ final class LogWriter: Sendable {
   private struct Line {
     var text: String
     /// The loss that this line reports. If the line gets lost too, we must report that again.
-    var told: Loss?
+    var reportedLoss: Loss?
   }
 
   private struct State {
@@ -51,8 +51,8 @@ final class LogWriter: Sendable {
     }
 
     mutating func lose(_ line: Line, because error: Errno?) {
-      if line.told == nil { dropped += 1 }
-      let loss = line.told ?? Loss(lines: 1, error: error)
+      if line.reportedLoss == nil { dropped += 1 }
+      let loss = line.reportedLoss ?? Loss(lines: 1, error: error)
       if let index = unreported.firstIndex(where: { $0.error == loss.error }) {
         unreported[index].lines += loss.lines
       } else {
@@ -95,8 +95,8 @@ final class LogWriter: Sendable {
   func write(_ line: String) { write(line, telling: nil) }
 
   /// The same for a line that reports lost ones.
-  func write(_ text: String, telling told: Loss?) {
-    let line = Line(text: text, told: told)
+  func write(_ text: String, telling reportedLoss: Loss?) {
+    let line = Line(text: text, reportedLoss: reportedLoss)
     let mustStart = state.withLockedValue { state -> Bool in
       guard state.bytes + text.utf8.count <= capacity else {
         state.lose(line, because: nil)

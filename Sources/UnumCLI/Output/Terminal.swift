@@ -16,12 +16,11 @@ struct OutputFailure: Error, CustomStringConvertible {
 
 /// The two output streams that people read.
 enum Terminal {
-  /// Writes to standard output. If the reader went away, there is nobody to complain to.
+  /// Writes to standard output. Errors are ignored.
   static func say(_ text: String) { try? FileDescriptor.standardOutput.put(text + "\n") }
 
-  /// Writes a result to standard output. A full disk must not look like success, but a reader that went away has seen
-  /// enough.
-  /// - Returns: whether somebody still reads.
+  /// Writes a result to standard output. A full disk must not look like success, but a closed pipe is no error.
+  /// - Returns: false if the reader has closed the pipe.
   @discardableResult
   static func answer(_ text: String) throws(OutputFailure) -> Bool {
     do throws(Errno) {
@@ -45,9 +44,8 @@ enum Terminal {
   }
 }
 
-/// Waits until the last lines of the log are out, but not for a reader that is stuck. If there is no room, a fifth of a
-/// second is an age for a pipe that somebody reads, and short for anyone waiting for the process to end. If there is
-/// room, only a busy machine can hold up the lines, and they are worth two seconds.
+/// Flushes the log, without hanging on a stuck reader. If the pipe is full, 200 ms is ample for a live reader and
+/// hardly delays the exit. Otherwise only a busy machine can delay the lines, so we allow 2 s.
 func flushLog() {
   LogWriter.standardError.flush(within: FileDescriptor.standardError.hasRoom ? .seconds(2) : .milliseconds(200))
 }

@@ -76,7 +76,7 @@ enum CurrentProcess {
   /// Ends the process at once, even if something hangs.
   static func endAtOnce(_ status: Int32) -> Never { _exit(status) }
 
-  /// Raises the soft limit of open files to the hard one, and returns the new limit.
+  /// Raises the soft limit on open files to the hard one, and returns the new limit.
   ///
   /// The usual soft limit of 1,024 is there for programs that call `select`, which nothing here does. Connections alone
   /// may reach that number.

@@ -1,7 +1,7 @@
-// Writes texts for people to files, pipes and terminals.
+// Writes text to files, pipes and terminals.
 //
 // These are plain `write`s of the whole text. `print` to a pipe is buffered until the process ends, and the C library's
-// `stderr` is a global variable that Swift's concurrency rules rightly refuse.
+// `stderr` is a global variable that Swift's concurrency rules reject.
 
 import SystemPackage
 

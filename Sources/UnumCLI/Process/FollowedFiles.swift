@@ -1,8 +1,8 @@
-// Keeps a process's tokens, keys and certificates equal to what their files say now.
+// Reloads tokens, keys and certificates when their files change.
 //
-// It opens the files by name every few seconds and compares their content, so it needs no signal, and works however they
-// are replaced: in place, by a rename, or by swapping a link as Kubernetes does. Rejected: inotify and times of
-// modification, each of which misses one of these ways.
+// It opens the files by name every few seconds and compares their content, so it needs no signal, and works however
+// they are replaced: in place, by a rename, or by swapping a link as Kubernetes does. Rejected: inotify and
+// modification times, each of which misses one of these ways.
 
 import Logging
 import NIOPosix
@@ -17,10 +17,11 @@ struct FollowedFiles: Sendable {
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
   private var previous: Reading
-  /// The reading that the last complaint was about.
+  /// The reading that the last error message was about.
   private var refused: Reading?
 
-  /// A change takes effect after one or two of these. No program pauses that long in the middle of writing a small file.
+  /// A change takes effect after one or two intervals. No program pauses that long in the middle of writing a small
+  /// file.
   private static let interval: Duration = .seconds(2)
   /// The least time between two readings, and all that we wait after SIGHUP, whose sender has finished writing.
   private static let shortInterval: Duration = .milliseconds(100)
@@ -45,7 +46,7 @@ struct FollowedFiles: Sendable {
     previous = .success(inUse)
   }
 
-  /// Follows the files until the task is cancelled.
+  /// Polls the files until the task is cancelled.
   /// - Parameter hangUps: each element makes the next two readings come sooner.
   static func follow(_ all: [FollowedFiles], hangUps: AsyncStream<Void>? = nil, report: Report) async {
     guard !all.isEmpty else { return }
@@ -62,7 +63,7 @@ struct FollowedFiles: Sendable {
     }
   }
 
-  /// Reads the files, and acts if they say the same as last time.
+  /// Reads the files, and applies a change once two reads in a row agree.
   private mutating func check(_ report: Report) async {
     guard let reading = try? await Self.thread.runIfActive({ [inUse] in Self.read(inUse.map(\.file)) }) else { return }
     defer { previous = reading }

@@ -1,11 +1,11 @@
-// How many files the process needs, and what it says if it may not open that many.
+// How many file descriptors the process needs, and the errors if its limit is lower.
 
 import Unum
 
 /// Raises the limit of open files as far as it goes, and checks it.
 enum OpenFiles {
-  /// A node's sockets, loops, log and look-ups take some twenty, and clients take the rest. With a dozen the event loops
-  /// trap, and with a few more, sockets fail in misleading ways.
+  /// A node's sockets, event loops, log and DNS lookups take about 20, and clients take the rest. With a dozen the
+  /// event loops trap, and with a few more, sockets fail in misleading ways.
   private static let leastForNode = 64
   /// A client's loop, timer and connection take eight besides the three standard ones, and the loop traps without them.
   private static let leastToAsk = 12

@@ -1,8 +1,8 @@
-// Runs a user's command, and looks after all that it starts.
+// Runs a user's command, and cleans up every process that it starts.
 //
-// A run has a session of its own. So a signal reaches a script's children too, and Ctrl-C does not arrive twice. What is
-// still in its process group at the end gets SIGTERM, and later SIGKILL. Rejected: ending the group at the moment when
-// the command exits. A daemon forks first and makes its own session afterwards, so it would be caught in between.
+// A run has a session of its own. So a signal reaches a script's children too, and Ctrl-C does not arrive twice. What
+// is still in its process group at the end gets SIGTERM, and later SIGKILL. Rejected: ending the group at the moment
+// when the command exits. A daemon forks first and makes its own session afterwards, so it would be caught in between.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -23,7 +23,7 @@ final class Supervisor: Sendable {
   private static let settleTime: Duration = .seconds(2)
   /// The time between SIGTERM and SIGKILL: enough to clean up. Both times together are less than Docker's 10 s.
   private static let grace: Duration = .seconds(5)
-  /// Nothing reports that a process group is empty, so we look. Each look may read all of /proc.
+  /// Nothing reports that a process group is empty, so we poll. Each poll may read all of /proc.
   private static let pollInterval: Duration = .milliseconds(50)
 
   private let loop: any EventLoop

@@ -1,8 +1,8 @@
 // The file of `unum watch --file`. A new file is renamed over the old one, so a reader finds a whole value at any time.
 // Where that is impossible, or would change the owner, the file is written in place.
 //
-// Rejected: Foundation's atomic write, which waits for the disk each time (after a power cut, the next watch writes the
-// file again), and inotify, which misses a directory that is moved, and changes on a network file system.
+// Foundation's atomic write would fsync each time, which is needless: after a power cut, the next watch writes the file
+// again. The file is polled, because inotify misses a moved directory and changes on a network file system.
 
 import NIOConcurrencyHelpers
 import SystemPackage
@@ -39,7 +39,7 @@ final class ValueFile: Sendable {
 
   private let path: FilePath
   /// Beside the file, because a rename cannot leave its file system.
-  private let draft: FilePath
+  private let temporary: FilePath
   private let state = NIOLockedValueBox(State())
 
   init(_ text: String) throws(ConfigurationError) {
@@ -50,7 +50,7 @@ final class ValueFile: Sendable {
       throw ConfigurationError(
         given: "--file \(text)", problem: "is not a regular file", remedy: "name one that may be replaced")
     }
-    draft = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
+    temporary = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
   }
 
   /// Writes the value, unless it is the one that was written last.
@@ -120,18 +120,18 @@ final class ValueFile: Sendable {
   private func replace(with text: String, like original: Stat?, keepsOwner: Bool) throws {
     try Directory.createParents(of: path)
     // Never write through a link that somebody has put there.
-    try? Directory.remove(draft.string)
+    try? Directory.remove(temporary.string)
     do {
       let file = try FileDescriptor.open(
-        draft, .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
+        temporary, .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
         permissions: original == nil ? FilePermissions(rawValue: 0o666) : .ownerReadWrite)
       try file.closeAfter {
         if let original { try Self.copyAccess(of: original, to: file, withOwner: keepsOwner) }
         try file.put(text)
       }
-      try Directory.move(draft.string, to: path.string)
+      try Directory.move(temporary.string, to: path.string)
     } catch {
-      try? Directory.remove(draft.string)
+      try? Directory.remove(temporary.string)
       throw error
     }
   }

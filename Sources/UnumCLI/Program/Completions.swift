@@ -1,8 +1,8 @@
 // What shells offer when somebody presses Tab. ArgumentParser writes the scripts; this file adds what it does not know.
 //
 // `unum --join a` means `unum serve --join a`, but those scripts offer the options of `serve` only after that word. So
-// each script gets a line that adds the word if the first one is an option. Rejected: scripts of our own, which would
-// have to follow every new option.
+// each script gets a line that adds the word if the first one is an option. Hand-written scripts would need an edit for
+// every new option.
 
 import ArgumentParser
 

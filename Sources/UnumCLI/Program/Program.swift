@@ -1,4 +1,4 @@
-// Where the process starts and how it ends.
+// The entry point, and the mapping from errors to exit statuses.
 //
 // ArgumentParser's own entry point reports a wrong option in three or four lines. Here every error is one line that
 // says what is wrong, with which value, and what to do. So people who start a node from a unit file or a manifest see

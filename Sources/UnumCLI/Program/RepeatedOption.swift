@@ -1,9 +1,8 @@
 // Refuses an option that is given twice, whatever the subcommand.
 //
-// ArgumentParser keeps the last value and drops the others without a word. Once it has accepted a command line, every
+// ArgumentParser keeps the last value and drops the others silently. Once it has accepted a command line, every
 // word that begins with two dashes is an option: it takes no such word as a value, except after `--` or `--exec`. So
-// counting those words covers all options, including next year's. Rejected: making each option an array and checking
-// its length.
+// counting those words covers all options, including future ones.
 
 enum RepeatedOption {
   /// - Parameter arguments: a command line that ArgumentParser has accepted, without the program's name.

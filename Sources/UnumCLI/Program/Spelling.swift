@@ -1,4 +1,4 @@
-// Finds the word that somebody meant, for commands, options and variables alike.
+// "Did you mean" suggestions for commands, options and variables.
 
 enum Spelling {
   /// Fewer letters than this are the beginning of too many words.
@@ -15,7 +15,7 @@ enum Spelling {
     return (near.isEmpty ? related : near).min { $0.distance < $1.distance }?.candidate
   }
 
-  /// How many letters must be added, removed, changed or swapped with the next one to get from one word to the other.
+  /// The edit distance: insertions, deletions, substitutions and transpositions of adjacent letters.
   private static func distance(_ one: [Character], _ other: [Character]) -> Int {
     var rows = [Array(0...other.count)]
     for i in one.indices {

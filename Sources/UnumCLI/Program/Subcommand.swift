@@ -1,4 +1,5 @@
-// The words that each command knows. They are read from its help, so that no list can fall behind the definitions.
+// The options and variables of each command. They are read from its help, so that no list can fall behind the
+// definitions.
 
 import ArgumentParser
 

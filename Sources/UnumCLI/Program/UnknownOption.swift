@@ -1,6 +1,6 @@
 // What somebody may have meant by an option that does not exist.
 //
-// ArgumentParser suggests the closest spelling, and that leads newcomers astray: for `--port` it says `--join`. So
+// ArgumentParser suggests the closest spelling, which misleads newcomers: for `--port` it says `--join`. So
 // words that other programs use for these things have an answer here, and a spelling that is far off gets no
 // suggestion.
 
@@ -8,7 +8,7 @@ import ArgumentParser
 import Unum
 
 enum UnknownOption {
-  /// Refuses options among words that ArgumentParser has passed on unchecked. A negative number is none.
+  /// Refuses options among words that ArgumentParser has passed on unchecked. A negative number is not an option.
   static func refuseAny(in words: [String]) throws {
     guard let word = words.first(where: { $0.hasPrefix("-") && $0.drop { $0 == "-" }.first?.isLetter == true }) else {
       return

@@ -1,6 +1,6 @@
 // Warns of environment variables that begin with `UNUM_` and have no effect.
 //
-// Rejected: refusing to start. Scripts and orchestrators may use the prefix for their own purposes. No warning shows a
+// They are not errors, because scripts and orchestrators may use the prefix for their own purposes. No warning shows a
 // value, which may be a secret.
 
 import ArgumentParser

@@ -1,7 +1,7 @@
 // `unum local`: a whole cluster in one process, to try things out and to develop against. No Docker, no configuration.
 //
 // The nodes are real: each has its own sockets, finds the others by gossip and answers over HTTP. You can try
-// everything except a crash, which would end them all. Rejected: child processes, which would need supervising and
+// everything except a crash, which would end them all. Child processes would need supervising and
 // would outlive a parent that is killed.
 
 import ArgumentParser
@@ -142,7 +142,8 @@ private struct LocalCluster: Service {
       let role = node.configuration.voters.contains(name) ? "  votes" : ""
       return "  \(name)  \(url)  gossip on \(node.address?.description ?? "")\(role)"
     }
-    let (first, last) = (urls.first ?? "", urls.last ?? "")
+    let first = urls.first ?? ""
+    let last = urls.last ?? ""
     let address = httpPort == DefaultPort.http ? "" : " \(servers.first?.address?.description ?? "")"
     return """
       \(nodes == 1 ? "One node" : "\(nodes) nodes, one value"): open \(first) in a browser, or use curl.

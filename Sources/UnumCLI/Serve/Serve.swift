@@ -19,8 +19,8 @@ struct Serve: AsyncParsableCommand {
       seconds. A second signal ends it at once. A node takes new tokens, keys and certificates from their files \
       within seconds. SIGHUP makes that sooner, but stops a node that runs in a terminal.
 
-      The exit status is 0 after an orderly stop, 1 if the node cannot start, 64 if an option is wrong, 65 if the value \
-      on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
+      The exit status is 0 after an orderly stop, 1 if the node cannot start, 64 if an option is wrong, 65 if the \
+      value on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
       """)
 
   @OptionGroup var options: ServeOptions

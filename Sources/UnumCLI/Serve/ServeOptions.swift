@@ -1,8 +1,8 @@
-// The list of settings as ArgumentParser sees it: optional strings, and nothing more.
+// The list of settings as ArgumentParser sees it: plain optional strings.
 //
-// ArgumentParser finds a type's options in its mirror, and hands over their values through `Decodable`. Both are usually
-// made by the compiler, from properties. Here they are made from the lists of settings, so a new setting needs no line in this
-// file.
+// ArgumentParser finds a type's options in its mirror, and hands over their values through `Decodable`. Both are
+// usually made by the compiler, from properties. Here they are made from the lists of settings, so a new setting needs
+// no line in this file.
 
 import ArgumentParser
 

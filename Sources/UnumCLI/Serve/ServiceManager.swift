@@ -13,7 +13,7 @@ import Unum
 import UnumHTTP
 import UnumText
 
-/// The service manager that started this process and wants to hear from it.
+/// The service manager that started this process and expects notifications.
 struct ServiceManager: Equatable, Sendable {
   /// A path, or `@` and an abstract name.
   let socket: String
@@ -21,7 +21,7 @@ struct ServiceManager: Equatable, Sendable {
   let pulse: Duration?
 
   /// - Parameters:
-  ///   - socket: `NOTIFY_SOCKET`; nil or empty if nobody wants to hear anything.
+  ///   - socket: `NOTIFY_SOCKET`; nil or empty if no notifications are expected.
   ///   - interval: `WATCHDOG_USEC`, the microseconds after which the manager ends a silent process.
   ///   - watched: `WATCHDOG_PID`, the process that this is about; a child of it inherits the variables.
   ///   - process: this process.
@@ -41,14 +41,14 @@ struct ServiceManager: Equatable, Sendable {
       watched: CurrentProcess.variable("WATCHDOG_PID"), process: CurrentProcess.identifier)
   }
 
-  /// What to say when the node stops. If the node keeps serving for a while, the manager must wait longer than it is
-  /// configured to.
+  /// The message to send when the node stops. If the node keeps serving for a while, the manager must wait longer than
+  /// it is configured to.
   static func farewell(serving: Duration) -> String {
     // Otherwise `systemctl status` would show the last state of a stopped node as if it still held.
-    let farewell = "STOPPING=1\nSTATUS="
-    guard serving > .zero else { return farewell }
+    let message = "STOPPING=1\nSTATUS="
+    guard serving > .zero else { return message }
     // The rest of a stop may take five seconds, and a busy machine gets five more.
-    return farewell + "\nEXTEND_TIMEOUT_USEC=\((serving + .seconds(10)).components.seconds * 1_000_000)"
+    return message + "\nEXTEND_TIMEOUT_USEC=\((serving + .seconds(10)).components.seconds * 1_000_000)"
   }
 }
 
@@ -57,21 +57,22 @@ extension ServiceManager {
   /// - Parameter serving: how long it keeps serving once it stops.
   func report(on server: UnumServer, serving: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
-      if let pulse { tasks.addTask { await beat(every: pulse, server, logger) } }
+      if let pulse { tasks.addTask { await pingWatchdog(every: pulse, server, logger) } }
       var hasStarted = false
       for await state in server.node.states where state != .starting {
         if state == .leaving { break }
-        if !hasStarted { await tell("READY=1" + ServiceManager.state(of: server.node), logger) }
+        if !hasStarted { await send("READY=1" + ServiceManager.state(of: server.node), logger) }
         hasStarted = true
       }
-      // A graceful shutdown ends the states, perhaps before the node says that it leaves.
-      if !Task.isCancelled { await tell(ServiceManager.farewell(serving: serving), logger) }
+      // A graceful shutdown ends the stream of states, perhaps before the node says that it leaves.
+      if !Task.isCancelled { await send(ServiceManager.farewell(serving: serving), logger) }
     }
   }
 
   /// What `systemctl status` shows, as another line of a message; nothing for a node that stops.
   private static func state(of node: UnumNode) -> String {
-    let (state, stamp) = (node.state, node.current)
+    let state = node.state
+    let stamp = node.current
     guard state != .leaving else { return "" }
     let members = node.members.map(\.status).filter { $0 != .left && $0 != .replaced }
     let active = members.count { $0 != .dead }
@@ -80,17 +81,17 @@ extension ServiceManager {
   }
 
   /// Sends watchdog pings, each only after the node has shown that it still responds.
-  private func beat(every pulse: Duration, _ server: UnumServer, _ logger: Logger) async {
+  private func pingWatchdog(every pulse: Duration, _ server: UnumServer, _ logger: Logger) async {
     guard (try? await server.node.waitUntilStarted()) != nil else { return }
     while !Task.isCancelled, (try? await server.checkLiveness()) != nil {
-      await tell("WATCHDOG=1" + ServiceManager.state(of: server.node), logger)
+      await send("WATCHDOG=1" + ServiceManager.state(of: server.node), logger)
       try? await Task.sleep(for: pulse)
     }
   }
 
   /// Sends one message, and repeats it while the manager is too busy to take it, because one lost `READY=1` would end
   /// the node.
-  private func tell(_ message: String, _ logger: Logger) async {
+  private func send(_ message: String, _ logger: Logger) async {
     while true {
       do throws(Errno) {
         return try UnixDatagram.send(message, to: socket)

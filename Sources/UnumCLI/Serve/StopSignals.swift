@@ -1,9 +1,9 @@
-// From a signal to an orderly stop, for every subcommand that runs nodes.
+// Graceful shutdown on a signal, for every subcommand that runs nodes.
 //
 // The first SIGTERM or SIGINT asks all services to stop: they drain their connections, announce that they are leaving
 // and return. The second ends the process at once, and so does a stop that takes too long. Docker sends SIGKILL after
-// 10 s, and a clear line of our own beats that. Rejected: the service group's own signal handling, which ignores a
-// second signal.
+// 10 s, so we exit earlier with a message of our own. Rejected: the service group's own signal handling, which ignores
+// a second signal.
 
 import Logging
 import ServiceLifecycle
@@ -44,19 +44,19 @@ func supervise(
     configuration: ServiceGroupConfiguration(services: [named], gracefulShutdownSignals: [], logger: quiet))
   try await withThrowingTaskGroup(of: Void.self) { tasks in
     tasks.addTask { try await group.run() }
-    tasks.addTask { await obey(signals, stopping: group, within: serving + timeLimit, logger: logger, reload) }
+    tasks.addTask { await handleSignals(signals, stopping: group, within: serving + timeLimit, logger: logger, reload) }
     // Only the services return by themselves. After that there is nothing left for signals to stop.
     defer { tasks.cancelAll() }
     try await tasks.next()
   }
 }
 
-/// The group logs its own workings, which matter to nobody unless they fail; and failures are thrown as well.
+/// Discards the service group's own log. Its failures are also thrown.
 private let quiet = Logger(label: "services") { _ in SwiftLogNoOpLogHandler() }
 
 /// Waits for the first signal and stops the group. Ends the process at the second signal, or when the time limit is
 /// over.
-private func obey(
+private func handleSignals(
   _ signals: StopSignals, stopping group: ServiceGroup, within limit: Duration, logger: Logger,
   _ reload: @Sendable () -> Void
 ) async {
@@ -77,7 +77,7 @@ private func obey(
       CurrentProcess.endAtOnce(1)
     }
     // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal
-    // to the process and then to its group. Neither means that somebody is impatient.
+    // to the process and then to its group. Neither counts as a second signal.
     repeat { next = await iterator.next() } while next == .sighup || next == first && .now - asked < sameSignal
     if let second = next {
       Terminal.complain("\(second.name) again: ending at once")
@@ -91,7 +91,7 @@ private func obey(
 private let sameSignal: Duration = .milliseconds(100)
 
 extension UnixSignal {
-  /// The name that people use.
+  /// The usual name, such as `SIGTERM`.
   fileprivate var name: String { self == .sigint ? "SIGINT" : self == .sighup ? "SIGHUP" : "SIGTERM" }
 
   /// If a signal ended a process, shells report status 128 plus this number.

@@ -1,4 +1,4 @@
-// What the program gives its nodes: threads and a log.
+// The event loops, thread pool and logger that the program gives its nodes.
 
 import Logging
 import NIOCore
@@ -8,13 +8,13 @@ import UnumHTTP
 
 /// The threads that nodes run on. They end with the process.
 ///
-/// Rejected: NIO's shared ones, of which there is one for each processor. On a large machine that is more than a service
-/// may have (`TasksMax`), and a process that cannot start a thread dies.
+/// Rejected: NIO's shared ones, of which there is one for each processor. On a large machine that is more than a
+/// service may have (`TasksMax`), and a process that cannot start a thread dies.
 struct Threads: Sendable {
   /// The protocol has a loop of its own, because a busy HTTP loop must not delay an ack.
   private let protocols = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   private let http = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-  /// A look-up may hang for half a minute, and names that hang usually hang together.
+  /// A DNS lookup may hang for half a minute, and names that hang usually hang together.
   private let lookUps = NIOThreadPool(numberOfThreads: 8)
 
   init() { lookUps.start() }

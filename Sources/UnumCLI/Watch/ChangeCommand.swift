@@ -18,8 +18,8 @@ final class ChangeCommand: Sendable {
     var retry: ContinuousClock.Instant
   }
 
-  /// The pause before another try doubles from the first to the last. A hiccup then costs a second, and a command that
-  /// is broken for good two lines of log a minute.
+  /// The bounds of the exponential backoff between retries. A transient failure then costs a second, and a permanent
+  /// one logs two lines a minute.
   private static let pauses = Duration.seconds(1)...Duration.seconds(30)
 
   private let program: String
@@ -28,7 +28,7 @@ final class ChangeCommand: Sendable {
   private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// Has an element whenever a run may be due.
-  private let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+  private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
   init(_ program: String, arguments: [String], timeout: Duration, supervisor: Supervisor) {
     self.program = program
@@ -39,7 +39,7 @@ final class ChangeCommand: Sendable {
 
   func take(_ stamp: Stamp) {
     newest.withLockedValue { $0 = stamp }
-    news.continuation.yield()
+    wakeups.continuation.yield()
   }
 
   /// Runs the command as often as needed, until the task is cancelled.
@@ -48,14 +48,15 @@ final class ChangeCommand: Sendable {
     try await withThrowingDiscardingTaskGroup { timers in
       var previous: Int64?
       var failure: Failure?
-      for await _ in news.stream where !Task.isCancelled {
+      for await _ in wakeups.stream where !Task.isCancelled {
         guard let stamp = newest.withLockedValue({ $0 }) else { continue }
         // A failed run may have done half of its work, so after it even the previous value needs a run.
         guard failure.map({ stamp.value != $0.value || .now >= $0.retry }) ?? (stamp.value != previous) else {
           continue
         }
         guard let problem = try await attempt(stamp, after: previous, isFirst: previous == nil && failure == nil) else {
-          (previous, failure) = (stamp.value, nil)
+          previous = stamp.value
+          failure = nil
           continue
         }
         guard !Task.isCancelled else { break }
@@ -64,7 +65,7 @@ final class ChangeCommand: Sendable {
         failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
         Terminal.complain(
           "\(program) \(problem), for the value \(stamp.value); trying again within \(Quantity.seconds(pause))")
-        timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.news.continuation.yield() } }
+        timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.wakeups.continuation.yield() } }
       }
     }
   }
@@ -89,7 +90,7 @@ final class ChangeCommand: Sendable {
     }
   }
 
-  /// Why the program did not start. The library says "no such file" also of files that are there, so we look.
+  /// Why the program did not start. The library says "no such file" also of files that are there, so we check.
   private func explanation(of error: Errno?) -> (cause: String, remedy: String) {
     let usual = "name a program and its arguments, or give a shell's line to sh -c"
     let firstLine = "begin it with a line such as #!/bin/sh"

@@ -78,14 +78,15 @@ struct WatchCommand: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         tasks.addTask { for await _ in signals { return } }
       }
-      // A reader that went away, as `head` does, has seen enough.
+      // Stop when the reader closes the pipe, as `head` does.
       tasks.addTask { try await follow(client) { try Terminal.answer(options.line($0, $0)) } }
       defer { tasks.cancelAll() }
       try await tasks.next()
     }
   }
 
-  /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all others.
+  /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all
+  /// others.
   private func act(
     on client: ClusterClient, keeping file: ValueFile?, running command: ChangeCommand?, under supervisor: Supervisor
   ) async throws {

@@ -62,8 +62,14 @@ public struct Receipt: Equatable, Sendable {
     stamp: Stamp, copies: Int, onDisk: Int, needed: Int, members: Int, behind: [String], waited: Duration,
     isSuperseded: Bool? = false
   ) {
-    (self.stamp, self.copies, self.onDisk, self.needed, self.members) = (stamp, copies, onDisk, needed, members)
-    (self.behind, self.waited, self.isSuperseded) = (behind, waited, isSuperseded)
+    self.stamp = stamp
+    self.copies = copies
+    self.onDisk = onDisk
+    self.needed = needed
+    self.members = members
+    self.behind = behind
+    self.waited = waited
+    self.isSuperseded = isSuperseded
   }
 }
 

@@ -1,7 +1,7 @@
-// What a node and a client have in common, so that an application can use either, or a stand-in in its tests.
+// What a node and a client have in common, so that an application can use either, or a fake in its tests.
 //
-// This is the core's only file with `async`, and nothing in the core uses it. It is here because the node and the client
-// share no other module.
+// This is the core's only file with `async`, and nothing in the core uses it. It is here because the node and the
+// client share no other module.
 
 /// Reads, writes and watches a cluster's value. `UnumNode` and `ClusterClient` conform.
 public protocol ValueStore: Sendable {

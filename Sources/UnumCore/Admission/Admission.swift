@@ -1,9 +1,9 @@
-// The door of a node: bytes become a member's message, an unverified peer's, or nothing.
+// Admission control: classifies each incoming datagram as a member's, an unverified peer's, or one to drop.
 //
 // We accept datagrams that carry their sender's cookie, wherever they come from, and answers to our nonces. Every other
-// sender is an unverified peer: we merge nothing that it says, and we verify the address that it claims. `SourceRateLimiter` decides
-// whether it gets our attention, and `AmplificationLimit` how many bytes: never more than it sent, so nobody can aim us at a
-// third party.
+// sender is an unverified peer: we merge nothing that it says, and we verify the address that it claims.
+// `SourceRateLimiter` decides whether we process its datagram, and `AmplificationLimit` how many bytes we send in
+// return: never more than it sent, so nobody can use us to amplify an attack.
 //
 // Some legitimate races look like mistakes, and are ignored: an answer that comes twice (networks duplicate); an answer
 // after five seconds (its request is forgotten); a page of a pull that was given up; our own datagram coming back (we
@@ -29,12 +29,12 @@ struct Admission: Equatable, Sendable {
     case nothing
   }
 
-  /// A datagram from a sender that we do not recognise: a newcomer, a member that restarted, or a liar.
+  /// A datagram from a sender that we do not recognise: a newcomer, a member that restarted, or an attacker.
   struct UnverifiedPeer {
     let message: Message
     let source: Address
     let budget: AmplificationLimit
-    /// Where answers go. If the unverified peer asks in the name of an active member, that is the member's address: it may have
+    /// Where answers go. If the peer asks in the name of an active member, that is the member's address: it may have
     /// restarted behind a port mapping.
     let replyAddress: Address
   }
@@ -44,16 +44,16 @@ struct Admission: Equatable, Sendable {
   let cookies: Cookies
   private(set) var verifications = Verifications()
   private var requests: PendingRequests
-  private var shares: SourceRateLimiter
+  private var rateLimiter: SourceRateLimiter
 
   init(key: SecretKey, at now: Instant, _ settings: Settings) {
     cluster = Hash.of(settings.clusterIdentity)
     cookies = Cookies(key: key.derived(for: 1))
     requests = PendingRequests(key: key)
-    shares = SourceRateLimiter(key: key.derived(for: 0), at: now, settings)
+    rateLimiter = SourceRateLimiter(key: key.derived(for: 0), at: now, settings)
   }
 
-  // MARK: Who is it?
+  // MARK: Classification
 
   /// - Parameter isContacted: whether we keep contacting an address, and so expect datagrams from there.
   mutating func screen(
@@ -73,7 +73,7 @@ struct Admission: Equatable, Sendable {
     let sender = message.sender.address
     if sender == context.ourselves { return screenOwn(message, source, size: bytes.count, context, into: &outbox) }
     let request = requests.find(answeredBy: message, from: source) ?? challenge(answeredBy: message, context, &outbox)
-    if request == nil, message.body.isAnswer, !shares.isChallenge(message.nonce, to: sender, at: context.time) {
+    if request == nil, message.body.isAnswer, !rateLimiter.isChallenge(message.nonce, to: sender, at: context.time) {
       outbox.counters.drop(.unsolicited)
     }
     // If we list the sender as dead, its address may lead elsewhere by now. It returns only when it answers there.
@@ -94,27 +94,27 @@ struct Admission: Equatable, Sendable {
     return .member(incoming)
   }
 
-  /// Whether a datagram with this cookie is the member's own word: the member gave it to us from its address.
+  /// Whether a datagram with this cookie comes from the member itself, which gave us the cookie from its address.
   static func recognizes(_ cookie: UInt64, of address: Address, _ context: Context) -> Bool {
     guard let index = context.members.index(of: address) else { return false }
     return context.members[index].isReached && context.members[index].cookie == cookie
   }
 
-  /// A node that we cannot understand gets our header, so that it knows as much as we do. That goes even for a member's
-  /// address: the member may just have been upgraded, and a node that understands us ignores the header. We never answer
-  /// such an answer, or two nodes would exchange them for ever.
+  /// A node that we cannot understand gets our header, so that it learns of the mismatch too. This applies even to a
+  /// member's address: the member may just have been upgraded, and a node that understands us ignores the header. We
+  /// never answer such an answer, or two nodes would exchange them for ever.
   private mutating func screenForeign(
     _ bytes: [UInt8], from source: Address, at now: Instant, into outbox: inout Outbox
   ) -> Classification {
     guard source.isReachable, let header = Header(bytes) else { return .nothing }
-    if bytes.count > Wire.foreignAnswerSize, shares.admitsForeign(source, at: now) {
+    if bytes.count > Wire.foreignAnswerSize, rateLimiter.admitsForeign(source, at: now) {
       outbox.counters.countHeader()
       outbox.emit(.send(Header(cluster: cluster).answer(to: bytes), to: source))
     }
     guard let node = requests.join(answeredBy: bytes, from: source),
-      let obstacle = IncompatiblePeer(header, from: node, to: cluster)
+      let peer = IncompatiblePeer(header, from: node, to: cluster)
     else { return .nothing }
-    return .foreignAnswer(obstacle)
+    return .foreignAnswer(peer)
   }
 
   /// A datagram claims our own address: either ours came back, or another process uses the address.
@@ -130,7 +130,7 @@ struct Admission: Equatable, Sendable {
       return .ownJoin(to: request.target)
     }
     guard message.body == .join, size >= Wire.introductionSize, source != context.ourselves,
-      shares.admits(source, isKnown: false, at: context.time)
+      rateLimiter.admits(source, isKnown: false, at: context.time)
     else { return drop(.address, into: &outbox) }
     outbox.notice(.taken, to: source, nonce: message.nonce)
     return .nothing
@@ -150,7 +150,7 @@ struct Admission: Equatable, Sendable {
     guard !message.body.isAnswer else { return .nothing }
     // A long ping may make us verify its sender, and that has its own rate limit.
     let isPing = message.body.kind == .ping && size < Wire.introductionSize
-    guard shares.admits(source, isKnown: isKnown, isPing: isPing, at: context.time) else {
+    guard rateLimiter.admits(source, isKnown: isKnown, isPing: isPing, at: context.time) else {
       return challenge(message, from: source, size: size, context, into: &outbox)
     }
     guard message.body.kind != .pingRequest else { return drop(.notMember, into: &outbox) }
@@ -164,30 +164,31 @@ struct Admission: Equatable, Sendable {
   /// Answers an unverified peer, and spends what is left of its budget on verifying the address that it claims.
   /// - Parameters:
   ///   - page: the answer, if it has pulled.
-  ///   - accusation: what we hold against the member in whose name it speaks, which goes into any answer.
+  ///   - accusation: our record of the member that it claims to be, unless that is alive. It goes into any answer.
   mutating func serve(
-    _ unverifiedPeer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context,
+    _ peer: UnverifiedPeer, page: Outgoing?, accusation: Record?, _ context: Context,
     into outbox: inout Outbox
   ) {
-    let (sender, budget) = (unverifiedPeer.message.sender, unverifiedPeer.budget)
-    var answer = page ?? Outgoing(acknowledging: unverifiedPeer.message, at: unverifiedPeer.replyAddress, context)
+    let sender = peer.message.sender
+    let budget = peer.budget
+    var answer = page ?? Outgoing(acknowledging: peer.message, at: peer.replyAddress, context)
     answer?.isUnverifiedPeer = true
-    if unverifiedPeer.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
-    if answer?.body == .ack, mayChallenge(unverifiedPeer, context) {
+    if peer.message.body == .join { answer?.first += Admission.contacts(for: sender.address, context) }
+    if answer?.body == .ack, mayChallenge(peer, context) {
       // The answer goes to the source, and can prove no other address.
       answer?.challenge =
-        unverifiedPeer.source == sender.address ? shares.challenge(inAnswerTo: sender.address, at: context.time) : 0
+        peer.source == sender.address ? rateLimiter.challenge(inAnswerTo: sender.address, at: context.time) : 0
     }
     let spent = answer?.fit(into: budget.answer, from: context.ourselves, accusation: accusation)
     if let answer, spent != nil { outbox.send(answer) }
-    guard context.canVerify(sender.address, seenAt: unverifiedPeer.source) else {
+    guard context.canVerify(sender.address, seenAt: peer.source) else {
       outbox.counters.drop(.address)
-      if let join = budget.join { outbox.notice(.unreachable, to: unverifiedPeer.source, nonce: join) }
+      if let join = budget.join { outbox.notice(.unreachable, to: peer.source, nonce: join) }
       return
     }
     if let record = budget.expectedRecord {
       let claim = Verifications.Claim(
-        incarnation: sender.incarnation, source: unverifiedPeer.source, join: budget.join,
+        incarnation: sender.incarnation, source: peer.source, join: budget.join,
         credit: budget.credit(after: spent ?? 0))
       verifications.verify(sender.address, because: .claimed, claim: claim, expecting: record, context)
     } else if budget.paysForPing(after: spent ?? 0) {
@@ -195,7 +196,8 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// Two more members for a newcomer to a large cluster to turn to. Its seed may be too busy to answer it a second time.
+  /// Two more members for a newcomer to a large cluster to contact. Its seed may be too busy to answer it a second
+  /// time.
   private static func contacts(for newcomer: Address, _ context: Context) -> [Record] {
     guard context.isLarge, !context.isActive(newcomer) else { return [] }
     return (0..<2).compactMap { number in
@@ -205,11 +207,11 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Whether an unverified peer is verifying us, and we would not verify it in turn.
-  private func mayChallenge(_ unverifiedPeer: UnverifiedPeer, _ context: Context) -> Bool {
-    let sender = unverifiedPeer.message.sender
-    return sender.wantsIntroduction && unverifiedPeer.budget.expectedRecord == nil
+  private func mayChallenge(_ peer: UnverifiedPeer, _ context: Context) -> Bool {
+    let sender = peer.message.sender
+    return sender.wantsIntroduction && peer.budget.expectedRecord == nil
       && Admission.isNew(sender.address, context)
-      && context.canVerify(sender.address, seenAt: unverifiedPeer.source)
+      && context.canVerify(sender.address, seenAt: peer.source)
   }
 
   /// Whether a node at this address has yet to prove it.
@@ -223,7 +225,8 @@ struct Admission: Equatable, Sendable {
   ) -> Classification {
     let address = message.sender.address
     guard message.body == .join, size >= Wire.introductionSize, !context.isActive(address),
-      context.canVerify(address, seenAt: source), let nonce = shares.challenge(address, from: source, at: context.time)
+      context.canVerify(address, seenAt: source),
+      let nonce = rateLimiter.challenge(address, from: source, at: context.time)
     else { return drop(.flood, into: &outbox) }
     var ping = Outgoing(body: .ping(target: address), destination: address, nonce: nonce)
     ping.isUnverifiedPeer = true
@@ -239,9 +242,9 @@ struct Admission: Equatable, Sendable {
   ) -> PendingRequests.Request? {
     let address = message.sender.address
     guard message.body == .ack, Admission.isNew(address, context),
-      shares.isChallenge(message.nonce, to: address, at: context.time)
+      rateLimiter.isChallenge(message.nonce, to: address, at: context.time)
     else { return nil }
-    guard shares.admitsProven(address, at: context.time) else {
+    guard rateLimiter.admitsProven(address, at: context.time) else {
       outbox.counters.drop(.flood)
       return nil
     }
@@ -250,16 +253,17 @@ struct Admission: Equatable, Sendable {
 
   // MARK: Members
 
-  /// Learns the cookie of a member that answers, and asks who it is if that is in question. Its claims are merged already.
+  /// Learns the cookie of a member that answers, and verifies it again if its identity is in doubt. Its claims are
+  /// already merged.
   mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
     if let index = incoming.member {
       let held = context.members[index].incarnation
-      // An answer from an earlier incarnation: the member restarted with its clock turned back. We are an unverified peer to it,
-      // so it trusts only a long ping.
+      // An answer from an earlier incarnation: the member restarted with its clock turned back. It has not verified us,
+      // so only a long ping gets its record.
       var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
       if incoming.request?.target == sender.address {
-        // A member that we listed on others' word has not told us its name and its port.
+        // A member that we listed on others' reports has not told us its name and its port.
         let port = context.members[index].httpPort
         let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
         if !context.members[index].isReached, !isIntroduced { isInQuestion = true }
@@ -273,7 +277,7 @@ struct Admission: Equatable, Sendable {
     if let request = incoming.answered { answered(request, by: incoming, context, into: &outbox) }
     guard incoming.request?.purpose == .verification, context.isActive(sender.address) else { return }
     for teller in verifications.settleHints(by: sender.address, context, into: &outbox) {
-      shares.returnHearsay(to: teller, at: context.time)
+      rateLimiter.returnHearsay(to: teller, at: context.time)
     }
   }
 
@@ -286,7 +290,7 @@ struct Admission: Equatable, Sendable {
     switch (incoming.message.body, request.purpose) {
     case (.ack, .verification):
       let teller = verifications.answered(by: incoming.message.sender, context, into: &outbox)
-      if let teller { shares.returnHearsay(to: teller, at: context.time) }
+      if let teller { rateLimiter.returnHearsay(to: teller, at: context.time) }
     case (.misdirected, .verification): verifications.misdirected(request.target, into: &outbox)
     // Either we contacted that node under an alias, or we list it as dead and it is about to object.
     case (.ack, .join) where !context.isActive(incoming.sender):
@@ -299,7 +303,8 @@ struct Admission: Equatable, Sendable {
     }
   }
 
-  /// A member that has answered us has not verified us. If it cannot challenge us, a long ping pays for it to verify us.
+  /// A member that has answered us has not verified us. If it cannot challenge us, a long ping gives it the budget to
+  /// verify us.
   private func answer(_ challenge: UInt64, of member: Address, _ context: Context, into outbox: inout Outbox) {
     guard challenge != 0 else {
       return outbox.ask(.ping(target: member), member, for: .verification, introducesUs: true)
@@ -309,7 +314,8 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Verifies the addresses in a member's hints, or in a large cluster a sample of them.
-  /// - Parameter isPulled: whether we asked for the hints. Otherwise all members hear them now, and we wait for our turn.
+  /// - Parameter isPulled: whether we asked for the hints. Otherwise all members hear them now, and we wait for our
+  ///   turn.
   mutating func verify(
     _ hints: [Record], toldBy teller: Address, isPulled: Bool, _ context: Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -326,18 +332,19 @@ struct Admission: Equatable, Sendable {
     _ hint: Record, toldBy teller: Address, after delay: Duration, _ context: Context, into outbox: inout Outbox
   ) -> Bool {
     let refusal: DropReason? =
-      !context.canReach(hint.address) ? .address : shares.admitsHearsay(from: teller, at: context.time) ? nil : .flood
+      !context.canReach(hint.address)
+      ? .address : rateLimiter.admitsHearsay(from: teller, at: context.time) ? nil : .flood
     if let refusal {
       outbox.counters.drop(refusal)
       return false
     }
     let isNew = verifications.verify(
       hint.address, because: .told(by: teller), expecting: Admission.room(for: hint), after: delay, context)
-    if !isNew { shares.returnHearsay(to: teller, at: context.time) }
+    if !isNew { rateLimiter.returnHearsay(to: teller, at: context.time) }
     return isNew
   }
 
-  /// Whatever a ping to a presumed member is for, it also asks who that is.
+  /// Makes any ping to a presumed member also ask for its record.
   @inline(__always)
   static func verifyingInPassing(_ datagram: Outgoing, _ context: Context) -> Outgoing {
     guard case .ping(let target) = datagram.body, !datagram.isUnverifiedPeer,
@@ -345,7 +352,8 @@ struct Admission: Equatable, Sendable {
       context.members[index].isPresumed
     else { return datagram }
     var ping = datagram
-    (ping.expectedRecord, ping.isUnverifiedPeer) = (room(for: context.members[index].record), true)
+    ping.expectedRecord = room(for: context.members[index].record)
+    ping.isUnverifiedPeer = true
     return ping
   }
 
@@ -356,11 +364,11 @@ struct Admission: Equatable, Sendable {
     return Wire.size(of: record) + Wire.challengeSize
   }
 
-  /// Asks a listed member who it is, in our turn. If another member is the reason, that uses up its share.
+  /// Verifies a listed member again, in our turn. If another member is the reason, this counts against its share.
   mutating func question(
     _ member: Address, becauseOf teller: Address?, _ context: Context, using generator: inout Generator
   ) {
-    if let teller, !shares.admitsHearsay(from: teller, at: context.time) { return }
+    if let teller, !rateLimiter.admitsHearsay(from: teller, at: context.time) { return }
     verifications.verify(
       member, because: .known, after: teller == nil ? .zero : context.turn(using: &generator), context)
   }

@@ -1,11 +1,11 @@
 // Divides the bytes of an unverified peer's datagram among the datagrams that it causes.
 //
 // Anybody can forge a source, so a node that sent more than it received would amplify an attack on a third party (RFC
-// 9000, section 8, has the same rule). An unverified peer's datagram can cause an answer, pings that verify the address that it
-// claims, and a notice if that address is wrong. We reserve the first ping and the notice, give the answer the rest, and
-// spend what the answer leaves on more pings. Rejected: a limit for each datagram alone (together they would exceed it).
+// 9000, section 8, has the same rule). Such a datagram can cause an answer, pings that verify the address that it
+// claims, and a notice if that address is wrong. We reserve the first ping and the notice, give the answer the rest,
+// and spend what the answer leaves on more pings.
 
-/// What one datagram of an unverified peer pays for, in bytes.
+/// The bytes that we may send in return for one datagram from an unverified peer.
 struct AmplificationLimit: Equatable {
   /// The size limit of the answer. It may be too small for any.
   let answer: Int
@@ -40,6 +40,6 @@ struct AmplificationLimit: Equatable {
   /// The bytes that are left for pings after an answer of this size.
   func credit(after answer: Int) -> Int { spendable - answer }
 
-  /// Whether an answer of this size leaves enough to ping the listed member in whose name the unverified peer speaks.
+  /// Whether an answer of this size leaves enough to ping the listed member that the peer claims to be.
   func paysForPing(after answer: Int) -> Bool { barePing.map { credit(after: answer) >= $0 } ?? false }
 }

@@ -1,16 +1,15 @@
-// Shows who really sent a datagram, wherever it comes from.
+// Identifies the sender of a datagram, whatever its source address.
 //
 // A source address proves nothing: anybody can forge one, and honest datagrams may come from another address than the
 // advertised one: behind a port mapping, on a host with several addresses, or with temporary IPv6 addresses. So each
 // process marks its datagrams with a cookie for the address that it sends them to: a keyed hash that nobody else can
 // make. A receiver learns a member's cookie when the member answers a nonce at its advertised address, and from then on
-// a datagram with that cookie is the member's own word. The cookie for an address travels only to that address, so
+// a datagram with that cookie is attributed to the member. The cookie for an address travels only to that address, so
 // anybody who asks for it in somebody else's name gets a different one. It costs eight bytes in each datagram, and
-// nothing is stored about the receivers. (QUIC's address validation and connection identities are the model: RFC 9000,
+// nothing is stored about the receivers. (QUIC's address validation and connection IDs are the model: RFC 9000,
 // sections 5.1 and 8.1.)
 //
-// Rejected: believing the source address (a dozen nodes behind a port mapping stayed unverified peers to each other, and were
-// declared dead), and a signature of each datagram (that is the encryption's business, and needs a key that all share).
+// Rejected: signing each datagram, which needs a shared key. Gossip encryption does that for clusters that have one.
 
 /// The cookies that this process puts into its datagrams.
 struct Cookies: Equatable, Sendable {

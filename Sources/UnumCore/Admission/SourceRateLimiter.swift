@@ -1,4 +1,4 @@
-// How much attention unverified peers get, divided into shares, so that a flood uses up only the flooder's share.
+// Rate limits for unverified peers, divided into shares so that a flood exhausts only its sender's share.
 //
 //   known       datagrams from a seed's, an address book entry's or a dead member's address: these heal partitions
 //   unknown     datagrams from anywhere else: newcomers, and senders that pretend to be one
@@ -16,10 +16,10 @@
 // addresses do not get that far, so each machine has its share. SYN cookies do the same for TCP (Bernstein 1996).
 //
 // A member that mentions others uses up its share only for those that do not answer. So an honest member can introduce
-// a thousand others in a moment, and a liar is cut off after about a hundred.
+// a thousand others in a moment, and a malicious one is cut off after about a hundred.
 //
 // Rejected: one share for all (3,000 small datagrams a second kept newcomers out for minutes), admitting only sources
-// that come twice (a forger comes twice), and a proof of work (phones join slower than attackers).
+// that come twice (a forger comes twice), and a proof of work (it slows down small devices more than attackers).
 
 /// The rate limits for datagrams from unverified peers.
 struct SourceRateLimiter: Equatable, Sendable {
@@ -30,7 +30,7 @@ struct SourceRateLimiter: Equatable, Sendable {
   private var proven: FairShare
   private var hearsay: FairShare
   private var foreign: FairShare
-  private var challenged = ChallengeTally()
+  private var challenged = ChallengeCounts()
   private let key: SecretKey
 
   /// - Parameter key: makes the challenges, and decides which sources share a slot.
@@ -88,7 +88,7 @@ struct SourceRateLimiter: Equatable, Sendable {
     return nonce
   }
 
-  /// The nonce of a challenge that rides on an answer to this address, and so costs no datagram.
+  /// The nonce of a challenge that is piggybacked on an answer to this address, and so costs no datagram.
   func challenge(inAnswerTo address: Address, at now: Instant) -> UInt64 {
     nonce(for: address, in: SourceRateLimiter.slot(of: now))
   }
@@ -107,10 +107,10 @@ struct SourceRateLimiter: Equatable, Sendable {
   /// long.
   private static func slot(of now: Instant) -> UInt64 { UInt64(bitPattern: now.microseconds / 4_000_000) }
 
-  /// Hearsay has nearly twice the burst of the other shares, so that one member may mention two pages of others, but refills this
-  /// many times more slowly. Honest members hardly
-  /// notice, as answers give their shares back. But the kernel holds datagrams to an unused address in our own subnet
-  /// for three seconds, and they take up room that datagrams to members need.
+  /// Hearsay has nearly twice the burst of the other shares, so that one member may mention two pages of others, but
+  /// refills this many times more slowly. Honest members are hardly affected, because each answer refunds their share.
+  /// But the kernel holds datagrams to an unused address in our own subnet for three seconds, and they take up room
+  /// that datagrams to members need.
   private static let hearsayRateDivisor = 8
 }
 
@@ -119,9 +119,9 @@ struct SourceRateLimiter: Equatable, Sendable {
 /// Otherwise an attacker that claims a third party's address could have it pinged thousands of times a second. Within a
 /// slot, all challenges to one address are the same, so a few are enough, and nobody is kept out by somebody else who
 /// claims its address. An address's place in the table depends on its nonce, which nobody can guess. So a flood that
-/// fills places hits one newcomer in four at most, and a different one four seconds later. Ports count separately,
+/// fills the table hits one newcomer in four at most, and a different one four seconds later. Ports count separately,
 /// because members may share a machine.
-private struct ChallengeTally: Equatable, Sendable {
+private struct ChallengeCounts: Equatable, Sendable {
   private var slot: UInt64 = 0
   /// Empty until the first challenge.
   private var counts: [UInt8] = []
@@ -135,13 +135,13 @@ private struct ChallengeTally: Equatable, Sendable {
   mutating func hasRoom(for nonce: UInt64, in slot: UInt64) -> Bool {
     if slot != self.slot || counts.isEmpty {
       self.slot = slot
-      counts = Array(repeating: 0, count: ChallengeTally.places)
+      counts = Array(repeating: 0, count: ChallengeCounts.places)
     }
-    return counts[place(of: nonce)] < ChallengeTally.perSlot
+    return counts[place(of: nonce)] < ChallengeCounts.perSlot
   }
 
   /// A challenge was sent.
   mutating func count(_ nonce: UInt64) { counts[place(of: nonce)] += 1 }
 
-  private func place(of nonce: UInt64) -> Int { Int(truncatingIfNeeded: nonce) & (ChallengeTally.places - 1) }
+  private func place(of nonce: UInt64) -> Int { Int(truncatingIfNeeded: nonce) & (ChallengeCounts.places - 1) }
 }

@@ -1,22 +1,22 @@
-// Reached before used: an address gets nothing but pings until it has answered our own nonce.
+// Address validation: an address gets nothing but pings until it has answered our own nonce.
 //
-// Anybody who sends datagrams may claim any address, and a member may mention anybody. If we believed either, one liar
-// could fill every list with ghosts and have the whole cluster send to a third party. So we ping the address first, and
-// the answer, which carries the member's own record, makes it a member here.
+// Anybody who sends datagrams may claim any address, and a member may mention anybody. If we believed either, one
+// attacker could fill every list with fake members and have the whole cluster send to a third party. So we ping the
+// address first, and the answer, which carries the member's own record, makes it a member here.
 //
 // Addresses that have never answered get as little as possible: a ping that is just as long as the answer that we want.
-// We ping an address that an unverified peer claims only as far as the claim's own bytes pay for it, so nobody can use us to
-// send more than they sent. An address that a member mentions gets two pings, and then rests. Each kind of address has
-// its own room, so that no kind crowds out another.
+// Pings to an address that an unverified peer claims are limited by the size of its claim, so nobody can use us for
+// amplification. An address that a member mentions gets two pings, followed by a pause. Each kind of address has its
+// own capacity, so that no kind crowds out another.
 //
 // Two nodes verify each other in three datagrams: the answer to a ping carries a challenge, which the asker answers in
-// turn. In a large cluster even that is too much for all pairs. There we ping one *sample*, at random, of the new members
-// that a datagram mentions. If it answers, we *presume* the others: we list them, and the first ping that we send to each
-// anyway verifies it. If it does not, we ping them all. So ghosts are listed only in the company of real newcomers, which
-// a liar would have to run, and they end at their first probe. Until then, newcomers may pull them too.
+// turn. In a large cluster even that is too much for all pairs. There we ping one *sample*, at random, of the new
+// members that a datagram mentions. If it answers, we *presume* the others: we list them, and the first ping that we
+// send to each anyway verifies it. If it does not, we ping them all. So fake members are listed only together with real
+// newcomers, which an attacker would have to run, and they fail their first probe. Until then, newcomers may pull them
+// too.
 //
-// Rejected: trusting the source of a datagram (it can be forged, and behind a port mapping it is not the node's own
-// address), and believing what a member says, just because it is a member (joining is open to everybody).
+// Rejected: trusting whatever a member reports, because anybody can become a member.
 
 /// The addresses that we are verifying.
 struct Verifications: Equatable, Sendable {
@@ -24,7 +24,7 @@ struct Verifications: Equatable, Sendable {
   enum Reason: Equatable, Sendable {
     /// It is listed, or has just answered, and something about the member is in question.
     case known
-    /// Somebody whose cookie we do not know speaks in a member's name: the member may have restarted.
+    /// Somebody whose cookie we do not know uses a member's address: the member may have restarted.
     case unrecognised
     /// A newcomer claims it.
     case claimed
@@ -39,7 +39,7 @@ struct Verifications: Equatable, Sendable {
     var source: Address
     /// The nonce of the newcomer's `join`, which a notice must repeat; nil when it sent something else, or a short one.
     var join: UInt64?
-    /// How many bytes the claim still pays for.
+    /// How many more bytes we may send for this claim.
     var credit = 0
 
     /// Whether a process other than the claimant answered at the address. The claimant may have refuted a few
@@ -112,7 +112,7 @@ struct Verifications: Equatable, Sendable {
       renew(index, because: reason, claim, recordSize, at: context.time)
       return false
     }
-    guard list.count(where: { Verifications.room(of: $0.reason) == Verifications.room(of: reason) }) < capacity(reason)
+    guard list.count(where: { Verifications.pool(of: $0.reason) == Verifications.pool(of: reason) }) < capacity(reason)
     else { return false }
     list.append(
       Entry(
@@ -122,10 +122,11 @@ struct Verifications: Equatable, Sendable {
     return true
   }
 
-  /// Lets one of these hints, whose verifications have just begun, stand for the others, if they make the cluster large.
-  /// That must be half true already, or a liar could bring ghosts into any cluster.
+  /// Lets one of these hints, whose verifications have just begun, stand for the others, if they make the cluster
+  /// large. The cluster must already have half that size, or an attacker could add fake members to any cluster.
   mutating func sample(_ hints: [Record], _ context: Context, using generator: inout Generator) {
-    let (listed, small) = (context.members.activeCount, context.settings.smallCluster)
+    let listed = context.members.activeCount
+    let small = context.settings.smallCluster
     let hints = hints.filter {
       $0.state == .alive && $0.incarnation <= context.ceiling.forHearsay && context.members.index(of: $0.address) == nil
     }
@@ -177,8 +178,9 @@ struct Verifications: Equatable, Sendable {
   mutating func advance(_ context: Context, into outbox: inout Outbox) -> [Address] {
     let now = context.time
     guard deadline <= now else { return [] }
-    var (over, unreached): ([Entry], [Address]) = ([], [])
-    var left = Verifications.atOnce
+    var over: [Entry] = []
+    var unreached: [Address] = []
+    var left = Verifications.datagramsPerEvent
     for index in list.indices where list[index].next <= now && left > 0 {
       left -= 1
       if list[index].mayPing {
@@ -187,12 +189,12 @@ struct Verifications: Equatable, Sendable {
       } else if case .told = list[index].reason, list[index].tries == 2 {
         // We pause, so that repeated hearsay cannot make us ping it all the time.
         list[index].tries += 1
-        list[index].next = now + Verifications.rest
+        list[index].next = now + Verifications.pause
         unreached.append(list[index].address)
         left -= context.settings.helpers - 1
       } else if case .told = list[index].reason, context.isUnreached(list[index].address) {
         // Others reach it. We may have failed by chance, so we go on, but less and less often after a while.
-        list[index].next = now + Verifications.rest * min(max(list[index].tries - 6, 1), Verifications.longestRest)
+        list[index].next = now + Verifications.pause * min(max(list[index].tries - 6, 1), Verifications.longestPause)
         ping(index, into: &outbox)
       } else {
         over.append(list[index])
@@ -211,17 +213,19 @@ struct Verifications: Equatable, Sendable {
     request.isUnverifiedPeer = true
     switch entry.reason {
     case .known: request.introducesUs = true
-    // The datagram that made us ask pays for no record.
+    // The datagram that made us ask leaves no budget for a record.
     case .unrecognised: request.expectedRecord = 0
-    // The claim has paid for this size, and not for a tombstone of the address. Our ack carries that.
-    case .claimed: (request.expectedRecord, request.limit) = (entry.recordSize, entry.pingSize)
+    // The claim's budget covers this size, but not a tombstone of the address. Our ack carries that.
+    case .claimed:
+      request.expectedRecord = entry.recordSize
+      request.limit = entry.pingSize
     case .told: request.expectedRecord = entry.recordSize
     }
     outbox.send(request)
   }
 
   /// The address answered. If the member sent its record, it is listed now; if the record did not fit, we ask again
-  /// with a longer ping, which it has earned. If another node claimed the address, that one gets a notice.
+  /// with a longer ping, now that the address is proven. If another node claimed the address, that one gets a notice.
   /// - Returns: the member that told us of the address, if one did.
   mutating func answered(by sender: Message.Sender, _ context: Context, into outbox: inout Outbox) -> Address? {
     guard let index = list.firstIndex(where: { $0.address == sender.address }) else { return nil }
@@ -276,7 +280,7 @@ struct Verifications: Equatable, Sendable {
 
   // MARK: Limits
 
-  private static func room(of reason: Reason) -> Int {
+  private static func pool(of reason: Reason) -> Int {
     switch reason {
     case .known, .unrecognised: 0
     case .claimed: 1
@@ -286,7 +290,7 @@ struct Verifications: Equatable, Sendable {
 
   /// How many verifications of this kind may be under way. A claim takes one round trip, or three intervals if nobody
   /// answers, and a newcomer that finds no room comes again. Answers limit what members mention (`SourceRateLimiter`),
-  /// and an address that does not answer rests here for a second.
+  /// and an address that does not answer stays here for a second.
   private func capacity(_ reason: Reason) -> Int {
     switch reason {
     case .known, .unrecognised: 192
@@ -300,15 +304,15 @@ struct Verifications: Equatable, Sendable {
   /// When to ping again. While many nodes start on one machine, answers take longer than usual, and second pings and
   /// requests to helpers would only keep it busy: they were two thirds of all verification traffic.
   private static func interval(_ context: Context) -> Duration {
-    max(interval, min(.microseconds(context.members.roundTrip.bound), rest))
+    max(interval, min(.microseconds(context.members.roundTrip.bound), pause))
   }
 
-  /// How long an address rests. A new member that answers late is found a second later, and an unused address gets two
-  /// pings in that time.
-  private static let rest: Duration = .seconds(1)
-  /// The longest pause between two pings of a member that only others reach, in rests. At 20 % loss, both of the first
-  /// two pings go unanswered one time in eight, and the next ones find the member within seconds.
-  private static let longestRest = 10
+  /// The pause after an address has missed its pings. A new member that answers late is found a second later, and an
+  /// unused address gets two pings in that time.
+  private static let pause: Duration = .seconds(1)
+  /// The longest pause between two pings of a member that only others reach, as a multiple of `pause`. At 20 % loss,
+  /// both of the first two pings go unanswered one time in eight, and the next ones find the member within seconds.
+  private static let longestPause = 10
   /// How many datagrams one event sends for verifications: a full list takes some thirty events.
-  private static let atOnce = 32
+  private static let datagramsPerEvent = 32
 }

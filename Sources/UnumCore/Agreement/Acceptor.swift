@@ -1,8 +1,8 @@
-// A voter's memory: the acceptor of Paxos. Whatever it is asked, it answers with the record that its disk has synced, so
-// no answer can be true now and false after a power cut.
+// The acceptor of Paxos: a voter's durable state. Whatever it is asked, it answers with the record that its disk has
+// synced, so no answer can be true now and false after a power cut.
 //
-// One record is on its way to the disk at a time, always the newest. The stamp that the node shows rides along. Rejected:
-// storing that stamp by itself, which would sync twice in each round.
+// One record is on its way to the disk at a time, always the newest. The stamp that the node shows is stored with it.
+// Rejected: storing that stamp by itself, which would sync twice in each round.
 
 /// Promises, accepts, and keeps both on the disk.
 struct Acceptor: Equatable, Sendable {
@@ -10,7 +10,7 @@ struct Acceptor: Equatable, Sendable {
   private(set) var synced: VoterRecord
   /// What it will have.
   private(set) var record: VoterRecord
-  private var onItsWay: VoterRecord?
+  private var inFlight: VoterRecord?
   /// The seats that have asked, and not been answered with the latest record.
   private var owed: [Int] = []
   /// The last shown stamp that went to the disk, and when to store a later one although nothing else has changed.
@@ -22,7 +22,11 @@ struct Acceptor: Equatable, Sendable {
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
 
-  init(_ record: VoterRecord, shown: Stamp) { (synced, self.record, stamp) = (record, record, shown) }
+  init(_ record: VoterRecord, shown: Stamp) {
+    synced = record
+    self.record = record
+    stamp = shown
+  }
 
   mutating func prepare(_ ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
     record.promised = max(record.promised, ballot)
@@ -31,7 +35,9 @@ struct Acceptor: Equatable, Sendable {
 
   mutating func accept(_ state: AgreedState, in ballot: Ballot, from seat: Int, into output: inout ConsensusOutput) {
     if ballot >= record.promised, (ballot, state.round) > (record.accepted, record.state.round) {
-      (record.promised, record.accepted, record.state) = (ballot, ballot, state)
+      record.promised = ballot
+      record.accepted = ballot
+      record.state = state
     }
     answer(seat, into: &output)
   }
@@ -45,10 +51,10 @@ struct Acceptor: Equatable, Sendable {
 
   func health(at now: Instant) -> DiskHealth {
     if hasFailed { return .failed }
-    return onItsWay != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
+    return inFlight != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
   }
 
-  var deadline: Instant { onItsWay == nil ? storeAt : diskDeadline }
+  var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
 
   /// Hands the record to the disk if it lacks it, and has nothing else to do.
   mutating func advance(shown: Stamp, at now: Instant, into outbox: inout Outbox) {
@@ -56,10 +62,10 @@ struct Acceptor: Equatable, Sendable {
       diskDeadline = .distantFuture
       outbox.tell(.diskHangs)
     }
-    guard !hasFailed, onItsWay == nil else { return }
+    guard !hasFailed, inFlight == nil else { return }
     if shown != stamp { storeAt = min(storeAt, now + Acceptor.stampDelay) }
     guard record != synced || storeAt <= now else { return }
-    onItsWay = record
+    inFlight = record
     stamp = shown
     storeAt = .distantFuture
     storingSince = now
@@ -68,21 +74,27 @@ struct Acceptor: Equatable, Sendable {
   }
 
   mutating func stored(into output: inout ConsensusOutput) {
-    guard let stored = onItsWay else { return }
-    (synced, onItsWay, diskDeadline) = (stored, nil, .distantFuture)
+    guard let stored = inFlight else { return }
+    synced = stored
+    inFlight = nil
+    diskDeadline = .distantFuture
     for seat in owed { output.send(.vote(synced), to: seat) }
     if record == synced { owed.removeAll(keepingCapacity: true) }
   }
 
   /// The disk has reported an error. This is final: it votes for nothing new.
   mutating func storeFailed() {
-    (hasFailed, onItsWay, storeAt, diskDeadline) = (true, nil, .distantFuture, .distantFuture)
+    hasFailed = true
+    inFlight = nil
+    storeAt = .distantFuture
+    diskDeadline = .distantFuture
   }
 
   /// A disk whose sync takes longer does not count towards a quorum until that has ended. With less, clients that would
   /// wait for slow disks would be refused; with more, the other voters would not know within ten seconds.
   private static let longestSync: Duration = .seconds(8)
-  /// How long a shown stamp waits for a round to take it along. A voter that restarts shows what it had stored until it
-  /// hears from another, so this is short; but a client that writes one value after another never meets it.
+  /// How long a shown stamp waits to be stored with the next round. A voter that restarts shows what it had stored
+  /// until it hears from another, so this is short; but a client that writes one value after another never reaches this
+  /// timeout.
   private static let stampDelay: Duration = .milliseconds(100)
 }

@@ -1,6 +1,6 @@
-// Where the voters are, and the mail for them. The member list gives addresses; it has no say in what is decided.
+// The voters' addresses, and sending to them. The member list only supplies addresses; quorums do not depend on it.
 
-/// The active members that bear the voters' names.
+/// The active members that have the voters' names.
 struct ActiveVoters: Equatable, Sendable {
   let voters: VoterSet
   /// For each seat. Our own address is among them if we vote, also while we leave.
@@ -10,7 +10,10 @@ struct ActiveVoters: Equatable, Sendable {
   private(set) var askAt = Instant.distantFuture
   private var asked: UInt64 = 0
 
-  init(_ voters: VoterSet) { (self.voters, addresses) = (voters, voters.names.map { _ in [] }) }
+  init(_ voters: VoterSet) {
+    self.voters = voters
+    addresses = voters.names.map { _ in [] }
+  }
 
   var hasMajority: Bool { addresses.count { !$0.isEmpty } >= voters.majority }
   var duplicated: [Int] { addresses.indices.filter(isDuplicated) }
@@ -23,12 +26,13 @@ struct ActiveVoters: Equatable, Sendable {
   mutating func update(_ context: Context) -> Bool {
     guard isStale(context) else { return false }
     let before = addresses
-    (changes, addresses) = (context.members.changes, voters.names.map { _ in [] })
+    changes = context.members.changes
+    addresses = voters.names.map { _ in [] }
     if let own = voters.seat(of: context.identity.name) { addresses[own] = [context.ourselves] }
     for index in 0..<context.members.count {
       let member = context.members[index]
       guard member.isActive, member.address != context.ourselves, let seat = voters.seat(of: member.name),
-        addresses[seat].count < ActiveVoters.mostNamesakes
+        addresses[seat].count < ActiveVoters.maximumDuplicates
       else { continue }
       addresses[seat].append(member.address)
     }
@@ -36,8 +40,8 @@ struct ActiveVoters: Equatable, Sendable {
   }
 
   /// A member may stay listed under an earlier process's name, or under none, if we heard of it from others and our
-  /// questions were lost. That would keep a voter from its seat, or us from a voter, for ever. So while the list makes us
-  /// refuse, we ask again: the namesakes, and without a majority all members in turn.
+  /// questions were lost. That would keep a voter from its seat, or us from a voter, for ever. So while the list makes
+  /// us refuse, we ask again: the members that share a name, and without a majority all members in turn.
   mutating func questionNames(_ context: Context, into outbox: inout Outbox) {
     guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
     askAt = min(askAt, context.time + ActiveVoters.askInterval)
@@ -71,10 +75,11 @@ struct ActiveVoters: Equatable, Sendable {
   private static let askedAtOnce = 8
   /// A voter, its predecessor that is not yet known to be dead, and two mistakes. If a whole fleet has been given one
   /// name, a round must not go to all of it.
-  private static let mostNamesakes = 4
+  private static let maximumDuplicates = 4
 }
 
-/// What the pieces of the agreement want sent and answered. They never call each other, even within one voter.
+/// The messages and results that the roles of consensus produce. The roles never call each other, even within one
+/// voter.
 struct ConsensusOutput {
   enum Recipient {
     case seat(Int)
@@ -83,12 +88,12 @@ struct ConsensusOutput {
   }
 
   var letters: [(message: AgreementMessage, to: Recipient)] = []
-  var verdicts: [(order: OperationGroup, verdict: AgreedResults)] = []
+  var verdicts: [(group: OperationGroup, verdict: AgreedResults)] = []
 
   var isEmpty: Bool { letters.isEmpty && verdicts.isEmpty }
 
   mutating func send(_ message: AgreementMessage, to seat: Int) { letters.append((message, .seat(seat))) }
   mutating func send(_ message: AgreementMessage, toNode node: Address) { letters.append((message, .node(node))) }
   mutating func broadcast(_ message: AgreementMessage) { letters.append((message, .allSeats)) }
-  mutating func decide(_ order: OperationGroup, _ verdict: AgreedResults) { verdicts.append((order, verdict)) }
+  mutating func decide(_ group: OperationGroup, _ verdict: AgreedResults) { verdicts.append((group, verdict)) }
 }

@@ -1,27 +1,33 @@
-// Tells people what keeps the voters from working, once it has lasted. Each start, restart and replaced container looks
-// like a missing or a duplicate voter for a moment.
+// Reports what keeps the voters from working, but only once it has lasted a few seconds. Each start, restart and
+// replaced container looks like a missing or a duplicate voter for a moment.
 
 /// Decides when to report problems of the agreement.
 struct AgreementReports: Equatable, Sendable {
-  /// What is the case, since when, and what was last said about it.
-  private struct Watched: Equatable, Sendable {
+  /// Holds back a condition until it has been stable for `delay`.
+  private struct Debouncer: Equatable, Sendable {
     private var present: [AgreementReport] = []
     private var said: [AgreementReport] = []
     private(set) var deadline = Instant.distantFuture
 
-    /// - Returns: what to say now, which is empty if the trouble is over; nil if there is no news.
+    /// - Returns: what to report now, which is empty if the problem is over; nil if nothing has changed.
     mutating func news(_ facts: [AgreementReport], at now: Instant) -> [AgreementReport]? {
-      if facts != present { (present, deadline) = (facts, facts.isEmpty ? now : now + AgreementReports.delay) }
+      if facts != present {
+        present = facts
+        deadline = facts.isEmpty ? now : now + AgreementReports.delay
+      }
       guard deadline <= now else { return nil }
-      defer { (said, deadline) = (present, .distantFuture) }
+      defer {
+        said = present
+        deadline = .distantFuture
+      }
       return present == said ? nil : present
     }
   }
 
-  private var problems = Watched()
-  private var namesakes = Watched()
+  private var problems = Debouncer()
+  private var duplicates = Debouncer()
 
-  var deadline: Instant { min(problems.deadline, namesakes.deadline) }
+  var deadline: Instant { min(problems.deadline, duplicates.deadline) }
 
   /// - Parameter failure: an `AgreementReport.failing`, if operations fail now.
   mutating func advance(
@@ -32,9 +38,9 @@ struct AgreementReports: Equatable, Sendable {
     let names = activeVoters.duplicated.map {
       AgreementReport.duplicateName(activeVoters.voters.names[$0], activeVoters.addresses[$0])
     }
-    for report in namesakes.news(names, at: now) ?? [] { outbox.report(.agreement(report)) }
+    for report in duplicates.news(names, at: now) ?? [] { outbox.report(.agreement(report)) }
   }
 
-  /// Longer than it takes to find a death, and than the first node of a new cluster waits for others.
+  /// Longer than it takes to detect a failure, and than the first node of a new cluster waits for others.
   private static let delay: Duration = .seconds(3)
 }

@@ -1,7 +1,8 @@
-// Agreed writes: with voters, every operation takes effect once at most, in one order, and is answered once a majority of
-// them has it on disk. This file is the part's door: it checks messages, carries the mail, and answers clients.
+// Consensus. With voters, every operation takes effect once at most, in one order, and is answered once a majority of
+// them has it on disk. This file is the entry point: it validates messages, routes them between the roles, and answers
+// clients.
 //
-//   a client's operation waits with others              Orders
+//   a client's operation waits with others              PendingOperations
 //   at a node that does not vote, they go to a voter    Forwarder, ForwardDeduplicator
 //   reads end there, if a poll confirms the state       Poller
 //   the voter sends them to the proposer as a batch     Submitter
@@ -11,9 +12,10 @@
 //
 // Whether any of that can work now is measured: by `QuorumMonitor` at a voter, and by `VoterSurvey` at other nodes.
 //
-// Events only take note. Work begins in `advance`, after the last event that waits, so that all of them share a round.
+// Events only record their input. Work begins in `advance`, after the last queued event, so that all of them share a
+// round.
 
-/// A node's share in agreement.
+/// A node's part in consensus, as a voter or as a forwarder.
 struct Consensus: Equatable, Sendable {
   private(set) var activeVoters: ActiveVoters
   /// A node has one of these two.
@@ -28,9 +30,9 @@ struct Consensus: Equatable, Sendable {
   private var isAuthoritative = false
 
   init(_ voters: VoterSet, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
-    (activeVoters, settledAt, dueAt) = (
-      ActiveVoters(voters), context.time + context.settings.agreementTimeout, context.time
-    )
+    activeVoters = ActiveVoters(voters)
+    settledAt = context.time + context.settings.agreementTimeout
+    dueAt = context.time
     guard let seat = voters.seat(of: context.identity.name) else {
       forwarder = Forwarder(process: generator.next(), at: context.time)
       return
@@ -43,8 +45,9 @@ struct Consensus: Equatable, Sendable {
     voter?.problem(activeVoters, shown: shown) ?? forwarder?.survey.problem
   }
 
-  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its first
-  /// moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next one.
+  /// Whether this is a voter whose disk has yet to get its seat in a cluster that exists, or that may exist: in its
+  /// first moments it cannot know. An orchestrator must not take it for a working voter, and go on to replace the next
+  /// one.
   func awaitsSeat(shown: Stamp, at now: Instant) -> Bool {
     voter?.hasHeldSeat == false && (now < settledAt || voter?.isBootstrapped(activeVoters, shown: shown) == true)
   }
@@ -86,13 +89,13 @@ struct Consensus: Equatable, Sendable {
     voter?.orderCount ?? forwarder?.orders.count ?? 0 < context.settings.maximumWaitingWrites
   }
 
-  private mutating func add(_ order: OperationGroup, _ context: Context) {
-    voter?.add(order)
-    forwarder?.orders.add(order)
+  private mutating func add(_ group: OperationGroup, _ context: Context) {
+    voter?.add(group)
+    forwarder?.orders.add(group)
     dueAt = context.time
   }
 
-  /// Takes a message from a listed member. Only a voter's name counts for more than forwarding.
+  /// Takes a message from a listed member. Members without a voter's name may only forward.
   mutating func receive(
     _ message: AgreementMessage, _ incoming: Incoming, shown: Stamp, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
@@ -104,11 +107,11 @@ struct Consensus: Equatable, Sendable {
     switch (message, activeVoters.voters.seat(of: context.members[member].name)) {
     case (.forwardingTokenWanted, _):
       voter?.measure(activeVoters, at: context.time)
-      guard let forwardingToken = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
-      output.send(.forwardingToken(forwardingToken, view), toNode: incoming.sender)
+      guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
+      output.send(.forwardingToken(token, view), toNode: incoming.sender)
     case (.forward(let forward), _): take(forward, from: incoming.sender, context, into: &output)
     case (_, nil): return refuse(incoming, as: .notMember, into: &outbox)
-    // The active voters does not count it as a namesake, so it would take the seat from a voter that runs.
+    // An inactive member does not count as a duplicate name, so it could take the seat from a running voter.
     case (.submit, _) where !context.members[member].isActive: return
     case (_, let seat?):
       guard isPlausible(message, from: seat, context) else { return refuse(incoming, as: .stamp, into: &outbox) }
@@ -128,20 +131,22 @@ struct Consensus: Equatable, Sendable {
   private mutating func take(
     _ forward: Forward, from node: Address, _ context: Context, into output: inout ConsensusOutput
   ) {
-    let order = OperationGroup(
+    let group = OperationGroup(
       owner: .forwarder(forward.id, at: node), operations: forward.operations,
       deadline: context.time + forward.timeout)
     switch voter?.desk.admit(forward, context) {
-    case .new? where hasRoom(context): add(order, context)
-    case .new?: output.decide(order, .notApplied(.timeout))
-    case .decided(let verdict)?: output.decide(order, verdict)
+    case .new? where hasRoom(context): add(group, context)
+    case .new?: output.decide(group, .notApplied(.timeout))
+    case .decided(let verdict)?: output.decide(group, verdict)
     case .ignored?, nil: break
     }
   }
 
-  /// Whether it fits our list of voters. Ballots and rounds have the ceiling of generations, so that none can be the last.
+  /// Whether it fits our list of voters. Ballots and rounds have the ceiling of generations, so that none can be the
+  /// last.
   private func isPlausible(_ message: AgreementMessage, from seat: Int, _ context: Context) -> Bool {
-    let (seats, ceiling) = (activeVoters.voters.names.count, context.ceiling.forMembers)
+    let seats = activeVoters.voters.names.count
+    let ceiling = context.ceiling.forMembers
     let isBallot = { (ballot: Ballot) in ballot.seat < seats && ballot.counter <= ceiling }
     let isState = { (state: AgreedState) in
       state.seats.count == seats && max(state.round, state.stamp.generation) <= ceiling
@@ -191,7 +196,8 @@ struct Consensus: Equatable, Sendable {
     activeVoters.isStale(context) || isAuthoritative != self.isAuthoritative ? context.time : dueAt
   }
 
-  /// - Parameter isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for that.
+  /// - Parameter isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for
+  ///   that.
   mutating func advance(
     shown: Stamp, isAuthoritative: Bool, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -233,9 +239,9 @@ struct Consensus: Equatable, Sendable {
     voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
   }
 
-  // MARK: Mail
+  // MARK: Delivery
 
-  /// Sends the letters and gives the verdicts. A letter to ourselves needs no datagram, and may cause more mail.
+  /// Sends the messages and the verdicts. A message to ourselves needs no datagram, and may cause more output.
   private mutating func deliver(
     _ output: inout ConsensusOutput, shown: Stamp, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -243,7 +249,7 @@ struct Consensus: Equatable, Sendable {
     while !output.isEmpty {
       let due = output
       output = ConsensusOutput()
-      for (order, verdict) in due.verdicts { give(verdict, on: order, shown: shown, context, &output, &outbox) }
+      for (group, verdict) in due.verdicts { give(verdict, on: group, shown: shown, context, &output, &outbox) }
       for (message, recipient) in due.letters {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
@@ -265,16 +271,16 @@ struct Consensus: Equatable, Sendable {
   }
 
   private mutating func give(
-    _ verdict: AgreedResults, on order: OperationGroup, shown: Stamp, _ context: Context,
+    _ verdict: AgreedResults, on group: OperationGroup, shown: Stamp, _ context: Context,
     _ output: inout ConsensusOutput, _ outbox: inout Outbox
   ) {
-    switch order.owner {
+    switch group.owner {
     case .forwarder(let id, let node):
       voter?.desk.note(verdict, on: id)
-      guard let forwardingToken = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
-      output.send(.verdict(id, verdict, forwardingToken), toNode: node)
+      guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
+      output.send(.verdict(id, verdict, token), toNode: node)
     case .client(let request):
-      let outcome = order.operations[0].outcome(of: verdict)
+      let outcome = group.operations[0].outcome(of: verdict)
       outcomes.count(outcome)
       outbox.tell(.decided(request, outcome))
     }

@@ -1,12 +1,12 @@
 // How a node that does not vote gets its clients' operations to the voters, each once at most.
 //
-// A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a forwarding token,
-// which names one process of one voter and expires by that voter's own clock; the voter remembers the batch until then. A
-// batch keeps its first forwarding token, so it never reaches a second voter. Asking for a forwarding token commits to nothing, so we ask all,
-// and take the quickest. Each verdict brings the next forwarding token.
+// A datagram may come twice and however late, and a voter cannot remember every batch for ever. So a batch needs a
+// forwarding token, which names one process of one voter and expires by that voter's own clock; the voter remembers the
+// batch until then. A batch keeps its first token, so it never reaches a second voter. Asking for a token has no side
+// effects, so we ask all voters and take the first answer. Each verdict (a batch's result) brings the next token.
 //
-// Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock that
-// is set back would let a batch in twice).
+// Rejected: a seat for every node (the state would not fit into a datagram), and deadlines by the wall clock (a clock
+// that is set back would let a batch in twice).
 
 /// The side of the node that does not vote.
 struct Forwarder: Equatable, Sendable {
@@ -40,21 +40,21 @@ struct Forwarder: Equatable, Sendable {
     _ message: AgreementMessage, from sender: Address, _ context: Context, into output: inout ConsensusOutput
   ) {
     switch message {
-    case .forwardingToken(let forwardingToken, let view):
-      survey.note(view, problem: forwardingToken.problem, from: sender, context)
-      take(forwardingToken, from: sender, at: context.time)
-    case .verdict(let id, let verdict, let forwardingToken) where id == batch?.id && sender == voter:
+    case .forwardingToken(let token, let view):
+      survey.note(view, problem: token.problem, from: sender, context)
+      take(token, from: sender, at: context.time)
+    case .verdict(let id, let verdict, let token) where id == batch?.id && sender == voter:
       endBatch(verdict, into: &output)
-      survey.note(problem: forwardingToken.problem, from: sender, context)
-      take(forwardingToken, from: sender, at: context.time)
+      survey.note(problem: token.problem, from: sender, context)
+      take(token, from: sender, at: context.time)
     default: break
     }
   }
 
-  private mutating func take(_ forwardingToken: ForwardingToken, from sender: Address, at now: Instant) {
+  private mutating func take(_ token: ForwardingToken, from sender: Address, at now: Instant) {
     hasNews = true
-    guard forwardingToken.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
-    offer = Offer(forwardingToken: forwardingToken, voter: sender, until: now + Forwarder.freshness)
+    guard token.problem == nil, batch == nil, offer.map({ $0.until < now }) ?? true else { return }
+    offer = Offer(forwardingToken: token, voter: sender, until: now + Forwarder.freshness)
   }
 
   private mutating func endBatch(_ verdict: AgreedResults, into output: inout ConsensusOutput) {
@@ -72,13 +72,13 @@ struct Forwarder: Equatable, Sendable {
     if orders.deadline <= context.time {
       orders.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
     }
-    // Later orders need not wait for a voter that is of no more use, and reads may go to another.
+    // Later operations need not wait for a voter that is of no more use, and reads may go to another.
     if let voter, !orders.isInFlight || !survey.isWorthWaiting(for: voter) {
       if batch?.operations.areReads == true { orders.retryBatch() }
       endBatch(.unknown(.timeout), into: &output)
     }
-    let wantsForwardingToken = send(context, into: &output)
-    if wantsForwardingToken || survey.isDue(at: context.time) {
+    let wantsToken = send(context, into: &output)
+    if wantsToken || survey.isDue(at: context.time) {
       survey.asked(context)
       output.broadcast(.forwardingTokenWanted)
     }
@@ -123,13 +123,14 @@ struct Forwarder: Equatable, Sendable {
 
   /// A round trip around the world.
   private static let longestMargin: Duration = .milliseconds(300)
-  /// How long a forwarding token shows that its voter runs. If it has died since, the batch's fate is unknown, so this is short.
+  /// How long a forwarding token shows that its voter runs. If it has died since, the batch's outcome is unknown, so
+  /// this is short.
   private static let freshness: Duration = .milliseconds(20)
   /// A voter answers within milliseconds; a dozen tries fit into a client's deadline.
   private static let usualResends = Backoff(from: .milliseconds(20), to: .milliseconds(250))
 }
 
-/// The voter's side: it hands out forwarding tokens, and lets each batch in once.
+/// The voter's side: it hands out forwarding tokens, and admits each batch once.
 struct ForwardDeduplicator: Equatable, Sendable {
   /// A forwarder's last batch. It has given up on all before.
   private struct Entry: Equatable, Sendable {
@@ -167,7 +168,7 @@ struct ForwardDeduplicator: Equatable, Sendable {
     if let index, forward.id.number <= entries[index].id.number {
       return forward.id == entries[index].id ? entries[index].verdict.map { .decided($0) } ?? .ignored : .ignored
     }
-    // We may have let it in before, in another life or a while ago.
+    // We may have admitted it before a restart, or so long ago that we have forgotten it.
     guard forward.forwardingToken.process == process, now < expires,
       expires <= now + ForwardDeduplicator.lifetime(context.settings)
     else {

@@ -1,7 +1,7 @@
 // Operations that wait for the voters, at a voter and at a node that forwards them alike.
 //
-// One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the queue
-// has certainly not been applied; of one in flight, only a verdict can say that.
+// One batch is in flight at a time, and whatever comes meanwhile shares the next. An operation that never left the
+// queue has certainly not been applied; of one in flight, only a verdict can say that.
 
 /// Operations that somebody waits for. They stay together.
 struct OperationGroup: Equatable, Sendable {
@@ -13,15 +13,15 @@ struct OperationGroup: Equatable, Sendable {
   let owner: Owner
   let operations: [AgreedOperation]
   let deadline: Instant
-  /// Whether it ran out of time in flight, and has had its verdict. Later orders of its batch still count its effect.
+  /// Whether it ran out of time in flight, and has had its verdict. Later groups of its batch still count its effect.
   var isExpired = false
 }
 
-/// The orders of one node, oldest first.
+/// The operation groups of one node, oldest first.
 struct PendingOperations: Equatable, Sendable {
   private var waiting: [OperationGroup] = []
   private var inFlight: [OperationGroup] = []
-  /// No order's deadline is earlier. Each client chooses its own, so we search for the next only when this has come.
+  /// No group's deadline is earlier. Each client chooses its own, so we search for the next only when this has come.
   private var earliest = Instant.distantFuture
 
   var count: Int { waiting.count + inFlight.count }
@@ -32,17 +32,17 @@ struct PendingOperations: Equatable, Sendable {
   /// When the last client of the batch in flight gives up.
   var batchDeadline: Instant? { inFlight.lazy.map(\.deadline).max() }
 
-  mutating func add(_ order: OperationGroup) {
-    earliest = min(deadline, order.deadline)
-    waiting.append(order)
+  mutating func add(_ group: OperationGroup) {
+    earliest = min(deadline, group.deadline)
+    waiting.append(group)
   }
 
   /// Puts as many into flight as fit into a datagram.
   mutating func beginBatch() -> [AgreedOperation] {
     assert(!isInFlight, "one batch at a time")
     var room = Wire.batchRoom
-    let taken = waiting.prefix { order in
-      room -= Wire.size(of: order.operations)
+    let taken = waiting.prefix { group in
+      room -= Wire.size(of: group.operations)
       return room >= 0
     }
     inFlight = Array(taken)
@@ -50,31 +50,31 @@ struct PendingOperations: Equatable, Sendable {
     return inFlight.flatMap(\.operations)
   }
 
-  /// Gives each order in flight its share of the batch's verdict.
+  /// Gives each group in flight its share of the batch's verdict.
   mutating func endBatch(_ verdict: AgreedResults, into output: inout ConsensusOutput) {
     var verdict = verdict
-    for order in inFlight {
-      if !order.isExpired { output.decide(order, verdict) }
+    for group in inFlight {
+      if !group.isExpired { output.decide(group, verdict) }
       guard case .applied(var stamp) = verdict else { continue }
-      for operation in order.operations { _ = operation.apply(to: &stamp) }
+      for operation in group.operations { _ = operation.apply(to: &stamp) }
       verdict = .applied(before: stamp)
     }
     inFlight = []
   }
 
-  /// Removes the batch in flight without a verdict, and returns the orders that somebody still waits for.
+  /// Removes the batch in flight without a verdict, and returns the groups that somebody still waits for.
   mutating func takeBatch() -> [OperationGroup] {
     defer { inFlight = [] }
     return inFlight.filter { !$0.isExpired }
   }
 
-  /// The batch has not been applied, and never can be, so its orders may go into another.
+  /// The batch has not been applied, and never can be, so its groups may go into another.
   mutating func retryBatch() {
     let orders = takeBatch()
     waiting.insert(contentsOf: orders, at: 0)
   }
 
-  /// Gives up on the orders whose time is over.
+  /// Gives up on the groups whose deadline has passed.
   /// - Parameter mayBeApplied: whether the batch in flight can take effect.
   mutating func expire(
     at now: Instant, because problem: AgreementProblem, mayBeApplied: Bool, into output: inout ConsensusOutput
@@ -84,13 +84,13 @@ struct PendingOperations: Equatable, Sendable {
       inFlight[index].isExpired = true
     }
     if inFlight.allSatisfy(\.isExpired) { inFlight = [] }
-    for order in waiting where order.deadline <= now { output.decide(order, .notApplied(problem)) }
+    for group in waiting where group.deadline <= now { output.decide(group, .notApplied(problem)) }
     waiting.removeAll { $0.deadline <= now }
     earliest = (inFlight + waiting).lazy.filter { !$0.isExpired }.map(\.deadline).min() ?? .distantFuture
   }
 
   mutating func refuseWaiting(because problem: AgreementProblem, into output: inout ConsensusOutput) {
-    for order in waiting { output.decide(order, .notApplied(problem)) }
+    for group in waiting { output.decide(group, .notApplied(problem)) }
     waiting.removeAll()
   }
 }

@@ -1,19 +1,20 @@
-// One ballot of a proposer: CASPaxos (Rystsov 2018, section 2.2), which prepares once and then keeps its ballot (section
-// 2.2.1), so that a round takes one round trip and one sync.
+// One ballot of a proposer: CASPaxos (Rystsov 2018, section 2.2), which prepares once and then keeps its ballot
+// (section 2.2.1), so that a round takes one round trip and one sync.
 //
 // A quorum is a majority of the seats of the very state that it is about, counted by disk and not by name. Seats change
 // as in Schultz et al. 2021 ("Design and analysis of a logless dynamic reconfiguration protocol", section 3): one at a
 // time, so that old and new majorities overlap, and only after this ballot has committed a round. To replace a disk is
-// two such changes, after a round which shows that the others can do without it. `Tests/Models` shows what goes wrong with each shortcut.
+// two such changes, after a round which shows that the others can do without it. `Tests/Models` shows what goes wrong
+// with each shortcut.
 //
-// Paxos assumes that a disk never forgets. One that was restored from a backup has, and a majority may then offer a state
-// that is older than what clients have seen. So we build on no state whose stamp is below the one that the node shows:
-// to stop is better than to issue a number twice.
+// Paxos assumes that a disk never forgets. One that was restored from a backup has, and a majority may then offer a
+// state that is older than what clients have seen. So we build on no state whose stamp is below the one that the node
+// shows: stopping is better than issuing a generation twice.
 
 /// Turns batches into rounds, until somebody begins a higher ballot.
 struct Proposer: Equatable, Sendable {
   private struct Promise: Equatable, Sendable {
-    /// Of the sender's name. Its disk may not hold it.
+    /// The seat of the sender's name. Its disk may not hold that seat.
     let seat: Int
     let record: VoterRecord
   }
@@ -228,7 +229,7 @@ struct Proposer: Equatable, Sendable {
     vacatable = SeatSet()
   }
 
-  /// Of promises and of batches: five voters, and room for some that bear their names by mistake.
+  /// Of promises and of batches: five voters, and room for some that have their names by mistake.
   private static let capacity = 16
   /// A lost datagram should be made up for before the other voters take over, which takes twice as long.
   private static let shortestResend: Duration = .milliseconds(10)

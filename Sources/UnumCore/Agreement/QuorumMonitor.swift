@@ -51,8 +51,8 @@ struct QuorumMonitor: Equatable, Sendable {
     return seats
   }
 
-  /// Whether a majority of the names answer with working disks. Seats do not matter here, so that the bootstrap and a new
-  /// disk's claim can go ahead.
+  /// Whether a majority of the names answer with working disks. Seats do not matter here, so that the bootstrap and a
+  /// new disk's claim can go ahead.
   var canBeginRound: Bool { entries.count { $0?.answer.disk == .working } >= majority }
 
   /// Whether any voter has got past the bootstrap.
@@ -99,7 +99,8 @@ struct QuorumMonitor: Equatable, Sendable {
     return entries.contains { $0?.answer.heard.contains(ballot.seat) == true }
   }
 
-  /// What keeps the proposer of this ballot from committing, if it has said so. We may wait minutes for a ballot of our own.
+  /// What keeps the proposer of this ballot from committing, if it has said so. We may wait minutes for a ballot of our
+  /// own.
   func impasse(in ballot: Ballot) -> AgreementProblem? {
     guard ballot.seat != ownSeat, let answer = entries[ballot.seat]?.answer, answer.highest == ballot else {
       return nil

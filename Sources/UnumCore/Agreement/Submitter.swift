@@ -1,11 +1,12 @@
-// A voter on behalf of its clients: it keeps one batch in flight, and reads what became of it from its seat in each commit.
+// Submits the operations of a voter's clients: it keeps one batch in flight, and reads the outcome from its seat in
+// each commit.
 //
-// There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout it
-// begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the disks
-// are, some ballot lasts long enough. Rejected: letting the failure detector choose the proposer (a machine that vanishes
-// is dead only after a second, and one whose disk hangs never is).
+// There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
+// it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
+// disks are, some ballot lasts long enough. Rejected: letting the failure detector choose the proposer (a machine that
+// vanishes is dead only after a second, and one whose disk hangs never is).
 
-/// Gets a voter's orders into rounds, each once at most.
+/// Gets a voter's operations into rounds, each once at most.
 struct Submitter: Equatable, Sendable {
   var orders = PendingOperations()
   private let seat: Int
@@ -16,8 +17,9 @@ struct Submitter: Equatable, Sendable {
   private var takeoverTimeout = Submitter.shortestTimeout
   /// Stretches the timeout by up to a half, so that two voters seldom take over together.
   private var jitter = 1.0
-  /// Since when the present proposer owes us a round. It outlasts a batch whose clients have given up: under load, orders
-  /// have little time left when their turn comes, and if each batch began the wait anew, we would never take over.
+  /// Since when we have been waiting for a round from the present proposer. It outlasts a batch whose clients have
+  /// given up: under load, operations have little time left when their turn comes, and if each batch began the wait
+  /// anew, we would never take over.
   private var waitingSince: Instant?
   private var sentFirstAt = Instant.distantFuture
   private var sendAt = Instant.distantFuture
@@ -32,7 +34,7 @@ struct Submitter: Equatable, Sendable {
   var isSeated: Bool { committed.holder(of: seat) == identity }
   var deadline: Instant { min(orders.deadline, sendAt) }
 
-  /// Begins a batch with the orders that wait. Even an empty one takes a round, or claims our seat.
+  /// Begins a batch with the waiting operations. Even an empty one takes a round, or claims our seat.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
     batch = Batch(id: generator.next() | 1, after: isSeated ? committed.round : 0, operations: orders.beginBatch())
     if waitingSince == nil { beginWait(at: now, using: &generator) }
@@ -94,7 +96,7 @@ struct Submitter: Equatable, Sendable {
     }
   }
 
-  /// Gives up on orders whose time is over.
+  /// Gives up on operations whose deadline has passed.
   mutating func expire(at now: Instant, because problem: AgreementProblem, into output: inout ConsensusOutput) {
     orders.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &output)
   }

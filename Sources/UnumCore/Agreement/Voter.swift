@@ -1,6 +1,7 @@
-// A node whose name is in `--voters`: an acceptor, a submitter and a poller for its clients, and now and then the proposer.
+// A node whose name is in `--voters`: an acceptor, a submitter and a poller for its clients, and now and then the
+// proposer.
 
-/// Joins the roles of one voter, and keeps track of the highest ballot.
+/// Combines the roles of one voter, and keeps track of the highest ballot.
 struct Voter: Equatable, Sendable {
   let seat: Int
   var acceptor: Acceptor
@@ -88,8 +89,8 @@ struct Voter: Equatable, Sendable {
 
   var orderCount: Int { submitter.orders.count + poller.reads.count }
 
-  mutating func add(_ order: OperationGroup) {
-    if order.operations.areReads { poller.reads.add(order) } else { submitter.orders.add(order) }
+  mutating func add(_ group: OperationGroup) {
+    if group.operations.areReads { poller.reads.add(group) } else { submitter.orders.add(group) }
   }
 
   mutating func refuseWaiting(because problem: AgreementProblem, into output: inout ConsensusOutput) {
@@ -198,7 +199,7 @@ struct Voter: Equatable, Sendable {
     monitor.note(answer(to: 0, at: now), from: seat, activeVoters, at: now)
   }
 
-  /// The poller's turn.
+  /// Runs the poller.
   mutating func poll(
     _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
     into output: inout ConsensusOutput
@@ -210,10 +211,10 @@ struct Voter: Equatable, Sendable {
     poller.advance(
       acceptor.synced, shown: shown, mayRead: isAuthoritative, seats: activeVoters.addresses.count, at: now,
       into: &output)
-    for order in poller.takeUnanswerable(expected: monitor.heard) { submitter.orders.add(order) }
+    for group in poller.takeUnanswerable(expected: monitor.heard) { submitter.orders.add(group) }
   }
 
-  /// The submitter's turn.
+  /// Runs the submitter.
   mutating func submit(
     _ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, at now: Instant,
     using generator: inout Generator,
@@ -230,7 +231,7 @@ struct Voter: Equatable, Sendable {
     submitter.send(to: highest.seat, at: now, into: &output)
   }
 
-  /// The proposer's turn.
+  /// Runs the proposer.
   mutating func propose(
     _ activeVoters: ActiveVoters, shown: Stamp, at now: Instant, using generator: inout Generator,
     into output: inout ConsensusOutput

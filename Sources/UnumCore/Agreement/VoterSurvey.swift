@@ -1,5 +1,5 @@
-// Who can vote now, as a node that does not vote learns it: it asks the voters every few seconds, and each answers with a
-// forwarding token and with what it has measured itself (`QuorumMonitor`).
+// Who can vote now, as a node that does not vote learns it: it asks the voters every few seconds, and each answers with
+// a forwarding token and with what it has measured itself (`QuorumMonitor`).
 
 /// The last reports of the voters that this node reaches.
 struct VoterSurvey: Equatable, Sendable {
@@ -91,6 +91,6 @@ struct VoterSurvey: Equatable, Sendable {
   /// A report counts until two more should have come.
   private static func expiry(_ context: Context) -> Instant { context.time + interval(context) * 5 / 2 }
 
-  /// Five voters, and room for some that bear their names by mistake.
+  /// Five voters, and room for some that have their names by mistake.
   private static let capacity = 16
 }

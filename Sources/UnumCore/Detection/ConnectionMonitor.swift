@@ -1,4 +1,4 @@
-// Connections that tell us when a process ends.
+// Fast crash detection by idle TCP connections.
 //
 // When a process ends, its machine closes the process's TCP connections and refuses new ones. So a node that has a
 // connection to a member learns within a round trip what a probe finds out after a second. Each node keeps a connection
@@ -65,8 +65,8 @@ struct ConnectionMonitor: Equatable, Sendable {
     choiceAt = min(latestChoice, context.time + ConnectionMonitor.choiceDelay)
   }
 
-  /// The monitored member that gets the next notify. We send notifies anyway, and they keep the connections open, so the
-  /// monitored members take turns. One whose connection ended comes first, when it is time to connect again.
+  /// The monitored member that gets the next notify. We send notifies anyway, and they keep the connections open, so
+  /// the monitored members take turns. One whose connection ended comes first, when it is time to connect again.
   mutating func next(at now: Instant) -> Address? {
     if let address = lost.next(at: now) { return address }
     for _ in monitored {
@@ -127,11 +127,12 @@ struct ConnectionMonitor: Equatable, Sendable {
       monitored = chosen
       lost.keep(chosen)
     }
-    // If another process runs there now, what we know is about the one before.
+    // If another process runs there now, the inquiry was about its predecessor.
     inquiries.removeAll { inquiry in
       context.members.index(of: inquiry.address).map { context.members[$0].incarnation } != inquiry.incarnation
     }
-    // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody time.
+    // One ping fewer than a death takes: a wrong accusation costs a little traffic, and a late one costs everybody
+    // time.
     let needed = pingsNeeded - pingsNeeded / 4
     for index in inquiries.indices where inquiries[index].due <= context.time {
       if inquiries[index].isRefused, inquiries[index].pings >= needed {
@@ -148,7 +149,7 @@ struct ConnectionMonitor: Equatable, Sendable {
     return decisions
   }
 
-  /// Pings the member, and tries its port if need be. Only a ping that may decide waits for its answer.
+  /// Pings the member, and tries its port if need be. We wait for an answer only if missing it leads to an accusation.
   private func ask(_ inquiry: inout Inquiry, needed: Int, _ context: Context, into outbox: inout Outbox) {
     let address = inquiry.address
     outbox.ask(.ping(target: address), address, for: .suspicion)
@@ -163,10 +164,10 @@ struct ConnectionMonitor: Equatable, Sendable {
     inquiry.due = context.time + (inquiry.pings < Settings.mostPingsNeeded ? quick : slow)
   }
 
-  // MARK: The choice
+  // MARK: Choosing members
 
-  /// Those of the chosen members that we may connect to. We ping the presumed ones, and our neighbours for pushes with
-  /// them, because we need these before their probes come round. Then we choose again.
+  /// Those of the chosen members that we may connect to. We ping those that are only presumed, and likewise our ring
+  /// neighbours for pushes, because we need them verified before their probes come round. Then we choose again.
   private mutating func verified(_ chosen: [Address], _ context: Context, into outbox: inout Outbox) -> [Address] {
     let neighbours = (0..<context.settings.ringNeighbours).compactMap(context.ringNeighbour)
     let presumed = (chosen + neighbours).filter(context.isPresumed)

@@ -1,4 +1,4 @@
-// A claim about a member becomes a change of the list. `Merge` decides what a claim changes, and this file carries it out.
+// Applies claims about members to the member list. `Merge` decides what a claim changes.
 
 extension FailureDetector {
   /// Merges the records in a member's datagram.
@@ -9,7 +9,8 @@ extension FailureDetector {
   ) -> (owed: [Record], learnt: Bool) {
     incoming.locate(in: context)
     noteArrival(of: incoming, &context, into: &outbox)
-    let (sender, records) = (incoming.message.sender, incoming.message.rumours)
+    let sender = incoming.message.sender
+    let records = incoming.message.rumours
     let isPulled = incoming.message.body.kind == .page && incoming.isFirstAnswer
     var owed: [Record] = []
     var hints: [Record] = []
@@ -51,7 +52,7 @@ extension FailureDetector {
     outbox.report(.memberElsewhere(name: context.members[index].name, incoming.sender, source: incoming.source))
   }
 
-  /// Merges a record. One about its own sender must be that member's own word.
+  /// Merges a record. A record of the sender itself must be known to come from that member.
   /// - Parameters:
   ///   - hints: gets the record, if its address has to be verified.
   ///   - learnt: is set if a record of another member changes the list.
@@ -63,7 +64,8 @@ extension FailureDetector {
     if claim.address == context.ourselves { return mergeOfOurselves(claim, &context, into: &outbox) }
     let changes = context.members.changes
     defer { if context.members.changes != changes { learnt = true } }
-    let (held, isOwnWord) = (context.record(of: claim.address), claim.address == sender)
+    let held = context.record(of: claim.address)
+    let isOwnWord = claim.address == sender
     let isReachable = context.canReach(claim.address)
     let merge = Merge(
       claim, over: held, isOwnWord: isOwnWord, ceiling: context.ceiling.forHearsay, isReachable: isReachable)
@@ -90,7 +92,7 @@ extension FailureDetector {
     return nil
   }
 
-  /// Takes a claim that outranks our record of a member.
+  /// Applies a claim that outranks our record of a member.
   private mutating func adopt(
     _ claim: Record, _ merge: Merge, from sender: Address, _ context: inout Context, using generator: inout Generator,
     into outbox: inout Outbox
@@ -112,7 +114,7 @@ extension FailureDetector {
       change(
         to: record, because: isOwnWord ? .announced : .told(by: sender), &context, using: &generator, into: &outbox)
       spread(Rumour(record, accuser: nil), context, into: &outbox)
-      // The member must be able to object to a forged goodbye; pings from sixteen nodes are enough.
+      // The member must be able to refute a forged leave; pings from sixteen nodes are enough.
       if !isOwnWord, generator.chance(16 / Double(context.members.activeCount)) {
         outbox.tell(.doubt(record.address, by: nil))
       }
@@ -121,22 +123,23 @@ extension FailureDetector {
     }
   }
 
-  /// We take a member's name and HTTP port only from the member itself, or a liar could make others post to any port.
-  /// If others report different ones, the member may have restarted, so we ask it.
+  /// We take a member's name and HTTP port only from the member itself, or an attacker could make others post to any
+  /// port. If others report different ones, the member may have restarted, so we ask it.
   private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
     -> Record
   {
     guard let index = context.members.index(of: claim.address) else { return claim }
     let member = context.members[index]
     var record = claim
-    (record.name, record.httpPort) = (member.name, member.httpPort)
+    record.name = member.name
+    record.httpPort = member.httpPort
     if record != claim, claim.state != .left, member.isActive, member.isReached {
       outbox.tell(.doubt(claim.address, by: sender))
     }
     return record
   }
 
-  /// Lists a node that answers other members but not us, on their word. We never send it anything but pings.
+  /// Lists a node that answers other members but not us, based on their reports. We never send it anything but pings.
   mutating func admitUnreached(
     _ address: Address, incarnation: UInt64, by helper: Address, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
@@ -215,7 +218,7 @@ extension FailureDetector {
     _ claim: Record, _ accusation: Suspicions.Accusation, because reason: Reason, _ context: inout Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
-    // After a move, our address may be that of a member which a probe or a sentinel still has in mind.
+    // After a move, our address may be that of a member that is still being probed or monitored.
     guard claim.address != context.ourselves, let index = context.members.index(of: claim.address) else { return }
     suspicions.begin(of: context.members[index], incarnation: claim.incarnation, accusation, context, using: &generator)
     outbox.counters.suspicions += 1
@@ -230,8 +233,8 @@ extension FailureDetector {
     if let rumour = suspicions.confirm(address, by: accuser, context) { spread(rumour, context, into: &outbox) }
   }
 
-  /// Has a claim passed on. While we are deaf, our own accusations are not: they would wait until we hear again, and then
-  /// reach members that know better.
+  /// Queues a claim for gossip. While no member reaches us, we drop our own accusations: they would stay queued until
+  /// the network recovers, and be outdated by then.
   func spread(_ rumour: Rumour, _ context: Context, into outbox: inout Outbox) {
     if !probe.isDeaf || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour)) }
   }
@@ -249,7 +252,7 @@ extension FailureDetector {
     }
   }
 
-  /// Outbids a record held against us, if there is one and its wait is over.
+  /// Refutes a disputed record of ourselves, if there is one and its wait is over.
   @discardableResult
   mutating func refute(_ context: inout Context, into outbox: inout Outbox) -> Bool {
     guard refutation.deadline <= context.time else { return false }

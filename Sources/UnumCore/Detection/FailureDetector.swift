@@ -1,7 +1,7 @@
 // SWIM's failure detector with Lifeguard: it probes members, suspects those that do not answer, and declares them dead.
 //
-// It is the only part that changes records in the member list. This file has what it finds out by itself, and
-// `FailureDetector+Claims.swift` what others claim.
+// It is the only part that changes records in the member list. This file handles our own observations, and
+// `FailureDetector+Claims.swift` the claims of others.
 
 /// Decides who is alive.
 struct FailureDetector: Equatable, Sendable {
@@ -36,8 +36,8 @@ struct FailureDetector: Equatable, Sendable {
   mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
     refute(&context, into: &outbox)
     for silent in relays.advance(at: context.time, into: &outbox) { probe.prioritize(silent, context) }
-    if sentinels.deadline <= context.time { askSentinels(&context, using: &generator, into: &outbox) }
-    if suspicions.deadline <= context.time { judgeSuspects(&context, using: &generator, into: &outbox) }
+    if sentinels.deadline <= context.time { advanceMonitor(&context, using: &generator, into: &outbox) }
+    if suspicions.deadline <= context.time { advanceSuspicions(&context, using: &generator, into: &outbox) }
     if let failure = probe.advance(context, using: &generator, into: &outbox) {
       accuse(after: failure, &context, using: &generator, into: &outbox)
     }
@@ -49,7 +49,7 @@ struct FailureDetector: Equatable, Sendable {
   }
 
   /// Chooses the members to keep connections to, and accuses those that do not answer and whose port refuses.
-  private mutating func askSentinels(
+  private mutating func advanceMonitor(
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     let decisions = sentinels.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
@@ -63,14 +63,14 @@ struct FailureDetector: Equatable, Sendable {
   }
 
   /// Pings suspects, and declares dead those whose suspicion has expired.
-  private mutating func judgeSuspects(
+  private mutating func advanceSuspicions(
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
-    let verdicts = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
+    let results = suspicions.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
     // A suspect that misses enough of our pings to be declared dead counts as having failed our probe, only sooner.
     // Without this, most suspicions run for twice the minimum because confirmations are missing.
-    for address in verdicts.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
-    for address in verdicts.expired {
+    for address in results.unresponsive { confirm(address, by: context.ourselves, context, into: &outbox) }
+    for address in results.expired {
       guard var record = context.record(of: address), let suspicion = suspicions[address] else { continue }
       assert(record.state == .suspect, "a suspicion ends when its member's state changes")
       record.state = .dead
@@ -94,7 +94,7 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Pings and their answers
 
-  /// Takes a member's answer to one of our pings, or answers its own.
+  /// Handles a member's answer to one of our pings, or answers its own.
   /// - Parameter owed: the records that the sender lacks.
   mutating func receive(
     _ incoming: Incoming, owing owed: [Record], _ context: inout Context, using generator: inout Generator,
@@ -166,7 +166,7 @@ struct FailureDetector: Equatable, Sendable {
 
   // MARK: Ourselves
 
-  /// This process did not run for so long. We trust ourselves less for a while (Lifeguard's local health).
+  /// This process was paused for `stall`, which worsens its local health (Lifeguard).
   mutating func stalled(for stall: Duration, _ settings: Settings) {
     probe.worsenHealth(by: 1, settings)
     refutation.noteStall(of: stall)
@@ -197,7 +197,8 @@ struct FailureDetector: Equatable, Sendable {
     assert(context.members.count == 1)
     let incarnation = min(max(context.now.firstIncarnation, context.ownIncarnation + 1), Wire.maximumIncarnation)
     context.members.remove(at: context.ownIndex)
-    (context.identity.address, context.identity.httpPort) = (identity.address, identity.httpPort)
+    context.identity.address = identity.address
+    context.identity.httpPort = identity.httpPort
     let record = Record(context.identity, incarnation: incarnation)
     _ = context.members.insert(MemberEntry(record: record, since: context.time))
     refutation = Refutation(at: context.time)

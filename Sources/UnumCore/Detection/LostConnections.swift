@@ -20,7 +20,7 @@ struct LostConnections: Equatable, Sendable {
   /// The wait starts at the time between two notifies and grows to about a minute. With a longer wait, a member whose
   /// proxy was fixed would go unmonitored for longer; with a shorter one, we would ping and connect more often in vain.
   private static let usualWait = Backoff(from: .seconds(2), to: .seconds(64))
-  /// A connection that lasts this long was worth having, so we reconnect at once when it ends.
+  /// A connection that lasts this long counts as stable, so we reconnect at once when it ends.
   private static let steady: Duration = .seconds(60)
 
   /// Whether this member has no connection now.
@@ -51,7 +51,8 @@ struct LostConnections: Equatable, Sendable {
   /// We connect to this member now.
   mutating func reconnect(to address: Address, at now: Instant) {
     guard let index = list.firstIndex(where: { $0.address == address }) else { return }
-    (list[index].isBack, list[index].retryAt) = (true, now)
+    list[index].isBack = true
+    list[index].retryAt = now
   }
 
   /// Forgets all members except the monitored ones.

@@ -1,9 +1,9 @@
 // Failure detection: each period we ping one member, directly and through helpers, and suspect it only if all of that
 // fails (SWIM, section 3.1).
 //
-// All times stretch with the local health (a node that gets no answers, while others do, doubts itself first:
-// Lifeguard, section IV.A) and with the target's measured round-trip time. Rejected: a fixed timeout (a slow network
-// would raise alarms all day), and suspecting after direct pings alone (one lossy path would speak for everybody).
+// All times stretch with the local health (a node that gets no answers while others do assumes that it is slow itself:
+// Lifeguard, section IV.A) and with the target's measured round-trip time. With a fixed timeout, a slow network would
+// cause constant false alarms.
 
 /// The probing of members, one at a time.
 struct Probe: Equatable, Sendable {
@@ -40,15 +40,16 @@ struct Probe: Equatable, Sendable {
   /// A probe that its target did not answer: we suspect it.
   struct Failure: Equatable, Sendable {
     let target: Address
-    /// How many pings we sent to it in vain.
+    /// How many pings we sent to it without an answer.
     let pings: Int
   }
 
   private(set) var attempt: Attempt?
   /// 0 is healthy; at most `Settings.maximumLocalHealth` (Lifeguard's LHM: times stretch by LHM + 1).
   private(set) var localHealth = 0
-  /// Whether a probe failed without a word from any member, not even a helper's nack, and none has reached us since.
-  /// Then our address may lead nowhere. We still judge members, because they may all be gone, but tell nobody.
+  /// Whether a probe failed without a datagram from any member, not even a helper's nack, and none has reached us
+  /// since. Then our address may lead nowhere. We still suspect members, because they may all be gone, but do not
+  /// gossip that.
   private(set) var isDeaf = false
   /// When the next probe begins.
   private var next: Instant
@@ -85,7 +86,8 @@ struct Probe: Equatable, Sendable {
   /// loss. If too many get lost, no number of pings in so short a time proves anything, and the result is `Int.max`.
   func pingsNeeded(_ settings: Settings) -> Int {
     let loss = 1 - 1 / pingsPerAnswer
-    var (pings, chance) = (1, loss)
+    var pings = 1
+    var chance = loss
     while chance > 0.000_01, pings < Settings.mostPingsNeeded {
       pings += 1
       chance *= loss
@@ -149,8 +151,8 @@ struct Probe: Equatable, Sendable {
     }
   }
 
-  /// Another process answered at the member's address, so the member is not there. That counts like a timeout, and is
-  /// no reason to doubt ourselves; if the answer came after the probe, the member is probed again.
+  /// Another process answered at the member's address, so the member is not there. That counts like a timeout, and does
+  /// not affect our local health; if the answer came after the probe, the member is probed again.
   mutating func anotherAnswered(for address: Address, _ context: Context) -> Failure? {
     if attempt?.target == address { return fail(context) }
     prioritize(address, context)
@@ -197,7 +199,7 @@ struct Probe: Equatable, Sendable {
       let index = context.members.index(of: target)
     else { return }
     let stretch = health * context.timeoutMultiplier(for: context.members[index])
-    // An address that we have tried in vain may belong to an uninvolved third party.
+    // An address that has never answered us may belong to an uninvolved third party.
     let pings = context.isUnreached(target) ? 1 : context.settings.directPings.count
     let attempt = Attempt(
       target: target, started: context.time, stretch: stretch, slowdown: context.slowdown, mostPings: pings)

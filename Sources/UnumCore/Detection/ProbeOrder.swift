@@ -4,9 +4,9 @@
 // 4.3). The other, in every second period of the wall clock, takes the k-th member after us in address order, where k
 // counts the pairs of periods so far. All nodes walk in step, each at a different place, so together they probe every
 // member once in that period, no matter when each of them started. If clocks differ by more than a period, the places
-// are random, as with the list. A node that doubts itself probes only in every second or third period, or more rarely,
-// and alternates by periods as long as its own: otherwise it would see only even periods, or only odd ones, for as long
-// as it doubts itself.
+// are random, as with the list. A node with poor local health probes only in every second or third period, or more
+// rarely, and alternates by periods as long as its own: otherwise it would see only even periods, or only odd ones,
+// until it recovers.
 //
 // Rejected: the shuffled list alone, which sometimes leaves a member unprobed for 2 s; a walk that begins at each
 // node's start, which does no better once restarts put it out of step; and the ordered walk alone, in which the turns

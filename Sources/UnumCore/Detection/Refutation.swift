@@ -1,14 +1,14 @@
-// How we answer records of ourselves that we did not make: we outbid them.
+// Refutes records of ourselves that we did not make, by raising our incarnation above theirs.
 //
 // Only we raise our incarnation, so our record with a higher one outranks any accusation (SWIM, section 4.2), and any
 // record left over from an earlier process at our address, whatever either clock showed.
 //
 // An accusation repeats the incarnation that we gave ourselves, and we answer it within a period. A record with a
 // higher one was made by another process. If that happens once, it was an earlier process. If it keeps happening, it is
-// a fight over the address, between two processes that outbid each other or with a liar. Each answer in a fight doubles
+// a conflict over the address, with another process or with an attacker. Each refutation in a conflict doubles
 // the wait for the next.
 
-/// The records that we still have to outbid, and when we may.
+/// The records that we still have to refute, and when we may.
 struct Refutation: Equatable, Sendable {
   /// The worst accusation at our own incarnation, and when we may answer it.
   private var accusation: Record?
@@ -16,17 +16,17 @@ struct Refutation: Equatable, Sendable {
   /// The highest record of us with an incarnation that is not ours, and when we may answer it.
   private var claim: Record?
   private var claimAt: Instant
-  /// When the next record has to be outbid. Stored, because it is read after each event and both records are nearly
+  /// When the next record has to be refuted. Stored, because it is read after each event and both records are nearly
   /// always nil.
   private(set) var deadline = Instant.distantFuture
   /// Zero until we have answered the first claim.
   private var claimWait = Duration.zero
 
-  /// The wait in a fight doubles up to this, so a fight costs at most one rumour a minute in the end. A minute
-  /// without a claim to answer, counted from the end of the wait, ends the fight.
+  /// The wait in a conflict doubles up to this, so a conflict costs at most one rumour a minute in the end. A minute
+  /// without a claim to answer, counted from the end of the wait, ends the conflict.
   private static let longestWait: Duration = .seconds(60)
 
-  /// A claim this high is a lie, because no process starts at such an incarnation, and outbidding it would use up the
+  /// A claim this high is forged, because no process starts at such an incarnation, and exceeding it would use up the
   /// range that refuting needs. Nobody else accepts such a claim unless we make it ourselves. The other half of the
   /// range lasts for 2^61 refutations.
   private static let highestClaim = Wire.maximumIncarnation / 2
@@ -40,21 +40,21 @@ struct Refutation: Equatable, Sendable {
     deadline = min(accusation == nil ? .distantFuture : accusationAt, claim == nil ? .distantFuture : claimAt)
   }
 
-  /// Time went on for the others while this process stood still, and the waits exist for their sake. So a stall counts
-  /// towards the waits, and a node that was declared dead meanwhile objects at once.
+  /// The waits limit the load on other members, whose clocks ran on while this process was paused. So a stall counts
+  /// towards the waits, and a node that was declared dead meanwhile refutes at once.
   mutating func noteStall(of stall: Duration) {
     accusationAt = accusationAt - stall
     claimAt = claimAt - stall
     schedule()
   }
 
-  /// The verdict on a record of ourselves.
+  /// How we respond to a record of ourselves.
   enum Reaction: Equatable, Sendable {
     /// It agrees with our own record.
     case agrees
     /// Our own record outranks it, and its sender should be told.
     case outdated
-    /// We did not say that: we outbid it when its time comes, unless it is absurdly high.
+    /// We did not make it, and will refute it after the wait, unless it is implausibly high.
     case disputed
   }
 
@@ -69,7 +69,7 @@ struct Refutation: Equatable, Sendable {
     return .disputed
   }
 
-  /// Notes a record to outbid. A record at the very end of the range can't be outbid, and must not hide one that can.
+  /// Notes a record to refute. A record at the very end of the range can't be refuted, and must not hide one that can.
   mutating func note(_ record: Record, own incarnation: UInt64) {
     guard record.incarnation < Wire.maximumIncarnation else { return }
     defer { schedule() }
@@ -81,7 +81,7 @@ struct Refutation: Equatable, Sendable {
     }
   }
 
-  /// The record to outbid now, if there is one and its wait is over.
+  /// The record to refute now, if there is one and its wait is over.
   mutating func take(own: Record, at now: Instant, _ settings: Settings) -> Record? {
     guard deadline <= now, let record = take(at: now, settings) else { return nil }
     return record.incarnation >= own.incarnation && record.incarnation < Wire.maximumIncarnation ? record : nil

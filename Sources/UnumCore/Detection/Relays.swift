@@ -1,6 +1,5 @@
 // Pings for others (SWIM's ping-req, section 3.1): only for members and only to members, so that nobody can use us to
-// reach a third party. Rejected: forwarding the asker's ping as it is (then we could not tell whether it was answered,
-// and could not send a nack where that helps).
+// reach a third party. We send a ping of our own, so that we can send a nack if it goes unanswered.
 
 /// The ping requests from members that we have not answered yet.
 struct Relays: Equatable, Sendable {
@@ -29,8 +28,9 @@ struct Relays: Equatable, Sendable {
     into outbox: inout Outbox
   ) -> DropReason? {
     guard target != context.ourselves, target != asker, context.isActive(asker) else { return .notMember }
-    // Pings are not relayed to members that we consider dead, nor to those that we have tried in vain: the address may be
-    // that of an uninvolved third party. One that we only presume gets few. Staying silent would look like our own failure.
+    // Pings are not relayed to members that we consider dead, nor to those that have never answered us: the address may
+    // be that of an uninvolved third party. A presumed member gets only a few. We send a nack, because silence would
+    // look like our own failure.
     guard context.isActive(target), !context.isUnreached(target), context.allowPing(to: target) else {
       outbox.send(Outgoing(body: .nack, destination: asker, nonce: nonce))
       return nil
@@ -80,7 +80,7 @@ struct Relays: Equatable, Sendable {
   /// The most relays at a time. A member sends two requests a period, and only when its own pings go unanswered: more
   /// is a flood.
   static let capacity = 256
-  /// The limit for one member, so that a member that asks too often, or lies, leaves room for the others. Members ask
+  /// The limit for one member, so that a member that asks too often leaves room for the others. Members ask
   /// twice a period, so we remember some twenty requests of a member that never gets an answer.
   static let perMember = 32
 }

@@ -1,21 +1,21 @@
-// The time between "it did not answer" and "it is dead". The suspect may refute meanwhile, for a shorter time if
-// several members accuse it (Lifeguard, section IV.B), and we ping it ourselves.
+// The time between a failed probe and declaring the member dead. The suspect may refute meanwhile, for a shorter time
+// if several members accuse it (Lifeguard, section IV.B), and we ping it ourselves.
 //
-// No death by hearsay. A node that hears that an active member is dead suspects it, as if everyone had confirmed; only
-// our own timer declares a death here, after our own pings stayed unanswered. Otherwise a healing partition would kill
-// (each side brings its list of the dead, and dozens of running members must refute at once), and so would one forged
-// datagram.
+// Nobody is declared dead on others' reports alone. A node that hears that an active member is dead suspects it, as if
+// everyone had confirmed; only our own timer declares a death here, after our own pings stayed unanswered. Otherwise a
+// healing partition would remove live members (each side brings its list of the dead, and dozens of running members
+// must refute at once), and so would one forged datagram.
 //
-// Evidence shortens the suspicion (see `ConnectionMonitor`). If an accuser says that the suspect's port refuses, we try the
-// port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can explain, we
-// wait no longer. Neither is enough alone: a running process may close its port, and one on a busy machine answers
-// late. These pings do not wait for each other's answers, so a far member takes little more than a round trip.
+// Evidence shortens the suspicion (see `ConnectionMonitor`). If an accuser says that the suspect's port refuses, we try
+// the port ourselves, and ping quickly. If it refuses us too, and the suspect misses more pings than chance can
+// explain, we wait no longer. Neither is enough alone: a running process may close its port, and one on a busy machine
+// answers late. These pings do not wait for each other's answers, so a far member takes little more than a round trip.
 //
-// In a large cluster only a few *witnesses* press the suspect like this. If all did, a member that is merely slow would be
-// buried, and never answer in time again. The others are *bystanders*. They wait until the suspicion looks grave, and
-// then ping once, each in its own turn, without trying the port. If that goes unanswered and a member has declared the
-// death, they declare it too. Without such a verdict, or after an answer, they check once in each window, and need as many
-// misses as a witness.
+// In a large cluster only a few *witnesses* ping the suspect this often. If all members did, one that is merely slow
+// would be overloaded, and never answer in time again. The others are *bystanders*. They wait until the suspicion is
+// corroborated by enough accusers or by evidence, and then ping once, each in its own turn, without trying the port. If
+// that goes unanswered and a member has declared the death, they declare it too. Without such a verdict, or after an
+// answer, they check once in each window, and need as many misses as a witness.
 
 /// One member that is suspect here.
 struct Suspicion: Equatable, Sendable {
@@ -43,13 +43,13 @@ struct Suspicion: Equatable, Sendable {
   /// How many of our pings it has missed since it last answered, not counting one whose answer may still arrive.
   private(set) var unanswered: Int
   private var isAwaiting = false
-  /// Whether it has answered us since it became suspect, in any incarnation. Then a verdict proves nothing: a liar who keeps
-  /// repeating one would only have to wait for a single lost ping.
+  /// Whether it has answered us since it became suspect, in any incarnation. Then a verdict proves nothing: an attacker
+  /// who keeps repeating one would only have to wait for a single lost ping.
   var hasAnswered = false
   /// An answered notify over HTTP has excused it once, and it has answered no datagram since.
   private var isExcused = false
-  /// When the next ping is due, if we still need one. Deaths are declared only at these times, so that the last ping has
-  /// had its time.
+  /// When the next ping is due, if we still need one. Deaths are declared only at these times, so that the last ping
+  /// has had its time.
   private(set) var nextPing: Instant
   /// Multiplies all times, for a member with long round trips.
   private let timeoutMultiplier: Double
@@ -61,7 +61,7 @@ struct Suspicion: Equatable, Sendable {
 
   /// When a bystander may ping.
   struct Turn: Equatable, Sendable {
-    /// How long after grave news; nil once that has come, or we have pinged.
+    /// The delay after corroboration; nil once that has happened, or we have pinged.
     var delay: Duration?
     var next: Instant
   }
@@ -87,21 +87,22 @@ struct Suspicion: Equatable, Sendable {
 
   var isBystander: Bool { turn != nil }
 
-  /// Makes us a bystander. If no grave news comes, our turn comes after the longest time to refute.
+  /// Makes us a bystander. Without corroboration, our turn comes after the longest time to refute.
   mutating func standBy(delay: Duration, _ settings: Settings) {
     nextPing = began + stretched(settings.suspicionMaximum) + delay
     turn = Turn(delay: delay, next: nextPing)
-    if isConfirmed || hasEvidence { looksGrave(at: began) }
+    if isConfirmed || hasEvidence { corroborate(at: began) }
   }
 
-  /// Witnesses have failed to reach it, or have evidence: a bystander's turn comes soon, or it judges what it has seen.
-  private mutating func looksGrave(at now: Instant) {
+  /// Witnesses have failed to reach it, or have evidence: a bystander's turn comes soon, or it evaluates its earlier
+  /// pings.
+  private mutating func corroborate(at now: Instant) {
     guard let turn, !isAwaiting else { return }
     if let delay = turn.delay { self.turn = Turn(delay: nil, next: min(turn.next, now + delay)) }
     nextPing = now
   }
 
-  /// Whether a bystander has no need to ping now. Then it judges again in its turn, or when the time to refute ends.
+  /// Whether a bystander has no need to ping now. Then it checks again in its turn, or when the time to refute ends.
   /// - Parameter hasChecked: whether only that time keeps it from declaring the death.
   mutating func waits(hasChecked: Bool, expiry: Instant, at now: Instant) -> Bool {
     guard let turn, hasChecked || now < turn.next else { return false }
@@ -133,7 +134,7 @@ struct Suspicion: Equatable, Sendable {
   mutating func heardOfEvidence(at now: Instant) {
     guard evidence == .none else { return }
     evidence = .told
-    if isBystander { return looksGrave(at: now) }
+    if isBystander { return corroborate(at: now) }
     // The last ping may still be answered, so it does not count.
     isAwaiting = false
     nextPing = now
@@ -146,7 +147,7 @@ struct Suspicion: Equatable, Sendable {
   mutating func portAnswered(isOpen: Bool, at now: Instant) {
     guard hasEvidence else { return }
     evidence = isOpen ? .withdrawn : .seen
-    // A late refusal is judged soon, and not only when the next ping is due.
+    // A late refusal is evaluated soon, and not only when the next ping is due.
     if !isOpen { nextPing = min(nextPing, now + evidenceTimeout) }
   }
 
@@ -154,12 +155,12 @@ struct Suspicion: Equatable, Sendable {
   mutating func confirm(by accuser: Address, wanted: Int, at now: Instant) -> Bool {
     guard !accusers.contains(accuser), accusers.count <= wanted else { return false }
     accusers.append(accuser)
-    if accusers.count > wanted { looksGrave(at: now) }
+    if accusers.count > wanted { corroborate(at: now) }
     return true
   }
 
   mutating func confirmFully(at now: Instant) {
-    if !isConfirmed { looksGrave(at: now) }
+    if !isConfirmed { corroborate(at: now) }
     isConfirmed = true
   }
 
@@ -183,8 +184,8 @@ struct Suspicion: Equatable, Sendable {
     isExcused = true
   }
 
-  /// A witness has sent another ping. While we look for evidence, the next one follows at once, unless this one may
-  /// decide.
+  /// A witness has sent another ping. While we look for evidence, the next one follows at once, unless missing this one
+  /// may prove the death.
   /// - Parameter needed: how many missed pings prove a death, together with a port that refuses.
   mutating func pinged(interval: Duration, needed: Int, _ settings: Settings, at now: Instant) {
     isAwaiting = true

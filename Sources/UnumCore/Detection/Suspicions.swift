@@ -1,8 +1,7 @@
 // The members that we suspect: we ping them, count their accusers, and declare them dead unless they refute in time.
 //
 // Members that hear of a suspicion ping the suspect themselves, some at once and the others later, so that the accused
-// learns of it within a round trip, and a death rests on a node's own pings. Rejected: leaving the pings to the accuser
-// (then hearsay decides).
+// learns of it within a round trip, and each node declares a death only after its own pings.
 
 /// All suspicions of this node.
 struct Suspicions: Equatable, Sendable {
@@ -36,7 +35,7 @@ struct Suspicions: Equatable, Sendable {
 
   private var list: [Suspicion] = []
   /// Limits the ports that we try because others claim to have evidence. Sixty-four members in one rack may end at
-  /// once, and a liar makes us try no more than ten a second.
+  /// once, and an attacker can make us try no more than ten a second.
   private var dials: TokenBucket
 
   init(at now: Instant) { dials = TokenBucket(perSecond: 10, burst: 64, at: now) }
@@ -71,8 +70,8 @@ struct Suspicions: Equatable, Sendable {
     of member: MemberEntry, incarnation: UInt64, _ accusation: Accusation, _ context: Context,
     using generator: inout Generator
   ) {
-    // Our own probe has just pinged it; of the witnesses that hear of the suspicion, a few ping at once, or all if there
-    // is evidence.
+    // Our own probe has just pinged it; of the witnesses that hear of the suspicion, a few ping at once, or all if
+    // there is evidence.
     let share = context.isLarge ? 1 : Double(context.settings.suspectPingers) / Double(context.members.activeCount)
     let waits = !accusation.hasEvidence && (accusation.isOurs || !generator.chance(share))
     var suspicion = Suspicion(
@@ -88,8 +87,9 @@ struct Suspicions: Equatable, Sendable {
     list.append(suspicion)
   }
 
-  /// Whether we press this member if it is suspect. In a large cluster a hash of both addresses decides, so there are
-  /// enough witnesses even while lists differ, and they are not the suspect's neighbours, which often fail with it.
+  /// Whether we are one of the members that keep pinging this suspect. In a large cluster a hash of both addresses
+  /// decides, so there are enough witnesses even while lists differ, and they are not the suspect's neighbours, which
+  /// often fail with it.
   static func isWitness(of suspect: Address, _ context: Context) -> Bool {
     guard context.isLarge else { return true }
     let lot = Hash.mix(Membership.hash(of: suspect) &+ Hash.mix(Membership.hash(of: context.ourselves)))
@@ -139,23 +139,25 @@ struct Suspicions: Equatable, Sendable {
   /// Pings the suspects whose next ping is due.
   /// - Parameter pingsNeeded: the number of pings in a row that a running member cannot miss by chance.
   mutating func advance(pingsNeeded: Int, _ context: Context, into outbox: inout Outbox) -> PingResults {
-    let (wanted, settings) = (Suspicions.wanted(context), context.settings)
+    let wanted = Suspicions.wanted(context)
+    let settings = context.settings
     // After a verdict, a bystander needs one ping, and more only if its own pings often get lost or are answered late.
     let checksNeeded = (min(pingsNeeded, Settings.mostPingsNeeded) - 1) / settings.pingsBeforeDeath + 1
-    var verdicts = PingResults()
+    var results = PingResults()
     for index in list.indices where list[index].nextPing <= context.time {
       list[index].pingWentUnanswered()
-      let (unanswered, expiry) = (list[index].unanswered, list[index].expiry(wanted: wanted, settings))
-      if unanswered == settings.pingsBeforeDeath { verdicts.unresponsive.append(list[index].address) }
+      let unanswered = list[index].unanswered
+      let expiry = list[index].expiry(wanted: wanted, settings)
+      if unanswered == settings.pingsBeforeDeath { results.unresponsive.append(list[index].address) }
       let follows = list[index].isBystander && list[index].isConfirmed && !list[index].hasAnswered
       let hasChecked = unanswered >= (follows ? checksNeeded : settings.pingsBeforeDeath)
       if hasChecked && expiry <= context.time || list[index].isProven(by: pingsNeeded) {
-        verdicts.expired.append(list[index].address)
+        results.expired.append(list[index].address)
       } else if !list[index].waits(hasChecked: hasChecked, expiry: expiry, at: context.time) {
         ping(index, needed: pingsNeeded, context, into: &outbox)
       }
     }
-    return verdicts
+    return results
   }
 
   /// Pings a suspect, and as a witness tries its port if somebody has evidence.
@@ -186,7 +188,7 @@ struct Suspicions: Equatable, Sendable {
     if let index = index(of: address) { list[index].answeredNotify() }
   }
 
-  /// The time between two pings to a member that only others reach. A liar may have said that it reaches this
+  /// The time between two pings to a member that only others reach. An attacker may have said that it reaches this
   /// address, whose owner may not want our pings. So the death of such a member may take some seconds longer.
   private static let unreachedInterval: Duration = .seconds(1)
 

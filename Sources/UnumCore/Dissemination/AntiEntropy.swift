@@ -5,7 +5,7 @@
 // Rejected: pushing whole lists over TCP every 30 s (a megabyte at ten thousand members, whether or not they differ).
 //
 // A node that joins does all this twenty times as often at first. It learns of members one after the other, and only
-// those that it has reached tell it more, so some rumours pass it by. In a large cluster, a pull takes more pages and
+// those that it has reached tell it more, so it misses some rumours. In a large cluster, a pull takes more pages and
 // news takes longer to settle, so no wait is shorter than the window in which members take turns.
 
 /// The state of comparing and pulling.
@@ -120,7 +120,7 @@ struct AntiEntropy: Equatable, Sendable {
     current.pages += 1
     pull = current
     pathSize.pageCame(afterTries: current.tries, at: context.time, settings)
-    // The cursor must advance with each page, or a liar could keep us pulling for ever.
+    // The cursor must advance with each page, or an attacker could keep us pulling for ever.
     let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
     if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
       // The same peer, because it has more. While many join, most others know little, and would end the pull early.
@@ -157,8 +157,9 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// The records of the buckets whose digests differ from these, in address order, as many as fit.
   ///
-  /// Of a long list, a newcomer that knows only us gets a single page, from a place of its own, and pulls the rest from
-  /// those members. Otherwise a seed would send the whole list to each, and all would turn to the same few members first.
+  /// Of a long list, a newcomer that knows only us gets a single page, starting at a position that depends on its
+  /// address, and pulls the rest from those members. Otherwise a seed would send the whole list to each, and all would
+  /// contact the same few members first.
   ///
   /// - Parameters:
   ///   - after: where the previous page ended.

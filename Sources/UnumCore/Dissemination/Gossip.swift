@@ -1,5 +1,5 @@
 // The ways in which the stamp and the news of members travel, from the quickest to the surest: pushes, rumours on every
-// datagram, answers to senders that are behind, anti-entropy, and the original program's notifies.
+// datagram, answers to senders that are behind, anti-entropy, and the Go tutorial's notifies.
 
 /// Tells other nodes what this one knows.
 struct Gossip: Equatable, Sendable {
@@ -26,8 +26,8 @@ struct Gossip: Equatable, Sendable {
     if Gossip.isUrgent(rumour, context) { newsRounds.added(context) }
   }
 
-  /// Suspicions and refutations of a flapping member only ride along. If each were pushed, one slow member would keep all
-  /// others busy, and where they share its processor it would never recover. Its death is pushed.
+  /// Suspicions and refutations of a flapping member are only piggybacked. If each were pushed, one slow member would
+  /// keep all others busy, and where they share its processor it would never recover. Its death is pushed.
   private static func isUrgent(_ rumour: Rumour, _ context: Context) -> Bool {
     guard rumour.state < .dead, !rumour.hasEvidence, let index = context.members.index(of: rumour.address) else {
       return true
@@ -35,7 +35,7 @@ struct Gossip: Equatable, Sendable {
     return !context.members[index].isFlapping
   }
 
-  /// Tells others of a newcomer. Those that come in a crowd get no push, and in a large cluster no rumour either: pulls
+  /// Tells others of a newcomer. Those that join in a burst get no push, and in a large cluster no rumour either: pulls
   /// bring them by the page, and they would hold up more urgent news.
   mutating func announce(_ newcomer: Rumour, _ context: Context) {
     let isAlone = newsRounds.noteNewcomer(at: context.time)
@@ -131,13 +131,15 @@ struct Gossip: Equatable, Sendable {
         body: .gossip, destination: incoming.replyAddress, recipient: incoming.sender, first: records, limit: limit))
   }
 
-  /// The records of the buckets that differ, in address order; nil unless the message is a pull and our list is reliable.
+  /// The records of the buckets that differ, in address order; nil unless the message is a pull and our list is
+  /// reliable.
   /// - Parameter prepare: gives a record the form in which it is sent.
   func page(
     answering message: Message, at destination: Address, limit: Int, prepare: (Record) -> Record, _ context: Context
   ) -> Outgoing? {
     guard case .pull(let after, let buckets) = message.body, !antiEntropy.isRestarting else { return nil }
-    let (recipient, limit) = (message.sender.address, min(limit, Wire.maximumPlainSize))
+    let recipient = message.sender.address
+    let limit = min(limit, Wire.maximumPlainSize)
     // Leave room for the longest header, and for an accusation of the requester, which goes first.
     let accusation = context.accusation(of: recipient).map { Wire.size(of: prepare($0)) } ?? 0
     let page = AntiEntropy.makePage(
@@ -155,7 +157,8 @@ struct Gossip: Equatable, Sendable {
   mutating func notifyRefused(by address: Address, _ context: Context) -> Bool { ticker.refused(by: address, context) }
 
   /// Somebody answered our notify to a member.
-  /// - Returns: whether that was the member. Anybody may have a dead one's address by now, and ask for a token there.
+  /// - Returns: whether that was the member. Anybody may have a dead one's address by now, and may demand a token
+  ///   there.
   mutating func notifyAnswered(by address: Address, isTaken: Bool, _ context: Context, into outbox: inout Outbox)
     -> Bool
   {

@@ -1,9 +1,9 @@
 // Pushes of news about members, under a budget.
 //
-// A single change is pushed like a stamp: at once, and twice more to make up for loss (see `Push`). But members change in
-// crowds, and if each change started its own rounds, a mass failure would have every node push for as long as it lasts,
-// and the load would cause more suspicions. So rounds share a small budget. News that has to wait shares a datagram with
-// what comes meanwhile, and a thousand changes take only as many rounds as they fill.
+// A single change is pushed like a stamp: at once, and twice more to make up for loss (see `Push`). But members often
+// change in bursts, and if each change started its own rounds, a mass failure would have every node push for as long as
+// it lasts, and the load would cause more suspicions. So rounds share a small budget. News that has to wait shares a
+// datagram with later news, and a thousand changes take only as many rounds as they fill.
 //
 // Rejected: one budget with the stamp's pushes, which must be sixteen times as large for streams of writes.
 
@@ -21,7 +21,7 @@ struct NewsRounds: Equatable, Sendable {
 
   init(at now: Instant, _ settings: Settings) {
     began = now - NewsRounds.largeSpacing
-    lastNewcomer = now - NewsRounds.crowdGap
+    lastNewcomer = now - NewsRounds.burstGap
     tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
   }
 
@@ -35,7 +35,7 @@ struct NewsRounds: Equatable, Sendable {
   /// - Returns: whether it came alone, and not soon after another.
   mutating func noteNewcomer(at now: Instant) -> Bool {
     defer { lastNewcomer = now }
-    return now - lastNewcomer >= NewsRounds.crowdGap
+    return now - lastNewcomer >= NewsRounds.burstGap
   }
 
   /// The receivers of the round that is due, if one is.
@@ -44,8 +44,11 @@ struct NewsRounds: Equatable, Sendable {
     guard deadline <= context.time else { return [] }
     let peers = context.pushTargets(context.settings.fanout, using: &generator) { _ in true }
     _ = tokens.take(peers.count, at: context.time)
-    if waiting > 0 { (began, rounds) = (context.time, 0) }
-    waiting = max(0, min(waiting, rumours) - NewsRounds.rumoursOfARound)
+    if waiting > 0 {
+      began = context.time
+      rounds = 0
+    }
+    waiting = max(0, min(waiting, rumours) - NewsRounds.rumoursPerRound)
     rounds += 1
     schedule(context)
     return peers
@@ -54,7 +57,8 @@ struct NewsRounds: Equatable, Sendable {
   /// Repeats leave half of the budget to first rounds. A large cluster has none: there the same news comes to a member
   /// again and again, with each confirmation and each verdict.
   private mutating func schedule(_ context: Context) {
-    let (now, settings) = (context.time, context.settings)
+    let now = context.time
+    let settings = context.settings
     if waiting > 0 {
       deadline = max(
         began + (context.isLarge ? NewsRounds.largeSpacing : settings.pushSpacing),
@@ -71,7 +75,7 @@ struct NewsRounds: Equatable, Sendable {
   /// second. Otherwise the first dozen changes would use up the burst.
   private static let largeSpacing: Duration = .milliseconds(40)
   /// Newcomers that follow each other within this time have started together.
-  private static let crowdGap: Duration = .seconds(2)
+  private static let burstGap: Duration = .seconds(2)
   /// About how many records fit into a datagram: accusations of members with names like those of pods.
-  private static let rumoursOfARound = 24
+  private static let rumoursPerRound = 24
 }

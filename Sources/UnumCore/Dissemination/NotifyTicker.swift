@@ -1,11 +1,11 @@
-// The original program's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
-// extra peers. It is the safety net if datagrams get lost, and all that the original program understands. One of the
-// two is the monitored member whose turn it is, because these posts keep its connection open (see `ConnectionMonitor`); the other
-// is random.
+// The Go tutorial's ticker: every two seconds a node posts its stamp over HTTP to two active members and to the
+// extra peers. It is the fallback if datagrams get lost, and the only protocol that the Go tutorial understands. One of
+// the two is the monitored member whose turn it is, because these posts keep its connection open (see
+// `ConnectionMonitor`); the other is random.
 //
-// If a firewall blocks datagrams, all members behind it are soon dead, and then the safety net matters most. So now and
-// then we also post to a dead member, and say so if it answers. Rejected: skipping notifies while datagrams get through
-// (no node can know that they do).
+// If a firewall blocks datagrams, all members behind it are soon dead, and then the fallback matters most. So now and
+// then we also post to a dead member, and report it if it answers. Rejected: skipping notifies while datagrams get
+// through (no node can know that they do).
 
 /// When to post the stamp, and to whom.
 struct NotifyTicker: Equatable, Sendable {
@@ -14,7 +14,7 @@ struct NotifyTicker: Equatable, Sendable {
   private var isStopped = false
   private var rounds = 0
   /// How many notifies dead members have answered since a member last returned.
-  private var answersOfTheDead = 0
+  private var answersFromDeadMembers = 0
 
   init(at first: Instant) { deadline = first }
 
@@ -88,13 +88,13 @@ struct NotifyTicker: Equatable, Sendable {
   mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
     refusedPorts.tookNotify(address)
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
-    answersOfTheDead += 1
-    guard answersOfTheDead > 1, answersOfTheDead.nonzeroBitCount == 1 else { return }
+    answersFromDeadMembers += 1
+    guard answersFromDeadMembers > 1, answersFromDeadMembers.nonzeroBitCount == 1 else { return }
     outbox.report(.answersOnlyHTTP(name: context.members[index].name, address))
   }
 
   /// A member became active, so datagrams get through.
-  mutating func memberReturned() { answersOfTheDead = 0 }
+  mutating func memberReturned() { answersFromDeadMembers = 0 }
 
   /// Stops posting, because we are leaving.
   mutating func stop() { isStopped = true }

@@ -1,4 +1,4 @@
-// How large our datagrams may be.
+// Path MTU black-hole detection: how large our datagrams may be.
 //
 // Some paths silently lose large datagrams: tunnels, and firewalls that drop fragments. Critical datagrams are always
 // small: a probe that got lost because of the news on it would get its target accused. Pulls and gossip are large
@@ -8,9 +8,8 @@
 // and all datagrams are small for a minute.
 //
 // The whole node uses one size. The hop that loses large datagrams is usually close to the node; if it is not, the
-// other paths carry small datagrams for a minute, which costs packets and loses nothing. Rejected: sizes in between
-// (each takes a try, and paths that lose datagrams of 1,232 bytes are too rare to deserve more) and one size per member
-// (eight bytes of 104, used once a minute).
+// other paths carry small datagrams for a minute, which costs packets and loses nothing. There are no sizes in between:
+// each would take another try, and paths that lose datagrams of 1,232 bytes are rare.
 
 /// The size limit of datagrams that may be large.
 struct PathSize: Equatable, Sendable {

@@ -1,6 +1,6 @@
-// Eager pushes: a node sends each new stamp at once to a few random active members, which do the same, so that it reaches
-// everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and anti-entropy
-// reach the members that pushes missed.
+// Eager pushes: a node sends each new stamp at once to a few random active members, which do the same, so that it
+// reaches everybody in a few one-way delays (a push epidemic; Demers and others 1987, section 1.4). Probes and
+// anti-entropy reach the members that pushes missed.
 //
 // In a small cluster that loses hardly any datagrams, a node sends its clients' writes to all others itself (section
 // 1.2 of the same paper calls that direct mail). A write then takes one delay instead of three, and in a stream only a
@@ -20,7 +20,7 @@
 // without loss the first round reaches every node (Voulgaris, van Steen 2007, RingCast). Neighbours alone would take
 // n/2 hops.
 //
-// In a stream of writes, the first round of the newest stamp is worth more than anything else: until it has arrived,
+// In a stream of writes, the first round of the newest stamp matters most: until it has arrived,
 // the next write may start on a node that does not know it, and then one of the two is lost. So first rounds wait for
 // nothing but the rate limit, and repeats leave them enough of it. Each write also repeats the news of the one before.
 // So with fan-out, a stamp that follows another within a tenth of a second is repeated only once, after 30 ms: usually
@@ -105,13 +105,15 @@ struct Push: Equatable, Sendable {
     guard cause == .write, round == 0, !context.isLarge, settings.pushes.count > 1 else { return nil }
     for copies in [Push.copiesForLossy, 1] {
       var receivers = context.members.lacking(stamp, except: context.ourselves, copies: copies)
-      // The commit has told them.
+      // The voters have it from the commit.
       if let voters = settings.voters {
         receivers.removeAll { context.record(of: $0).flatMap { voters.seat(of: $0.name) } != nil }
       }
       // The next writes may follow at once, and have to go out in any case.
       guard tokens.take(receivers.count, leaving: settings.pushReserve, at: context.time) else { continue }
-      (cause, round, last) = (.directMail, 1, context.time)
+      cause = .directMail
+      round = 1
+      last = context.time
       schedule(settings)
       return receivers
     }

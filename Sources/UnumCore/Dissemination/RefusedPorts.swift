@@ -13,7 +13,7 @@ struct RefusedPorts: Equatable, Sendable {
     var address: Address
     /// A restarted process has a listener of its own.
     var incarnation: UInt64
-    var rest: Backoff
+    var backoff: Backoff
     var until: Instant
   }
 
@@ -23,11 +23,11 @@ struct RefusedPorts: Equatable, Sendable {
   /// - Returns: whether this is news: false if the port of the same process has refused before.
   mutating func refused(_ address: Address, incarnation: UInt64, at now: Instant) -> Bool {
     let last = list.firstIndex { $0.address == address }.map { list.remove(at: $0) }
-    var rest = RefusedPorts.usualRest
-    if let last, last.incarnation == incarnation { rest = last.rest }
-    let until = now + rest.wait()
+    var backoff = RefusedPorts.initialBackoff
+    if let last, last.incarnation == incarnation { backoff = last.backoff }
+    let until = now + backoff.wait()
     if list.count == RefusedPorts.capacity { list.removeFirst() }
-    list.append(Entry(address: address, incarnation: incarnation, rest: rest, until: until))
+    list.append(Entry(address: address, incarnation: incarnation, backoff: backoff, until: until))
     return last?.incarnation != incarnation
   }
 
@@ -40,11 +40,11 @@ struct RefusedPorts: Equatable, Sendable {
   }
 
   /// How long we leave a port alone. At first it is the time of five notifies: a port that refused only for a moment
-  /// goes without the safety net for this long, and each node tries a port that refuses for ever six times in its first
+  /// goes without notifies for this long, and each node tries a port that refuses for ever six times in its first
   /// ten minutes. Later there are six tries an hour, which cost nothing; with fewer, an opened firewall would go
   /// unnoticed for longer than people wait.
-  private static let usualRest = Backoff(from: .seconds(10), to: .seconds(600))
-  /// A node posts to one member a second, so no more ports than this can be resting within the longest wait. The bound
-  /// also matters because each draw for a notify searches this list.
+  private static let initialBackoff = Backoff(from: .seconds(10), to: .seconds(600))
+  /// A node posts to one member a second, so no more ports than this can be backing off within the longest wait. The
+  /// bound also matters because each draw for a notify searches this list.
   private static let capacity = 600
 }

@@ -1,11 +1,10 @@
-// News of members rides on every datagram: the least-sent first, each sent a number of times that grows with the
-// logarithm of the cluster's size (SWIM, section 4.1).
+// News of members is piggybacked on every datagram: the least-sent first, each sent a number of times that grows with
+// the logarithm of the cluster's size (SWIM, section 4.1).
 //
 // A rumour here is only the key of a claim. We look up the record when we send it, and drop a claim that was outranked
 // meanwhile when its turn comes, so that we need no search when a newer one arrives. Rumours are kept in rows by how
 // often they were sent: the cost of taking the least-sent ones and putting them back depends on how many are taken, not
-// on how many wait. Rejected: one sorted queue (memberlist's needs a tree, swift-cluster-membership's a full scan for
-// each change).
+// on how many wait. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
 
 /// The claims that this node still passes on.
 struct Rumours: Equatable, Sendable {

@@ -1,10 +1,10 @@
-// Opens the datagrams of others, and drops replays.
+// Decrypts incoming datagrams, and drops replays.
 //
-// For each process that has proved itself with a tag, a node keeps the derived key and the numbers that it has seen. A
-// unverified peer cannot add to this list. Anybody who knows the name of a key, which is no secret, can make a node derive a
-// process key for each datagram. That takes some microseconds and leaves nothing behind.
+// For each process that has sent a valid authentication tag, a node keeps the derived key and the numbers that it has
+// seen. Nobody without a key can add to this list. Anybody who knows the name of a key, which is no secret, can make a
+// node derive a process key for each datagram. That takes some microseconds and leaves nothing behind.
 
-/// The processes whose datagrams a node has opened.
+/// The processes whose datagrams a node has decrypted.
 struct Decryptor: Sendable {
   private struct Sender: Sendable {
     let boot: BootID
@@ -23,15 +23,19 @@ struct Decryptor: Sendable {
       _ counter: UInt64, _ id: KeyID, _ key: any ProcessKey, heard: UInt64, at now: () -> Instant
     ) -> Bool {
       guard window.take(counter, at: now()) else { return false }
-      (self.heard, isPlain) = (heard, false)
-      if self.id != id { (self.id, self.key) = (id, key) }
+      self.heard = heard
+      isPlain = false
+      if self.id != id {
+        self.id = id
+        self.key = key
+      }
       return true
     }
   }
 
   /// The senders, in the order of their boot ids.
   private var senders: [Sender] = []
-  private var opened: UInt64 = 0
+  private var decryptedCount: UInt64 = 0
   private let limit: Int
 
   /// - Parameter limit: the most senders to remember. If there are more, the node forgets those that have been silent
@@ -57,14 +61,15 @@ struct Decryptor: Sendable {
       isKnown && senders[place].id == id
       ? senders[place].key : ring[id]?.processKey(cluster: header.cluster, boot: boot)
     guard let key, let plain = EncryptedDatagram.plain(encrypted, key) else { throw DecodeError(.forged) }
-    // Only now is the counter the sender's own word.
-    opened += 1
+    // Only now is the counter authenticated.
+    decryptedCount += 1
     let counter = EncryptedDatagram.counter(in: encrypted)
     if isKnown {
-      guard senders[place].take(counter, id, key, heard: opened, at: now) else { throw DecodeError(.replayed) }
+      guard senders[place].take(counter, id, key, heard: decryptedCount, at: now) else { throw DecodeError(.replayed) }
     } else {
       let sender = Sender(
-        boot: boot, id: id, key: key, window: ReplayWindow(at: counter), address: Peek(plain)?.sender, heard: opened)
+        boot: boot, id: id, key: key, window: ReplayWindow(at: counter), address: Peek(plain)?.sender,
+        heard: decryptedCount)
       senders.insert(sender, at: place)
       if senders.count > limit { forgetSilent() }
     }

@@ -47,7 +47,7 @@ package enum EncryptedDatagram {
     return header
   }
 
-  /// The part that an encryption hides: neither the header nor the checksum. A header that answers a foreign datagram has
+  /// The part that is encrypted: neither the header nor the checksum. A header that answers a foreign datagram has
   /// none.
   static func hiddenPart(of plain: [UInt8]) -> ArraySlice<UInt8> {
     plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]

@@ -1,9 +1,9 @@
-// The encryption of one node: what happens to its datagrams between the protocol and the network.
+// Gossip encryption at one node: what happens to its datagrams between the protocol and the network.
 //
 // The protocol itself knows nothing about it. It gets datagrams as they were before they were encrypted, and hears of
 // those that were dropped (`Event.dropped`).
 
-/// Encrypts what a node sends, and opens what it receives.
+/// Encrypts what a node sends, and decrypts what it receives.
 package struct Encryption<Key: EncryptionKey>: Sendable {
   package private(set) var ring: KeyRing<Key>
   private let cluster: UInt64
@@ -21,7 +21,9 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
   ///   - boot: a random number that no other process has.
   ///   - senders: how many processes to remember.
   package init(_ ring: KeyRing<Key>, cluster: UInt64, boot: BootID, senders: Int = usualSenders) {
-    (self.ring, self.cluster, self.boot) = (ring, cluster, boot)
+    self.ring = ring
+    self.cluster = cluster
+    self.boot = boot
     processKey = ring.first.processKey(cluster: cluster, boot: boot)
     decryptor = Decryptor(limit: senders)
   }
@@ -42,7 +44,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     return processKey.encrypt(EncryptedDatagram.hiddenPart(of: plain), into: &encrypted) ? encrypted : nil
   }
 
-  /// Opens a received datagram, and returns it as the protocol reads it.
+  /// Decrypts a received datagram, and returns it as the protocol reads it.
   /// - Parameter isFromHere: whether it came from this machine. Our own datagrams come back if we are our own seed,
   ///   which tells us that we are the first node. If they come from elsewhere, somebody has recorded them.
   package mutating func open(
@@ -80,8 +82,8 @@ struct KeyUse: Sendable {
   let id: KeyID
 }
 
-/// The key that each process encrypted with, copied out of an encryption so that datagrams need not wait while members are looked
-/// up.
+/// The key that each process encrypted with, copied out of `Encryption` so that datagrams need not wait while members
+/// are looked up.
 package struct KeysInUse: Sendable {
   /// This node's key; nil while it does not encrypt.
   let own: KeyID?

@@ -1,8 +1,8 @@
-// The keys of a cluster, as far as an encryption needs to know them. Anybody who has one may read and send datagrams.
+// The keys of a cluster, as far as `Encryption` needs to know them. Anybody who has one may read and send datagrams.
 //
-// The core imports nothing, so it has no cipher: the agent brings a real one, and the simulation a toy. Everything else
-// about encrypts is here, so that trials run the same code as a node: which key encrypts, what is refused, and what counts as
-// a replay. Rejected: a model of it in the simulation, which would only show that the model is right.
+// The core imports nothing, so it has no cipher: the agent brings a real one, and the simulation a toy. The rest of the
+// encryption is here, so that the simulation runs the same code as a node: which key encrypts, what is refused, and
+// what counts as a replay.
 
 /// A key of the cluster, with the cipher that it is for.
 package protocol EncryptionKey: Equatable, Sendable {
@@ -14,9 +14,9 @@ package protocol EncryptionKey: Equatable, Sendable {
   func processKey(cluster: UInt64, boot: BootID) -> any ProcessKey
 }
 
-/// The key of one process, which only that process encrypts with. It is not an associated type of `EncryptionKey`, because the
-/// compiler does not specialise across targets, and each datagram would pay for looking up the layout of its sender's
-/// entry.
+/// The key of one process, which only that process encrypts with. It is not an associated type of `EncryptionKey`,
+/// because the compiler does not specialise across targets, and each datagram would pay for looking up the layout of
+/// its sender's entry.
 package protocol ProcessKey: Sendable {
   /// Encrypts a body and authenticates it together with the header.
   /// - Parameter datagram: the header, which ends in a nonce that was never used with this key. The encrypted body and
@@ -34,12 +34,16 @@ package struct BootID: Comparable, Sendable {
   package let high: UInt64
   package let low: UInt64
 
-  package init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+  package init(high: UInt64, low: UInt64) {
+    self.high = high
+    self.low = low
+  }
 
   package static func < (one: BootID, other: BootID) -> Bool { (one.high, one.low) < (other.high, other.low) }
 }
 
-/// Whether datagrams are encrypted. A cluster gets its first key by going through these modes from the last to the first.
+/// Whether datagrams are encrypted. A cluster gets its first key by going through these modes from the last to the
+/// first.
 public enum EncryptionMode: String, CaseIterable, Sendable {
   /// All datagrams are encrypted, and plain ones are dropped.
   case require = "require"
@@ -51,7 +55,7 @@ public enum EncryptionMode: String, CaseIterable, Sendable {
 
 /// The keys of one node.
 package struct KeyRing<Key: EncryptionKey>: Equatable, Sendable {
-  /// Never empty. The first one encrypts, and each of them opens.
+  /// Never empty. The first one encrypts, and each of them decrypts.
   package let keys: [Key]
   package let mode: EncryptionMode
   /// Their names, which every datagram is compared with.
@@ -60,7 +64,9 @@ package struct KeyRing<Key: EncryptionKey>: Equatable, Sendable {
   /// Nil without a key.
   package init?(_ keys: [Key], mode: EncryptionMode = .require) {
     guard !keys.isEmpty else { return nil }
-    (self.keys, self.mode, ids) = (keys, mode, keys.map(\.id))
+    self.keys = keys
+    self.mode = mode
+    ids = keys.map(\.id)
   }
 
   /// The key that encrypts.

@@ -9,7 +9,7 @@ struct ReplayWindow: Sendable {
   static let size: UInt64 = 1024
   private static let blocks: UInt64 = size / 64 + 1
 
-  /// After the proof, datagrams that were sent before it are still accepted for this long. Networks deliver nearly all
+  /// After `prove`, datagrams that were sent before it are still accepted for this long. Networks deliver nearly all
   /// reordered datagrams within it. Without it, each node that starts or restarts in a cluster would refuse a few
   /// honest datagrams. An attacker who recorded datagrams to a node before its restart has only this long to replay
   /// them.
@@ -25,7 +25,7 @@ struct ReplayWindow: Sendable {
   private var floor: UInt64 = 0
   private var lateUntil = Instant(microseconds: .min)
   /// Whether a datagram has shown that it is new. Until then somebody may be replaying the sender's datagrams to our
-  /// previous process, so the node treats them as an unverified peer's.
+  /// previous process, so the node treats them as unverified.
   private(set) var isProven = false
 
   /// - Parameter number: the number of the first datagram that came.
@@ -37,7 +37,9 @@ struct ReplayWindow: Sendable {
   /// The datagram with this number is new. What was sent before it is refused from now on, except the last few for
   /// another 20 ms.
   mutating func prove(_ number: UInt64, at now: Instant) {
-    (floor, lateUntil, isProven) = (number, now + ReplayWindow.lateness, true)
+    floor = number
+    lateUntil = now + ReplayWindow.lateness
+    isProven = true
   }
 
   /// Notes a number. Returns false if it came before, or is too old to check.

@@ -1,10 +1,8 @@
 // What every part of a node may read: the node's identity, its settings, the time, and the member list.
 //
-// A part gets this for one call, along with the generator and the outbox, and keeps none of it. Only the failure
-// detector adds, changes and removes records; `Admission` notes the members' cookies, and `Replica` their stamps.
-// Parts that ping presumed members note that here too (`allowPing`).
-// Rejected: passing each part just what it reads (a dozen arguments, most of them the same), and letting parts hold
-// references (then nobody can say which part changed the list).
+// A part (a component of `Node`) gets this for one call, along with the generator and the outbox, and keeps none of it.
+// Only the failure detector adds, changes and removes records; `Admission` notes the members' cookies, and `Replica`
+// their stamps. Parts that ping presumed members note that here too (`allowPing`).
 
 /// What a part may read during an event.
 struct Context: Equatable, Sendable {
@@ -133,7 +131,7 @@ struct Context: Equatable, Sendable {
 
   /// Whether a datagram to this address can reach the right member. A loopback address leads to whatever process has it
   /// on this machine. It means the same thing to all nodes only if they all advertise one; otherwise only the member's
-  /// own word shows that it is here.
+  /// own datagram shows that it is here.
   func canReach(_ address: Address) -> Bool {
     switch settings.reach {
     case .ipv4 where !address.isIPv4, .ipv6 where address.isIPv4: false
@@ -153,8 +151,8 @@ struct Context: Equatable, Sendable {
   ///
   /// A member's slow first answers count only if other members are slow too: it gave most of them while it joined. When
   /// a hundred members joined at once on one machine, one in ten was later declared dead only after four seconds
-  /// because of them. In a large cluster, a member's own last answer may be minutes old, so recent answers of others count
-  /// too: if processors run short, all waits grow.
+  /// because of them. In a large cluster, a member's own last answer may be minutes old, so recent answers of others
+  /// count too: if processors run short, all waits grow.
   func timeoutMultiplier(for member: MemberEntry) -> Double {
     let own = member.roundTrip.bound
     let all = members.roundTrip.bound

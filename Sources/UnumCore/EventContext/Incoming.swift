@@ -14,7 +14,8 @@ struct Incoming {
   var isFirstAnswer = false
   /// Whether this is the first notice about that request, which may follow its ack.
   var isFirstNotice = false
-  /// The sender's position in the member list, if this is its own word. It holds until the list changes; see `locate`.
+  /// The sender's position in the member list, if the datagram is authentic (`isOwnWord`). It holds until the list
+  /// changes; see `locate`.
   private(set) var member: Int?
 
   /// The address that its sender advertises.

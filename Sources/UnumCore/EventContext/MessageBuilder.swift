@@ -1,8 +1,7 @@
 // Fills a datagram: how large it may be, which records go in first, and how much padding it needs.
 //
-// The receiver gets first what it most needs to know: that it stands accused, then the records that the datagram is
-// for, then as much other news as fits. Rejected: splitting what does not fit over several datagrams (an answer to a
-// unverified peer would outgrow its request, and rumours ride on the next datagram anyway).
+// The receiver gets first what it most needs to know: any accusation against it, then the records that the datagram is
+// for, then as much other news as fits.
 
 /// A message that is being filled, and the room that is left in it.
 struct MessageBuilder {
@@ -21,7 +20,7 @@ struct MessageBuilder {
       switch datagram.body {
       // Only news is repeated to others, and so may be lost.
       case .gossip, .directMail: newsLimit()
-      // An unverified peer has paid for no records in a notice, or in a ping that it caused with a short datagram.
+      // Anti-amplification: no records in a notice, or in a ping that an unverified peer caused with a short datagram.
       case .notice: size
       case .ping: datagram.expectedRecord == 0 ? size : Wire.safePlainSize
       case .ack, .misdirected, .join, .pingRequest, .indirectAck, .nack, .pull, .page, .agreement: Wire.safePlainSize
@@ -29,8 +28,9 @@ struct MessageBuilder {
     // An answer may be as long as its request, and a later version's requests may be longer than our datagrams can be.
     let limit = min(datagram.limit ?? usual, Wire.maximumPlainSize)
     guard size <= limit else { return nil }
-    (message, room) = (envelope, limit - size)
-    // A request pays for its answer.
+    message = envelope
+    room = limit - size
+    // A request is padded to the size of its answer, to prevent amplification.
     if case .pull = datagram.body { message.paddedSize = limit }
     if datagram.introducesUs { message.paddedSize = Wire.introductionSize }
     if let record = datagram.expectedRecord {

@@ -1,7 +1,6 @@
 // What one part finds out, and others need to know.
 //
-// Parts never call each other. They put news into the outbox, and `Node.passOn` is the one table of who hears what.
-// Rejected: observers that parts register with (nobody would decide the order in which they run).
+// Parts never call each other. They put news into the outbox, and `Node.passOn` routes it to the parts that need it.
 
 /// A finding of one part.
 enum News: Equatable, Sendable {
@@ -32,7 +31,7 @@ enum News: Equatable, Sendable {
   case stampRepeated
   /// The voters have committed this stamp, in a round that we proposed or another did.
   case agreed(Stamp, isOurs: Bool)
-  /// This has come of a client's operation. It is news so that the client hears it after its stamp is shown.
+  /// The outcome of a client's operation. It is news so that the client is answered after its stamp is shown.
   case decided(RequestID, AgreedOutcome)
   /// The disk has not answered for `PendingWrites.diskTimeout`.
   case diskHangs

@@ -1,8 +1,7 @@
 // What the parts of a node want done: effects, datagrams that are not assembled yet, and news for each other.
 //
 // A part does not know what else every datagram carries (the stamp, the digest, other news, an accusation of the
-// receiver). `Node` empties the outbox once, at the end of each event, so all of that is as new as it can be. Rejected: a
-// directive type for each part (one library has nine, with a switch over each), and handing the node to its parts.
+// receiver). `Node` empties the outbox once, at the end of each event, so all of that is as new as it can be.
 
 /// A datagram before it is assembled.
 struct Outgoing: Equatable, Sendable {
@@ -15,15 +14,15 @@ struct Outgoing: Equatable, Sendable {
   var nonce: UInt64 = 0
   /// See `Message.challenge`.
   var challenge: UInt64?
-  /// The member that it is meant for, if that is not the destination. If that member stands accused, the accusation
-  /// goes first, so that it can refute at once (Lifeguard's "buddy system", section IV.C).
+  /// The member that it is meant for, if that is not the destination. If that member is accused, the accusation goes
+  /// first, so that it can refute at once (Lifeguard's "buddy system", section IV.C).
   var recipient: Address?
   /// Records that must be in it, most important first.
   var first: [Record] = []
-  /// Its size limit, if it differs from that of its kind: the answer to an unverified peer is no larger than the request.
-  /// Records that do not fit are left out.
+  /// Its size limit, if it differs from that of its kind: the answer to an unverified peer is no larger than the
+  /// request. Records that do not fit are left out.
   var limit: Int?
-  /// It introduces us: it carries our record, asks for the receiver's, and pays for the receiver's requests.
+  /// It introduces us: it carries our record, asks for the receiver's, and is padded to cover the receiver's requests.
   var introducesUs = false
   /// It asks for the receiver's record, which should be no larger than this, and is as long as that answer.
   var expectedRecord: Int?
@@ -39,7 +38,9 @@ extension Outgoing {
     case .join: body = .ack
     default: return nil
     }
-    (self.destination, nonce, recipient) = (destination, message.nonce, message.sender.address)
+    self.destination = destination
+    nonce = message.nonce
+    recipient = message.sender.address
     first = message.sender.wantsIntroduction ? records + [context.ownRecord] : records
   }
 

@@ -2,7 +2,8 @@
 // That is why a node can accept an answer from an address that it has never heard of, and why forging an ack means
 // guessing 64 bits.
 //
-// Requests stay pending for a while after they time out: a late answer is still a sign of life and a measurement.
+// Requests stay pending for a while after they time out: a late answer still shows that the sender is alive, and gives
+// a round-trip time.
 
 /// The requests of the last few seconds, by nonce.
 struct PendingRequests: Equatable, Sendable {

@@ -1,5 +1,5 @@
-// Everything that a node wants done, in the imperative. This is the one door out: `Node.handle` returns effects in
-// order, with datagrams last.
+// A node's output: everything that it wants done, named in the imperative. `Node.handle` returns effects in order, with
+// datagrams last.
 
 /// The result of a client's write or of a notify.
 package enum Answer: Equatable, Sendable {
@@ -15,7 +15,7 @@ package enum Answer: Equatable, Sendable {
   case copied(Receipt)
   /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
   case notStored(String)
-  /// What the voters made of an operation.
+  /// The outcome of an operation that went to the voters.
   case agreed(AgreedOutcome)
   /// With voters, a notify is never merged, and this one is ahead of the stamp that we hold.
   case notAgreed(current: Stamp)
@@ -36,10 +36,10 @@ package enum Effect: Equatable, Sendable {
   case send([UInt8], to: Address)
   /// Post the stamp and its lineage over HTTP.
   case notify(NotifyTarget, Stamp, Lineage)
-  /// Keep the connections over which these members got notifies, and only these, for as long as they last. Hand in
+  /// Keep the connections over which these members got notifies, and only these, for as long as they last. Pass in
   /// `Event.connectionEnded` when one ends and you did not close it.
   case keepConnections([Address])
-  /// Open a connection to this member's HTTP port, hand in `Event.portAnswered`, and close it.
+  /// Open a connection to this member's HTTP port, pass in `Event.portAnswered`, and close it.
   case dial(Address, http: Address)
   /// Show this stamp to readers that bypass the node, before the node handles another event.
   case publish(Stamp)
@@ -47,16 +47,16 @@ package enum Effect: Equatable, Sendable {
   case retract(Stamp)
   /// Tell those who follow the member list that it has changed.
   case publishMembers
-  /// Trust the encryption of the datagram that was just received: it answers a request of ours, so it is no replay.
+  /// Mark the datagram that was just received as fresh: it answers a request of ours, so it is not a replay.
   case confirmFresh
-  /// Keep this stamp on the disk, in place of the last one, and hand in `Event.stored` once it is safe from a power
+  /// Keep this stamp on the disk, in place of the last one, and pass in `Event.stored` once it is safe from a power
   /// cut, or `Event.storeFailed`. The node asks for the next one only after that.
   case store(Stamp, Lineage)
   /// The same from a voter, which never asks for `store`: its record, and the stamp that it shows.
   case storeVotes(VoterRecord, Stamp)
   /// Answer the client. Each request gets exactly one answer.
   case answer(RequestID, Answer)
-  /// Look up the seed with this index in `Settings.seeds`, and hand in the result as `Event.resolved`.
+  /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
   case resolve(seed: Int)
   /// Answer `/readyz` with this from now on.
   case readiness(ReadinessState)
@@ -70,7 +70,7 @@ package enum Effect: Equatable, Sendable {
 package enum Report: Equatable, Sendable {
   /// We adopted a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
   case valueChanged(from: Stamp, to: Stamp, notifier: String)
-  /// We replaced a stamp that no clock allows with another one: our clock was wrong by years and has been set right.
+  /// We replaced a stamp above the ceiling with another one: our clock was wrong by years and has been set right.
   case stampGivenUp(Stamp, for: Stamp)
   /// Nobody has written, and this member started with another value than we did. Reported once for each incarnation.
   case initialValuesDiffer(name: String, Address, theirs: Int64, ours: Int64)
@@ -107,7 +107,8 @@ package enum Report: Equatable, Sendable {
   case heldBack(IncompatiblePeer)
   /// The same, but this node went on alone: it has a value of its own, or was started with `--alone`.
   case goesOn(without: IncompatiblePeer)
-  /// The node has waited in vain for the value, and goes on waiting until it has met this many nodes, itself included.
+  /// The wait for the value has timed out, but the node goes on waiting until it has met this many nodes, itself
+  /// included.
   case withoutMajority(met: Int, needed: Int)
   /// A node has answered at a lost member's address, and this member, which we have never known, came right after it.
   /// They may be another cluster with the same name.
@@ -122,11 +123,11 @@ package enum Report: Equatable, Sendable {
   case storeRecovered
   /// With this incarnation we refuted a record of us that we did not make; it claimed this status.
   case refuted(MemberStatus, incarnation: UInt64)
-  /// News of the voters.
+  /// A change among the voters.
   case agreement(AgreementReport)
 }
 
-/// What a ready node's value is worth at present.
+/// Whether a ready node is in contact with other nodes, and so whether its value is up to date.
 package enum Readiness: Equatable, Sendable {
   /// It shares the value with active members.
   case synchronised
@@ -136,7 +137,7 @@ package enum Readiness: Equatable, Sendable {
   case alone
 }
 
-/// Whether a node may serve clients: the answer to `/readyz`.
+/// Whether a node may serve clients, and if not, why: the answer to `/readyz`. `NodeState` is its public summary.
 package enum ReadinessState: Equatable, Sendable {
   /// It is waiting for the cluster's stamp. Can move to: any other.
   case starting
@@ -145,15 +146,16 @@ package enum ReadinessState: Equatable, Sendable {
   /// A member says that our advertised address does not lead to us. Members do not list us, and would not take our
   /// writes from a datagram, so we refuse them. Can move to: any other.
   case unreachable(RefusedAddress, by: Address)
-  /// The value may be where we cannot read it, and nobody that we understand has vouched for a stamp. Can move to: any
+  /// The value may be where we cannot read it, and no compatible node has sent an authoritative stamp. Can move to: any
   /// other.
   case heldBack(IncompatiblePeer)
   /// It has met too few nodes to believe that none holds a later value. Can move to: any other.
   case withoutMajority(met: Int, needed: Int)
-  /// It knows the value and serves clients, but it is a voter whose disk has yet to get its seat. Can move to: any other.
+  /// It knows the value and serves clients, but it is a voter whose disk has yet to get its seat. Can move to: any
+  /// other.
   case withoutSeat(Readiness)
-  /// Its disk failed, for this reason: it takes no writes, but keeps gossiping. After an error that lasts until somebody
-  /// restarts it; a disk that was only silent may still answer. Can move to: any other.
+  /// Its disk failed, for this reason: it takes no writes, but keeps gossiping. After an error that lasts until
+  /// somebody restarts it; a disk that only timed out may still answer. Can move to: any other.
   case notStoring(String)
   /// It was asked to stop: it announces that it is leaving, and connections are drained. Can move to: nothing.
   case leaving

@@ -1,5 +1,5 @@
-// What goes into a node and comes out of it, in words: one short sentence for each event and effect. The traces of the
-// simulation and of a running node use them. Reports use the log's wording, which the caller supplies.
+// A node's input and output as text: one short sentence for each event and effect. The traces of the simulation and of
+// a running node use them. Reports use the log's wording, which the caller supplies.
 
 extension Event {
   /// The event in words, for a line of a full trace.

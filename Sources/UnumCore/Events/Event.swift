@@ -1,4 +1,4 @@
-// Everything that can happen to a node, in the past tense. One door in: `Node.handle`.
+// A node's input: everything that can happen to it, named in the past tense. `Node.handle` takes one at a time.
 
 /// Something that happened.
 package enum Event: Equatable, Sendable {
@@ -6,8 +6,8 @@ package enum Event: Equatable, Sendable {
   case timePassed
   /// These bytes arrived over UDP from this address. They may be anything.
   case received([UInt8], from: Address)
-  /// A datagram came from this address, and was dropped before we could see it, because its encryption was not right or it
-  /// was too old.
+  /// A datagram came from this address, and was dropped before we could see it, because it failed the encryption checks
+  /// or was too old.
   case dropped(DropReason, from: Address)
   /// A client asks to write this value. One `Effect.answer` with the same identity follows: at once; in a node's
   /// first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
@@ -16,8 +16,8 @@ package enum Event: Equatable, Sendable {
   /// one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
   /// `Settings.agreementTimeout`.
   case operationRequested(AgreedOperation, RequestID, within: Duration? = nil)
-  /// A peer, or anybody who can reach us, told us the value through `/notify`; the original program and people say
-  /// nothing about its lineage. Answered at once by `Effect.answer`.
+  /// A peer, or anybody who can reach us, told us the value through `/notify`; the Go tutorial's program and people
+  /// send no lineage. Answered at once by `Effect.answer`.
   case notified(Stamp, Lineage = .unknown, by: String, RequestID)
   /// Seed number `seed` now has these addresses; none when it does not resolve (with the reason, for the log).
   case resolved(seed: Int, [Address], failure: String?)
@@ -36,7 +36,7 @@ package enum Event: Equatable, Sendable {
   case copiesWanted(Stamp, CopyGoal, within: Duration, RequestID)
   /// The client with this request is gone, or no longer waits. It gets its answer now.
   case copiesUnwanted(RequestID)
-  /// The stamp of the last `Effect.store` is on the disk. If the disk had failed by its silence, it works again.
+  /// The stamp of the last `Effect.store` is on the disk. If the disk had timed out, it works again.
   case stored
   /// The stamp is not on the disk, or nobody knows whether it is, for this reason. This is final.
   case storeFailed(String)

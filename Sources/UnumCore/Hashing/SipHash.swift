@@ -3,8 +3,8 @@
 // We accept an answer because it repeats the nonce of our request, so anybody who can predict nonces can answer for
 // others. The generator that chooses peers must not make them: its output is a bijection of its state, and one nonce on
 // the wire would reveal all later ones and every choice as well. SipHash-2-4 was made for short inputs and a secret
-// key, takes some 20 ns and needs no library. Rejected: asking the system for each number (a system call in the core,
-// and no replay), and a longer hash (nonces live for five seconds).
+// key, takes some 20 ns and needs no library. Asking the system for each number would put a system call into the core,
+// and prevent replay.
 
 /// A secret of this process: drawn from the system's generator at the start, or from the seed in a simulation.
 package struct SecretKey: Equatable, Sendable {
@@ -66,7 +66,8 @@ package struct SipHash: Equatable, Sendable {
       filled += 1
       if filled == 8 {
         state.compress(word)
-        (word, filled) = (0, 0)
+        word = 0
+        filled = 0
       }
     }
     return state.finish(length: bytes.count, rest: word)

@@ -37,7 +37,7 @@ public struct Address: Comparable, Hashable, Sendable {
   package func with(port: UInt16) -> Address { Address(high: high, low: low, port: port) }
 
   /// Whether a datagram may be sent there at all. Port 0 and the unspecified, multicast and broadcast addresses belong
-  /// to nobody: sending to one fails at best and reaches unverified peers at worst.
+  /// to nobody: sending to one fails at best and reaches unrelated hosts at worst.
   package var isReachable: Bool {
     guard port != 0 else { return false }
     if isIPv4 {

@@ -1,5 +1,4 @@
-// Which of a cluster's keys encrypted a datagram. Operators compare these names, and never see a key. Rejected: names that
-// operators choose (two keys with the same name would be hard to spot).
+// Which of a cluster's keys encrypted a datagram. Operators compare these names, and never see a key.
 
 /// The public name of a key: 64 bits that are derived from it, written as 16 hexadecimal digits.
 public struct KeyID: Hashable, Sendable, CustomStringConvertible {

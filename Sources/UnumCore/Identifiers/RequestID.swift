@@ -1,5 +1,4 @@
-// The identity that matches an answer to its request. Rejected: a callback in the request, which no replay could
-// compare.
+// The identity that matches an answer to its request.
 
 /// Identifies one client's request, so that its answer finds it. The owner of the node chooses it; the node only
 /// repeats it.

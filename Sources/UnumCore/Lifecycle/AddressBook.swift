@@ -4,7 +4,7 @@
 // The book holds every seed, and members that are gone now. A node contacts one random entry in each interval, so that
 // a partition of any length heals in about a second for a small cluster and at a constant cost for a large one. Seeds
 // that are missing do not wait for their turn: a seed that restarts may know nobody else, and has to hear the value
-// before it stops waiting. Rejected: giving up after a time (the most common complaint about such systems) and
+// before it stops waiting. Rejected: giving up after a time (a longer partition would never heal) and
 // gossiping the book (then nobody could ever forget an address).
 
 /// Addresses to contact when everything else is lost.
@@ -44,7 +44,7 @@ struct AddressBook: Equatable, Sendable {
 
   var deadline: Instant { min(entryAt, quickAt) }
 
-  /// Members that are gone now.
+  /// The lost members.
   var gone: [LostMembers.Entry] { lost.entries }
 
   var count: Int { seeds.count + gone.count }
@@ -107,7 +107,9 @@ struct AddressBook: Equatable, Sendable {
 
   /// Our list is out of date: we contact everybody, as at the start.
   mutating func restart(at now: Instant) {
-    (entryAt, reportAt, attempts) = (now, now + AddressBook.firstReport, 0)
+    entryAt = now
+    reportAt = now + AddressBook.firstReport
+    attempts = 0
     isJoining = !seeds.isEmpty
   }
 

@@ -1,6 +1,6 @@
 // Leaving gracefully: announce it, wait for confirmations, stop. A node that is stopped without this is declared dead
-// after about a second. If a node leaves, the others know within a round trip, and nobody raises an alarm. Rejected:
-// leaving without waiting for confirmations (one lost datagram would turn it into a crash).
+// after about a second. If a node leaves, the others know within a round trip, and nobody raises an alarm. Without the
+// confirmations, one lost datagram would make it look like a crash.
 
 /// The announcement that this node leaves.
 struct Leaving: Equatable, Sendable {

@@ -1,4 +1,4 @@
-// This node's own place in the cluster: it finds the others, becomes ready, checks that they can reach it, and leaves.
+// This node's lifecycle: it finds the others, becomes ready, checks that they can reach it, and leaves.
 //
 // These belong together because each of them can take readiness away, and `state` is the one place that ranks them.
 
@@ -24,7 +24,7 @@ struct Lifecycle: Equatable, Sendable {
 
   // MARK: Readiness
 
-  /// What the value of a ready node is worth now; nil while the node waits for it.
+  /// How reliable the value of a ready node is now; nil while the node waits for the value.
   func worth(_ context: Context) -> Readiness? {
     guard gate.hindrance(context) == nil else { return nil }
     return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
@@ -94,7 +94,7 @@ struct Lifecycle: Equatable, Sendable {
     switch request.purpose {
     case .join:
       book.met(sender.address, at: request.target, context)
-      // It may have been an obstacle under the address that we contacted.
+      // It may have been recorded as incompatible under the address that we contacted.
       if request.target != sender.address { heard(sender, at: request.target, context, into: &outbox) }
     case .farewell: leaving.acknowledged(by: sender.address)
     case .reach: reachability.answered(by: sender.address)
@@ -127,7 +127,7 @@ struct Lifecycle: Equatable, Sendable {
 
   mutating func stopJoining() { book.stopJoining() }
 
-  /// We keep contacting a dead member, but not one that said goodbye.
+  /// We keep contacting a dead member, but not one that left gracefully.
   mutating func memberGone(_ address: Address, isDead: Bool, _ context: Context, using generator: inout Generator) {
     if isDead { book.add(address, at: context.time, context.settings, using: &generator) } else { book.remove(address) }
   }
@@ -149,9 +149,9 @@ struct Lifecycle: Equatable, Sendable {
   }
 
   /// Our `join` was answered by a node that we cannot understand.
-  mutating func answered(by obstacle: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
-    guard book.isSeed(obstacle.node), !context.isActive(obstacle.node) else { return }
-    gate.met(obstacle, context, into: &outbox)
+  mutating func answered(by peer: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
+    guard book.isSeed(peer.node), !context.isActive(peer.node) else { return }
+    gate.met(peer, context, into: &outbox)
     book.answeredByForeignSeed(at: context.time)
   }
 

@@ -2,11 +2,10 @@
 //
 // A member that is lost alone has most likely crashed. A member that is lost together with fifty others most likely has
 // not: the network between us is cut, they go on as a cluster of their own, and if one of them is still in the book
-// when the network heals, that is enough to rejoin them all. So the members lost within a minute form one loss. Each of
-// its entries stands for the loss's size divided by its number of entries, and when room is needed, the loss whose
-// entries stand for the fewest members gives one up. In this way losses share the book in proportion to their size (as
-// the D'Hondt method gives seats to parties), a large one never loses its last entry to small ones, and single crashes
-// only displace each other, however many there are.
+// when the network heals, that is enough to rejoin them all. So the members lost within a minute form one loss. When
+// room is needed, we evict an entry of the loss that has the fewest lost members per entry. In this way losses share
+// the book in proportion to their size (the D'Hondt method), a large one never loses its last entry to small ones, and
+// single crashes only displace each other, however many there are.
 //
 // Rejected: dropping the member that has been gone for longest (64 single crashes push out the other side of a
 // partition), dropping one at random (640 do), and keeping a sample of all losses so far (after a year of crashes, a
@@ -18,7 +17,10 @@ package struct LastSeen: Equatable, Sendable {
   /// When it was lost, in microseconds since 1970; nil if it was active.
   package var lost: UInt64?
 
-  package init(address: Address, lost: UInt64?) { (self.address, self.lost) = (address, lost) }
+  package init(address: Address, lost: UInt64?) {
+    self.address = address
+    self.lost = lost
+  }
 }
 
 /// Lost members, as many as there is room for.

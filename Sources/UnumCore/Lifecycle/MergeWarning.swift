@@ -4,7 +4,7 @@
 // members follow within moments. Only the cluster's name could have prevented that, so we can merely tell the operator.
 // When a partition heals, members follow too, but we know those.
 
-/// Watches who arrives after a lost member's address has answered.
+/// Watches which members join after a lost member's address has answered.
 struct MergeWarning: Equatable, Sendable {
   /// Before this time the node is new, and all members are new to it.
   private var settledAt = Instant.distantFuture
@@ -28,7 +28,7 @@ struct MergeWarning: Equatable, Sendable {
     if !isKnown, now < until { outbox.report(.unknownGroup(through: answer, member: member)) }
   }
 
-  /// A node that joins has met the members, and the lost ones that still run, by then.
+  /// Time for a joining node to meet the members, including lost ones that still run.
   private static let settling: Duration = .seconds(2)
   /// Time for two nodes to see that their lists differ, and to exchange them. With more, we would take more ordinary
   /// newcomers for another cluster.

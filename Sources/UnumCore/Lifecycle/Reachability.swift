@@ -1,4 +1,4 @@
-// Whether the address that we advertise leads to us.
+// Checks that other members can reach the address that we advertise.
 //
 // A node that advertises a wrong address still gets answers, because they go to where its datagrams come from. So it
 // lists everybody, and nobody lists it. A node cannot see which of its addresses a datagram was sent to, but there are
@@ -22,14 +22,14 @@ struct Reachability: Equatable, Sendable {
   private var noticedAt: Instant?
   private var asked = 0
   /// The member that sent the first notice, if there was no sign to the contrary since.
-  private var doubter: Address?
+  private var firstReporter: Address?
   /// The last member that we contacted, if it answered and has sent no notice: it lists us, unless a notice still comes
   /// in time.
   private var listedBy: Address?
   /// How many members in a row listed us.
   private var listings = 0
   private var reportAt: Instant
-  private var silence = Reachability.usualSilence
+  private var reportBackoff = Reachability.initialReportBackoff
 
   /// A notice that we accept.
   struct Complaint: Equatable, Sendable {
@@ -64,18 +64,18 @@ struct Reachability: Equatable, Sendable {
     listings = 0
     if let reachedAt, now - reachedAt < Reachability.recheckInterval { return false }
     noticedAt = now
-    let first = doubter
-    doubter = first ?? member
+    let first = firstReporter
+    firstReporter = first ?? member
     // Three lost pings also lead to a notice (5 % at 20 % loss); but when another process answers, no loss explains it.
     let isSecond = others < 2 ? first != nil || why == .taken : first.map { $0 != member } ?? false
     guard complaint != nil || isSecond else { return false }
     complaint = Complaint(why: why, by: member)
     guard reportAt <= now else { return false }
-    reportAt = now + silence.wait()
+    reportAt = now + reportBackoff.wait()
     return true
   }
 
-  /// It is time to check: withdraws the verdict if the member that we contacted last lists us, or if notices have
+  /// It is time to check: withdraws the complaint if the member that we contacted last lists us, or if notices have
   /// stopped.
   mutating func judge(at now: Instant, into outbox: inout Outbox) {
     guard deadline <= now else { return }
@@ -88,10 +88,11 @@ struct Reachability: Equatable, Sendable {
     _ context: Context, isLeaving: Bool, using generator: inout Generator, into outbox: inout Outbox
   ) {
     guard deadline <= context.time else { return }
-    let (ourselves, doubter) = (context.ourselves, doubter)
+    let ourselves = context.ourselves
+    let firstReporter = firstReporter
     let others = isLeaving ? 0 : context.others
     let member = context.members.random(min(others, 1), using: &generator) {
-      $0.isActive && $0.isReached && $0.address != ourselves && (others == 1 || $0.address != doubter)
+      $0.isActive && $0.isReached && $0.address != ourselves && (others == 1 || $0.address != firstReporter)
     }.first
     looked(asking: member != nil, at: context.time)
     if let member { outbox.join(member, for: .reach) }
@@ -116,9 +117,9 @@ struct Reachability: Equatable, Sendable {
     defer {
       complaint = nil
       noticedAt = nil
-      doubter = nil
+      firstReporter = nil
       reportAt = now
-      silence.reset()
+      reportBackoff.reset()
     }
     return complaint != nil
   }
@@ -140,9 +141,9 @@ struct Reachability: Equatable, Sendable {
   private static let quickChecks = 3
   /// How long we remember a notice: time for six `join`s. While any member is there, not all six answers will be lost.
   private static let memory: Duration = .seconds(30)
-  /// How many members in a row must list us before we withdraw the verdict. At 20 % loss, one verdict in 125 is
+  /// How many members in a row must list us before we withdraw the complaint. At 20 % loss, one complaint in 125 is
   /// withdrawn wrongly. Members that really list us ping us long before that.
   private static let listingsToWithdraw = 3
   /// The time until the report is repeated; it doubles each time.
-  private static let usualSilence = Backoff(from: .seconds(5), to: .seconds(600))
+  private static let initialReportBackoff = Backoff(from: .seconds(5), to: .seconds(600))
 }

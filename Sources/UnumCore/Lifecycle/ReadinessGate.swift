@@ -1,12 +1,12 @@
-// When a node may speak for the cluster. A node that did so at once after a restart would answer 42, accept writes at
+// When a starting node may serve the value. A node that did so right after a restart would answer 42, accept writes at
 // generation 1 and lose every one of them. So it waits, by one rule:
 //
-//   The wait ends when a member that has finished waiting itself (that is authoritative) tells us the value. Otherwise it ends
-//   three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that started with
-//   generation 0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a way
-//   that we cannot understand, and, if the cluster has a size, until we have met a majority. A node that started with a
-//   value, in a cluster with a size, waits for a majority too, because the others may hold a later one: for a minute, and
-//   beyond that while a seed answers in a way that we cannot understand.
+//   The wait ends when an *authoritative* member, one that has finished its own wait, tells us the value. Otherwise it
+//   ends three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. But a node that started
+//   with generation 0 knows nothing, so it goes on waiting while the value may be elsewhere: while a seed answers in a
+//   way that we cannot understand, and, if the cluster has a size, until we have met a majority. A node that started
+//   with a value, in a cluster with a size, waits for a majority too, because the others may hold a later one: for a
+//   minute, and beyond that while a seed answers in a way that we cannot understand.
 //
 // Otherwise an upgrade to another version of the protocol, a mistyped name or a dead name server would make the new
 // nodes ready with 42, one after the other, until the value is gone; and nodes that all restart would each go on from
@@ -16,11 +16,11 @@
 // Rejected: ending the wait early if all seeds have answered (a balanced address may lead to ourselves now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
 
-/// Decides when the node is ready, and when it is authoritative for its stamp.
+/// Decides when the node is ready, and when its stamp is authoritative.
 struct ReadinessGate: Equatable, Sendable {
-  /// An obstacle, and until when it counts unless we hear of it again.
+  /// An incompatible peer, and until when it counts unless we hear of it again.
   private struct Sighting: Equatable, Sendable {
-    let obstacle: IncompatiblePeer
+    let peer: IncompatiblePeer
     let until: Instant
   }
 
@@ -28,8 +28,8 @@ struct ReadinessGate: Equatable, Sendable {
   private enum Condition: Equatable, Sendable {
     /// It has a value and no size, or the operator has said `--alone`.
     case none
-    /// It started without a value. A notify does not change that: members post to the address of a dead one, also if the
-    /// new process there cannot understand them, and its writes would never get out.
+    /// It started without a value. A notify does not change that: members post to the address of a dead one, also if
+    /// the new process there cannot understand them, and its writes would never get out.
     case noValueElsewhere
     /// It started with a value, in a cluster with a size.
     case majority(until: Instant)
@@ -40,11 +40,11 @@ struct ReadinessGate: Equatable, Sendable {
   private let condition: Condition
   /// When the wait ends if nothing holds us back; nil once that time has come.
   private var until: Instant?
-  /// One for each node, the latest last: an upgrade replaces one seed after the other, and the value is gone only with
-  /// the last of them.
+  /// One for each incompatible peer, the latest last: an upgrade replaces one seed after the other, and the value is
+  /// gone only with the last of them.
   private var sightings: [Sighting] = []
   private var reportAt: Instant
-  private var silence = ReadinessGate.usualSilence
+  private var reportBackoff = ReadinessGate.initialReportBackoff
 
   /// - Parameter restored: the stamp that the node starts with.
   init(restored: Stamp, at now: Instant, _ settings: Settings) {
@@ -64,15 +64,15 @@ struct ReadinessGate: Equatable, Sendable {
   /// Whether to tell others that we cannot understand a seed. A member that only has that from another one does not say
   /// so, or two would wait for each other for ever.
   func isHeldBack(at now: Instant) -> Bool {
-    !isAuthoritative && sightings.contains { $0.obstacle.why != .heldBack && now < $0.until }
+    !isAuthoritative && sightings.contains { $0.peer.why != .heldBack && now < $0.until }
   }
 
   /// Why the node is not ready; nil if it is.
   func hindrance(_ context: Context) -> ReadinessState? {
     guard !isAuthoritative else { return nil }
     if condition != .none {
-      if heedsObstacles(context), let last = sightings.last, context.time < last.until {
-        return .heldBack(last.obstacle)
+      if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.until {
+        return .heldBack(last.peer)
       }
       if let needed = missingMajority(context) {
         return until == nil ? .withoutMajority(met: context.members.activeCount, needed: needed) : .starting
@@ -97,7 +97,7 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// Whether a seed that we cannot understand keeps us waiting. A majority that has a value need not wait for the rest.
-  private func heedsObstacles(_ context: Context) -> Bool {
+  private func waitsForIncompatiblePeers(_ context: Context) -> Bool {
     switch condition {
     case .none: false
     case .noValueElsewhere: true
@@ -120,8 +120,12 @@ struct ReadinessGate: Equatable, Sendable {
 
   // MARK: Events
 
-  /// Ends the wait: we have merged the stamp of a member that is authoritative for it, or waited long enough.
-  mutating func endWait() { (isAuthoritative, until, sightings) = (true, nil, []) }
+  /// Ends the wait: we have merged the stamp of an authoritative member, or waited long enough.
+  mutating func endWait() {
+    isAuthoritative = true
+    until = nil
+    sightings = []
+  }
 
   /// Each seed has been looked up at least once.
   mutating func lookedUp(at now: Instant, _ settings: Settings) {
@@ -129,35 +133,35 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// We cannot learn the value from this node, which may know it.
-  mutating func met(_ obstacle: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
-    let waits = !isAuthoritative && heedsObstacles(context) && !context.settings.seeds.isEmpty
+  mutating func met(_ peer: IncompatiblePeer, _ context: Context, into outbox: inout Outbox) {
+    let waits = !isAuthoritative && waitsForIncompatiblePeers(context) && !context.settings.seeds.isEmpty
     if waits {
-      sightings.removeAll { $0.obstacle.node == obstacle.node }
+      sightings.removeAll { $0.peer.node == peer.node }
       if sightings.count == ReadinessGate.capacity { sightings.removeFirst() }
-      sightings.append(Sighting(obstacle: obstacle, until: context.time + ReadinessGate.memory))
+      sightings.append(Sighting(peer: peer, until: context.time + ReadinessGate.memory))
     }
     // During an upgrade it is no news that some seeds speak another version. But a key may become wrong at any time.
-    let isNews = waits || obstacle.isAboutKeys || obstacle.why != .heldBack && context.others == 0
+    let isNews = waits || peer.isAboutKeys || peer.why != .heldBack && context.others == 0
     guard isNews, reportAt <= context.time else { return }
-    reportAt = context.time + silence.wait()
-    outbox.report(waits ? .heldBack(obstacle) : .goesOn(without: obstacle))
+    reportAt = context.time + reportBackoff.wait()
+    outbox.report(waits ? .heldBack(peer) : .goesOn(without: peer))
   }
 
-  /// We understand this node. If it was an obstacle, it has just restarted, and needs time to ask its own seeds.
+  /// We understand this node. If it was incompatible, it has just restarted, and needs time to ask its own seeds.
   mutating func understood(_ node: Address, at now: Instant, _ settings: Settings) {
-    guard let index = sightings.firstIndex(where: { $0.obstacle.node == node }) else { return }
+    guard let index = sightings.firstIndex(where: { $0.peer.node == node }) else { return }
     sightings.remove(at: index)
     until = max(until ?? now, now + settings.joinTimeout)
   }
 
-  /// Longer than name servers keep the addresses of nodes that are gone, which is usually 30 s. With more, the survivors
-  /// of a disaster would serve nobody for longer.
+  /// Longer than name servers keep the addresses of nodes that are gone, which is usually 30 s. With more, the
+  /// survivors of a disaster would serve nobody for longer.
   private static let longestWaitForMajority: Duration = .seconds(60)
-  /// How long an obstacle counts. We ask each seed every second meanwhile: at 20 % loss, one of 30,000 such spans passes
-  /// without an answer. With more, one forged datagram would delay a new cluster for longer.
+  /// How long we remember an incompatible peer. We ask each seed every second meanwhile: at 20 % loss, one of 30,000
+  /// such spans passes without an answer. With more, one forged datagram would delay a new cluster for longer.
   private static let memory: Duration = .seconds(10)
-  /// If there are more obstacles, we forget the oldest, which comes again with its next answer.
+  /// If there are more incompatible peers, we forget the oldest, which comes again with its next answer.
   private static let capacity = 8
   /// The wait until the next report doubles each time: the line must neither get lost among others nor fill the log.
-  private static let usualSilence = Backoff(from: .seconds(10), to: .seconds(600))
+  private static let initialReportBackoff = Backoff(from: .seconds(10), to: .seconds(600))
 }

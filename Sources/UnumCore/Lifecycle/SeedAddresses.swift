@@ -2,9 +2,9 @@
 //
 // Each contact tries a few of them in random order until all have had their turn, so it does not matter how many
 // addresses a name server lists, which it lists first, or which it leaves out this time. Addresses that a name had
-// recently stay: a name server that lies, lists nodes that are gone or does not answer costs us only its new addresses.
-// Rejected: the first sixteen of each answer (two halves whose name servers list their own first would never meet), and
-// all of each answer at once (hundreds of datagrams for one look-up).
+// recently stay: a name server that lists wrong addresses or nodes that are gone, or does not answer costs us only its
+// new addresses. Rejected: using the first sixteen of each answer (two halves whose name servers list their own first
+// would never meet), and all of each answer at once (hundreds of datagrams for one look-up).
 
 /// The known addresses of one seed.
 struct SeedAddresses: Equatable, Sendable {
@@ -31,7 +31,7 @@ struct SeedAddresses: Equatable, Sendable {
   /// How many addresses may still be tried in quick succession.
   private var quickTries = SeedAddresses.capacity
 
-  /// Whether to try the next ones soon: there are more than we contact at a time, and we are new here.
+  /// Whether to try the next ones soon: there are more than we contact at a time, and we have just started.
   var isQuick: Bool { quickTries > 0 && !order.isEmpty }
 
   var count: Int { known.count }
@@ -105,7 +105,7 @@ struct SeedAddresses: Equatable, Sendable {
   }
 
   /// Drops addresses that have not been listed for over an hour. If there is still no room, it drops the newest
-  /// ones: a name server that keeps lying displaces its own lies.
+  /// ones: a name server that keeps listing wrong addresses displaces only those.
   private mutating func forget(at now: Instant) {
     known.removeAll { now - $0.listed > SeedAddresses.stay }
     guard known.count > SeedAddresses.capacity, let answered else { return }

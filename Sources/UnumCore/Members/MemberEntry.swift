@@ -3,8 +3,7 @@
 // It is small, because the member list is nearly all of a node that grows with the cluster: 104 bytes each, and a
 // datagram touches two cache lines of them. So the fields of the record are stored here without its accuser, in an
 // order that wastes no space. A value that cannot occur stands for "not known yet" instead of an optional, whose flag
-// would take eight bytes of padding. Rejected: storing the record itself, with optionals (176 bytes), and two arrays,
-// one of records and one of observations (each datagram would look into both).
+// would take eight bytes of padding. Storing the record itself, with optionals, would take 176 bytes.
 
 /// A member of the cluster in a node's list.
 struct MemberEntry: Equatable, Sendable {
@@ -14,7 +13,7 @@ struct MemberEntry: Equatable, Sendable {
   /// How many of our requests it has answered, not counting late answers that say nothing new; the count stops at 255.
   private(set) var answers: UInt8 = 0
   private var traits: Traits = []
-  /// How it keeps the stamp that it sent last.
+  /// How durably it stores the stamp that it sent last.
   private(set) var durability = Durability.inMemory
   private(set) var incarnation: UInt64
   private(set) var name: String
@@ -61,21 +60,22 @@ struct MemberEntry: Equatable, Sendable {
   /// `Verifications`).
   var isPresumed: Bool { traits.contains(.presumed) }
 
-  /// Whether others reach it, and we have tried in vain.
+  /// Whether others reach it, but it has not answered us.
   var isUnreached: Bool { isActive && !isReached && !isPresumed }
 
   /// Whether we may connect to its HTTP port.
   var mayBeDialled: Bool { isReached && httpPort != 0 }
 
-  /// The same, or we may as soon as it answers the first ping.
+  /// Whether we may connect to its HTTP port, now or as soon as it answers the first ping.
   var maySoonBeDialled: Bool { (isReached || isPresumed) && httpPort != 0 }
 
   /// Where it serves HTTP.
   var http: Address { address.with(port: httpPort) }
 
-  /// Its own datagram came, and says how it keeps its stamp, and whether it loses datagrams.
+  /// A datagram from it arrived, with the durability of its stamp and whether its link is lossy.
   mutating func spoke(at now: Instant, durability: Durability, isLossy: Bool = false) {
-    (lastHeard, self.durability) = (now, durability)
+    lastHeard = now
+    self.durability = durability
     if isLossy { traits.insert(.lossy) } else { traits.remove(.lossy) }
   }
 
@@ -91,7 +91,7 @@ struct MemberEntry: Equatable, Sendable {
   /// It answered a notify. If it is dead, it stays listed, so that the notifies go on.
   mutating func keepTombstone(at now: Instant) { if state == .dead { since = now } }
 
-  /// Nobody knows what it holds.
+  /// Marks its stamp as unknown.
   mutating func forgetStamp() { lastStamp = MemberEntry.noStamp }
 
   /// Its datagram came from an address other than its own.
@@ -100,7 +100,8 @@ struct MemberEntry: Equatable, Sendable {
   /// It answered our nonce at its address, and marks its datagrams to us with this cookie from now on.
   mutating func learn(cookie: UInt64) { self.cookie = cookie }
 
-  /// We have tried it now. Nobody may make us post to a port of their choice, so the port stays only on its own word.
+  /// We have pinged it now. We keep its HTTP port only if it reported that itself, so that nobody can make us post to a
+  /// port of their choice.
   mutating func stopPresuming(hasOwnPort: Bool) {
     if isPresumed, !hasOwnPort { httpPort = 0 }
     traits.remove(.presumed)
@@ -129,7 +130,7 @@ struct MemberEntry: Equatable, Sendable {
     httpPort = record.httpPort
     guard record.incarnation != incarnation else { return }
     incarnation = record.incarnation
-    // It may be another process: until we hear from that one, nobody knows what it holds.
+    // It may be another process: until we hear from that one, its stamp is unknown.
     forgetStamp()
   }
 
@@ -212,7 +213,8 @@ struct RoundTrip: Equatable, Sendable {
     // The measurement and both averages are at most a minute, so neither conversion can fail.
     let sample = Int32(min(max(1, measured), 2 * most))
     if smoothed == 0 {
-      (smoothed, deviation) = (sample, sample / 2)
+      smoothed = sample
+      deviation = sample / 2
     } else if sample < smoothed {
       deviation -= deviation / 4
       smoothed -= (smoothed - sample + 1) / 2

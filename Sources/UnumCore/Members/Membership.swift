@@ -168,7 +168,8 @@ extension Membership {
   /// The active members that we reach and that are not known to hold this stamp or a newer one, except the one at this
   /// address. The lossy ones are repeated at the end, until each of them appears `copies` times.
   func lacking(_ stamp: Stamp, except address: Address, copies: Int) -> [Address] {
-    var (everyone, lossy): ([Address], [Address]) = ([], [])
+    var everyone: [Address] = []
+    var lossy: [Address] = []
     everyone.reserveCapacity(activeCount)
     for member in list where member.isActive && member.isReached && member.address != address && member.mayLack(stamp) {
       everyone.append(member.address)
@@ -178,8 +179,8 @@ extension Membership {
     return everyone
   }
 
-  /// Whether we may list one more member on the word of others alone: at most a quarter of the others, or a single one
-  /// in a small cluster. So a liar cannot fill the list with ghosts.
+  /// Whether we may list one more member on others' reports alone: at most a quarter of the others, or a single one
+  /// in a small cluster. So an attacker cannot fill the list with fake members.
   var mayListUnreached: Bool {
     // This count includes ourselves.
     let unreached = list.indices.count { list[$0].isUnreached }
@@ -191,10 +192,9 @@ extension Membership {
   ///
   /// It draws active members and rejects those that do not qualify, up to six draws for each one wanted. If that finds
   /// too few, as when most do not qualify, one pass over the active members chooses the rest among those that were not
-  /// drawn. So it takes a few draws in a cluster of any size as long as a third qualifies, and at most one look at each
-  /// member, a few tenths of a millisecond at ten thousand, when only a few do. Rejected: accepting fewer in a long
-  /// list (a missing push or helper is as bad as loss), and ending the pass once enough are found (a member that
-  /// follows many unqualified ones would be chosen more often).
+  /// drawn. So it takes a few draws in a cluster of any size as long as a third qualifies, and at most one check of
+  /// each member, a few tenths of a millisecond at ten thousand, when only a few do. The pass must not end once enough
+  /// are found, or a member that follows many unqualified ones would be chosen more often.
   func random(_ count: Int, using generator: inout Generator, where qualifies: (MemberEntry) -> Bool) -> [Address] {
     var chosen: [Address] = []
     let draws = count * Membership.drawsPerChoice

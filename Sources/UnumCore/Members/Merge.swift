@@ -1,15 +1,12 @@
 // Merging a claim about a member: one pure function from the record held, the claim and its sender to a change.
 //
 // A claim replaces another if it has a higher incarnation, or the same incarnation and a worse state (SWIM, section
-// 4.2). Five rules apply on top of that order. Death by hearsay becomes suspicion (see `Suspicion`). Life by hearsay is
-// a hint: if others say that a node is running, and we do not list it or list it as gone, we check for ourselves (see
-// `Verifications`). An incarnation that no clock can have reached is not merged when others claim it: we ping the
-// member, because only it could have claimed that. A sender that accuses a member that said goodbye missed the goodbye,
-// and we tell it. And a tombstone of an unknown member is dropped, or tombstones would never die: each node that forgot
-// one would learn it again from a node that still lists it.
-//
-// Rejected: carrying out the consequences of a change in the same place (then none of this could be tested without a
-// node).
+// 4.2). Five rules apply on top of that order. A death that others report becomes a suspicion (see `Suspicion`). A
+// report of life is only a hint: if others say that a node is running, and we do not list it or list it as gone, we
+// check for ourselves (see `Verifications`). An incarnation that no clock can have reached is not merged when others
+// claim it: we ping the member, because only it could have claimed that. A sender that accuses a member that has left
+// missed the announcement, and we tell it. And a tombstone of an unknown member is dropped, or tombstones would never
+// expire: each node that forgot one would learn it again from a node that still lists it.
 
 /// The result of merging a claim.
 enum Merge: Equatable, Sendable {
@@ -26,7 +23,7 @@ enum Merge: Equatable, Sendable {
   /// The sender says that a member is running, but we do not list it, or list it as dead or left: we check for
   /// ourselves.
   case hint
-  /// A new member, by its own word.
+  /// A new member, reported by itself.
   case newcomer
   /// The member is alive, at a higher incarnation.
   case alive
@@ -40,17 +37,17 @@ enum Merge: Equatable, Sendable {
   case confirmedFully
   /// A member that is already dead or left here died in a later incarnation, which we then list as dead.
   case stillDead
-  /// It said goodbye.
+  /// It left gracefully.
   case left
 
   /// - Parameters:
   ///   - claim: about a member that is not ourselves.
   ///   - held: the record that we hold of it; nil when it is not in the list.
-  ///   - isOwnWord: the member says it of itself, with its cookie or in answer to our nonce.
+  ///   - isOwnWord: the claim comes from the member itself, with its cookie or in answer to our nonce.
   ///   - ceiling: the highest incarnation that we accept from others.
   ///   - isReachable: whether our datagrams can arrive at the member's address.
   init(_ claim: Record, over held: Record?, isOwnWord: Bool, ceiling: UInt64, isReachable: Bool) {
-    // If we hold that incarnation, we have the member's own word for it, and our own clock may be wrong.
+    // If we hold that incarnation, it came from the member itself, and our own clock may be wrong.
     if !isOwnWord, claim.incarnation > max(ceiling, held?.incarnation ?? 0) {
       self = .implausible
     } else if let held {
@@ -65,9 +62,9 @@ enum Merge: Equatable, Sendable {
 
   private static func over(_ held: Record, _ claim: Record, isOwnWord: Bool) -> Merge {
     let isAccusation = claim.state == .suspect || claim.state == .dead
-    // A sender that missed the goodbye would list the member as dead until it forgets the member.
-    let missedGoodbye = isAccusation && held.state == .left && claim.incarnation == held.incarnation
-    if claim.incarnation < held.incarnation || missedGoodbye {
+    // A sender that missed the leave would list the member as dead until it forgets the member.
+    let missedLeave = isAccusation && held.state == .left && claim.incarnation == held.incarnation
+    if claim.incarnation < held.incarnation || missedLeave {
       return claim.state == .alive ? .outdatedButAlive : .outdated
     }
     switch claim.state {

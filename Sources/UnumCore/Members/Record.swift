@@ -1,8 +1,7 @@
 // A claim about a member, and the order in which one claim replaces another.
 //
 // The order is SWIM's (section 4.2): a higher incarnation replaces a lower one, and within an incarnation the worse
-// state replaces the better one. Rejected: making accusers part of that order (merging would drop confirmations as
-// known).
+// state replaces the better one. Accusers are not part of that order, or merging would drop confirmations as known.
 
 /// A claim about one member: the unit of gossip.
 package struct Record: Equatable, Sendable {
@@ -44,7 +43,7 @@ package struct Record: Equatable, Sendable {
     case suspect
     /// Some member's suspicion timer ran out. Can move to: left, and alive by a higher incarnation.
     case dead
-    /// It said goodbye. Can move to: alive or dead, by a higher incarnation.
+    /// It left gracefully. Can move to: alive or dead, by a higher incarnation.
     case left
 
     package static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }
@@ -57,7 +56,7 @@ package struct Record: Equatable, Sendable {
   }
 }
 
-/// The status that people see.
+/// A member's status as shown to users.
 public enum MemberStatus: String, Codable, Sendable, CaseIterable {
   /// It answers.
   case alive = "alive"
@@ -65,14 +64,14 @@ public enum MemberStatus: String, Codable, Sendable, CaseIterable {
   case suspect = "suspect"
   /// It has not refuted a suspicion in time.
   case dead = "dead"
-  /// It has said goodbye.
+  /// It has left gracefully.
   case left = "left"
   /// It is dead, and its name is active at another address.
   case replaced = "replaced"
 }
 
 extension Record.State {
-  /// The same state, for people.
+  /// The state as shown to users.
   var status: MemberStatus {
     switch self {
     case .alive: .alive

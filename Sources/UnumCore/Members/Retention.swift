@@ -1,9 +1,9 @@
-// The end of a member's record: when its tombstone leaves the list.
+// When tombstones are removed from the member list.
 //
 // A tombstone keeps late rumours from bringing a dead member back, so it must outlive them. But the list must not grow
-// with each process that ever ran. So a tombstone goes after its lifetime, or earlier if a newcomer needs its place.
-// Active members never go, and neither does our own record. Rejected: evicting an active member from a full list (a
-// flood of newcomers would push the cluster out).
+// with each process that ever ran. So a tombstone is removed after its lifetime, or earlier if a newcomer needs its
+// place. We never evict our own record or an active member, or a flood of newcomers could push the cluster out of the
+// list.
 
 /// Decides which tombstones to remove from a member list.
 struct Retention {
@@ -14,8 +14,10 @@ struct Retention {
 
   /// - Parameter ceiling: the highest incarnation that we accept from others.
   init(ourselves: Address, _ settings: Settings, ceiling: UInt64) {
-    (self.ourselves, self.ceiling) = (ourselves, ceiling)
-    (lifetime, capacity) = (settings.tombstoneLifetime, settings.maximumMembers)
+    self.ourselves = ourselves
+    self.ceiling = ceiling
+    lifetime = settings.tombstoneLifetime
+    capacity = settings.maximumMembers
   }
 
   /// Evicts the oldest tombstone if the list is full.
@@ -44,11 +46,11 @@ struct Retention {
   private func isExpired(_ member: MemberEntry, at now: Instant) -> Bool {
     // Only the member itself can have claimed an incarnation that no clock can reach. If the member is gone, its next
     // process starts with a lower one, so we forget the tombstone soon, or it would keep the member out.
-    let isAbsurd = member.incarnation > ceiling
-    return now - member.since > (isAbsurd ? min(lifetime, Retention.absurdLifetime) : lifetime)
+    let isImplausible = member.incarnation > ceiling
+    return now - member.since > (isImplausible ? min(lifetime, Retention.implausibleLifetime) : lifetime)
   }
 
   /// The lifetime of such a tombstone: longer than rumours travel. Such a member is kept out for a minute instead of an
   /// hour.
-  private static let absurdLifetime: Duration = .seconds(60)
+  private static let implausibleLifetime: Duration = .seconds(60)
 }

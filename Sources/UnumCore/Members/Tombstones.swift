@@ -3,12 +3,11 @@
 // A node mostly deals with active members: it pushes to them, asks them for help, and walks along them. The list also
 // holds dead and left members for an hour, and after a rollout ten of them for each active one. With the sorted
 // positions of the tombstones, the n-th active member is found in logarithmic time in their number, and a list without
-// tombstones, the usual case, pays nothing.
+// tombstones, the usual case, has no overhead.
 //
-// Rejected: drawing from the whole list with a limited number of tries (a rollout of 20 left 2.6 of 4 pushes and 2.0 of
-// 3 helpers); storing the positions of the active members (all of them move when one is added, and they take memory
-// even without tombstones); two lists, one of active members and one of tombstones (pages of anti-entropy are slices of
-// one list).
+// Rejected: drawing from the whole list with a limited number of tries (after a rollout of 20 nodes, it found 2.6 of 4
+// push targets), and two lists, one of active members and one of tombstones (pages of anti-entropy are slices of one
+// list).
 
 /// The positions of tombstones in a list, in order.
 struct Tombstones: Equatable, Sendable {
@@ -16,7 +15,7 @@ struct Tombstones: Equatable, Sendable {
 
   var count: Int { positions.count }
 
-  /// How many tombstones stand before this position.
+  /// How many tombstones come before this position.
   func before(_ position: Int) -> Int { Search.first(below: positions.count) { positions[$0] >= position } }
 
   /// The position of the active member with this number, counted from zero.

@@ -84,7 +84,7 @@ extension Node {
   /// The cookie that marks this node's datagrams to that address.
   package func cookie(for address: Address) -> UInt64 { admission.cookies.cookie(for: address) }
 
-  /// Whether a datagram with this cookie is the member's own word: the member gave it to us from its address.
+  /// Whether a datagram with this cookie is authentic: the member gave us the cookie from its address.
   package func recognizes(_ cookie: UInt64, of address: Address) -> Bool {
     Admission.recognizes(cookie, of: address, context)
   }

@@ -4,13 +4,14 @@
 // socket, waits for nothing and draws its randomness from its own seed, so that the same events give the same effects
 // in every process, and a thousand nodes run in one simulation.
 //
-// The parts own their state and never call each other. `Node` decides nothing: it hands each event to the parts that it
-// concerns, passes their news on, lets those act whose time has come, and empties the outbox. This file has these steps
-// in that order. Rejected: parts that call each other through protocols, which hides that they share one member list.
+// Its components, called parts, own their state and never call each other. `Node` decides nothing: it hands each event
+// to the parts that it concerns, passes their news on, runs those whose deadline has come, and empties the outbox. This
+// file has these steps in that order. Rejected: parts that call each other through protocols, which hides that they
+// share one member list.
 
 /// One node of a cluster.
 package struct Node: Equatable, Sendable {
-  /// Who may speak, and which addresses are real.
+  /// Which datagrams are accepted, and which addresses are verified.
   private(set) var admission: Admission
   /// Who is alive.
   var detector: FailureDetector
@@ -20,7 +21,7 @@ package struct Node: Equatable, Sendable {
   private(set) var consensus: Consensus?
   /// Joining, readiness and leaving.
   var lifecycle: Lifecycle
-  /// Telling others.
+  /// Dissemination of stamps and rumours.
   var gossip: Gossip
   private var summaries: Summaries
 
@@ -47,7 +48,8 @@ package struct Node: Equatable, Sendable {
     lastSeen: [LastSeen] = [], votes: VoterRecord? = nil
   ) {
     let start = now.monotonic
-    var (identity, generator) = (identity, Generator(seed: seed))
+    var identity = identity
+    var generator = Generator(seed: seed)
     identity.name = Wire.truncated(identity.name)
     let ourselves = MemberEntry(record: Record(identity, incarnation: now.firstIncarnation), since: start)
     context = Context(identity: identity, settings: settings, now: now, members: Membership(ourselves: ourselves))
@@ -61,7 +63,8 @@ package struct Node: Equatable, Sendable {
     gossip = Gossip(at: start, settings, using: &generator)
     lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
     summaries = Summaries(at: start, settings)
-    (self.generator, nextDeadline) = (generator, start)
+    self.generator = generator
+    nextDeadline = start
   }
 
   /// Handles an event and returns what to do about it, in order.
@@ -148,21 +151,21 @@ package struct Node: Equatable, Sendable {
   private mutating func receive(_ bytes: [UInt8], from source: Address) {
     switch admission.screen(bytes, from: source, isContacted: { lifecycle.book.contains($0) }, context, into: &outbox) {
     case .member(var incoming): receive(&incoming)
-    case .unverifiedPeer(let unverifiedPeer):
+    case .unverifiedPeer(let peer):
       let page = gossip.page(
-        answering: unverifiedPeer.message, at: unverifiedPeer.replyAddress, limit: unverifiedPeer.budget.answer,
+        answering: peer.message, at: peer.replyAddress, limit: peer.budget.answer,
         prepare: detector.suspicions.withAccuser, context)
-      let accusation = detector.suspicions.accusation(of: unverifiedPeer.message.sender.address, context)
-      admission.serve(unverifiedPeer, page: page, accusation: accusation, context, into: &outbox)
+      let accusation = detector.suspicions.accusation(of: peer.message.sender.address, context)
+      admission.serve(peer, page: page, accusation: accusation, context, into: &outbox)
     case .ownJoin(let address): lifecycle.metOurselves(at: address, context)
     case .notice(let refused, let sender): lifecycle.noticed(refused, by: sender, context, into: &outbox)
-    case .foreignAnswer(let obstacle): lifecycle.answered(by: obstacle, context, into: &outbox)
+    case .foreignAnswer(let peer): lifecycle.answered(by: peer, context, into: &outbox)
     case .unreadable(let reason): lifecycle.dropped(reason, from: source, context, into: &outbox)
     case .nothing: break
     }
   }
 
-  /// The way of a member's datagram. Its claims come first, because they may make its sender a member, and answers last.
+  /// Handles a member's datagram. Its claims come first, because they may make its sender a member, and answers last.
   private mutating func receive(_ incoming: inout Incoming) {
     let (owed, learnt) = detector.merge(&incoming, &context, using: &generator, into: &outbox)
     passOnNews()
@@ -230,7 +233,7 @@ package struct Node: Equatable, Sendable {
     outbox.news.removeAll(keepingCapacity: true)
   }
 
-  /// Who hears what.
+  /// Routes news to the parts that need it.
   private mutating func passOn(_ news: News) {
     switch news {
     case .arrived(let member):
@@ -271,10 +274,10 @@ package struct Node: Equatable, Sendable {
   ///
   /// There are no timer objects: a deadline is a number that its part keeps. The detector comes before the parts that
   /// choose among active members. Pings for copies follow pushes: a member that got a write by ping would push it on,
-  /// although it is already on its way to everybody. Summaries come last, so that they include everything. Rejected: a
-  /// queue of timers (it allocates, and a part that changes its mind would have to search it).
+  /// although it is already on its way to everybody. Summaries come last, so that they include everything.
   private mutating func runTimers() -> Instant {
-    let (now, earliest) = (context.time, earliestDeadline())
+    let now = context.time
+    let earliest = earliestDeadline()
     guard earliest <= now else { return earliest }
     if lifecycle.deadline(context) <= now {
       lifecycle.advance(context, using: &generator, into: &outbox)
@@ -330,21 +333,21 @@ package struct Node: Equatable, Sendable {
     let nonce = admission.nonce(for: datagram, at: context.time)
     let envelope = envelope(for: datagram, nonce: nonce)
     guard
-      var draft = MessageBuilder(
+      var builder = MessageBuilder(
         datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
     else { return }
     // While nothing reaches us, what we think of others says nothing about them.
     let isDeaf = detector.probe.isDeaf
     let accusation =
       isDeaf ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
-    draft.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
+    builder.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
     if !datagram.isUnverifiedPeer, !isDeaf, gossip.rumours.count > 0 {
       let rumours = gossip.takeRumours(
-        room: draft.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
+        room: builder.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
         context)
-      draft.addNews(rumours)
+      builder.addNews(rumours)
     }
-    let bytes = Wire.encode(draft.message, cluster: admission.cluster)
+    let bytes = Wire.encode(builder.message, cluster: admission.cluster)
     if datagram.purpose == .join { admission.sentJoin(bytes, nonce: nonce) }
     outbox.counters.count(datagram.body.kind, .sent, bytes: bytes.count)
     outbox.emit(.send(bytes, to: datagram.destination))
@@ -364,7 +367,8 @@ package struct Node: Equatable, Sendable {
     replica.describeDisk(in: &sender, isBrief: datagram.limit != nil || datagram.isUnverifiedPeer)
     var message = Message(
       sender: sender, stamp: replica.register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
-    (message.lineage, message.challenge) = (replica.register.lineage, datagram.challenge)
+    message.lineage = replica.register.lineage
+    message.challenge = datagram.challenge
     return message
   }
 }

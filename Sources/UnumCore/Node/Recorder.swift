@@ -2,8 +2,8 @@
 //
 // A node is a value, and the same events give the same effects. So a copy of it from a while ago, and the events since
 // then, are all that is needed to see each datagram and each decision again. The copy costs nothing until the node
-// changes, and an event costs only the memory for its bytes, which exist anyway. Rejected: a detailed log, which costs
-// time for formatting all day and never has what you are looking for.
+// changes, and an event costs only the memory for its bytes, which exist anyway. A detailed log would instead cost time
+// for formatting all day.
 
 /// The recent past of one node.
 package struct Recorder: Sendable {
@@ -71,11 +71,11 @@ package struct Recorder: Sendable {
     }
   }
 
-  /// Replays what happened, and calls `look` with each event since that time and its effects.
+  /// Replays what happened, and calls `visit` with each event since that time and its effects.
   /// - Returns: the node as it is after the last event; nil if nothing is recorded.
-  package func replay(since time: Instant, _ look: (Entry, [Effect]) -> Void) -> Node? {
+  package func replay(since time: Instant, _ visit: (Entry, [Effect]) -> Void) -> Node? {
     guard var replay = replay(since: time) else { return nil }
-    while let (entry, effects) = replay.next() { look(entry, effects) }
+    while let (entry, effects) = replay.next() { visit(entry, effects) }
     return replay.node
   }
 

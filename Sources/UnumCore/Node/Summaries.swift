@@ -1,5 +1,5 @@
-// Reports members and state every five seconds and after a change, but at most once a second. Rejected: only a line for
-// each change (a value that does not change would never appear in the log).
+// Reports members and state every five seconds and after a change, but at most once a second. With only a line for each
+// change, a value that does not change would never appear in the log.
 
 /// When the next summary is due, and what changed since the last one.
 struct Summaries: Equatable, Sendable {

@@ -1,14 +1,14 @@
 // What a node does when datagrams come faster than it can handle them.
 //
-// A socket hands out its oldest datagram first. A node that is seconds behind would answer only questions whose askers have
-// given up, and be suspected however hard it works. So its owner drops what is too old, unread, which is many times
-// quicker. As in CoDel (RFC 8289), only a queue that stays counts: a node that had to wait for a processor, and then
+// A socket hands out its oldest datagram first. A node that is seconds behind would answer only requests that have
+// timed out, and be suspected however hard it works. So its owner drops what is too old, unread, which is many times
+// quicker. As in CoDel (RFC 8289), only a standing queue counts: a node that had to wait for a processor, and then
 // catches up at once, loses nothing. The last few datagrams of a queue are always handled.
 
 /// Decides when the owner of a node drops datagrams as `DropReason.stale`.
 package struct Backlog: Sendable {
-  /// How many datagrams one read takes from the socket. Under load, a wake-up then costs one system call for so many. With
-  /// more, one busy node of `unum local` could hold up the others on its loop.
+  /// How many datagrams one read takes from the socket. Under load, a wake-up then costs one system call for so many.
+  /// With more, one busy node of `unum local` could hold up the others on its loop.
   package static let batchSize = 16
 
   /// Since when each read has been full.
@@ -25,7 +25,8 @@ package struct Backlog: Sendable {
       since = nil
       return false
     }
-    let (age, now) = (age(), now())
+    let age = age()
+    let now = now()
     if since == nil || age < Backlog.target / 2 { since = now }
     return age > (now - (since ?? now) > Backlog.target ? Backlog.target : Backlog.longestWait)
   }

@@ -1,9 +1,9 @@
 // The stamps that led to this node's latest one, much further back than a lineage reaches.
 //
-// A member that shows a greater stamp than a client's write need not hold that write: it may hold a rival. It counts as
-// a copy only if both stamps are in our ancestry. A lineage alone would not do, because in a stream of writes a member
-// is hundreds of generations further on by the time it answers. Rejected: longer lineages, which every datagram would
-// pay for.
+// A member that shows a greater stamp than a client's write need not hold that write: it may hold a concurrent one. It
+// counts as a copy only if both stamps are in our ancestry. A lineage alone would not do, because in a stream of writes
+// a member is hundreds of generations further on by the time it answers. Rejected: longer lineages, which every
+// datagram would pay for.
 
 /// The hashes of a write and of its ancestors, one for each generation and without a gap.
 struct Ancestry: Equatable, Sendable {
@@ -13,7 +13,7 @@ struct Ancestry: Equatable, Sendable {
   /// The generation since which there has been no gap. Hashes between it and `first` were dropped for their age.
   private var origin: UInt64 = 0
 
-  /// With voters no stamp has a rival.
+  /// With voters there are no concurrent stamps.
   private let isAgreed: Bool
 
   init(of write: VersionedStamp, isAgreed: Bool = false) {
@@ -22,7 +22,7 @@ struct Ancestry: Equatable, Sendable {
   }
 
   /// Whether this is the latest stamp or led to it; nil if we do not know what its generation held. As with lineages,
-  /// one rival in 65,535 passes for an ancestor.
+  /// one concurrent stamp in 65,535 is mistaken for an ancestor.
   func contains(_ stamp: Stamp) -> Bool? { contains(Lineage.hash(of: stamp), in: stamp.generation) }
 
   /// The same for a stamp of which we know only the hash.

@@ -1,13 +1,13 @@
 // Clients that wait until other members hold their writes.
 //
-// Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one look at
+// Stamps only grow: a member that sent one holds it or a greater one for as long as its process lives. So one check of
 // what members sent last answers all waiting clients. Members that are behind get a ping. It carries our stamp, as
 // every datagram does, and its answer carries theirs: one round for all clients that wait at the same time. A new write
 // starts a round as soon as the rate limit allows, without waiting for answers to the last one. So a client that writes
 // one value after another hardly waits.
 //
 // A member counts as a copy if it holds the write, or one written on top of it (see `Ancestry`). A majority is counted
-// from the size that the operator states. This is not agreement: a greater stamp may still win later. And it trusts
+// from the size that the operator states. This is not consensus: a greater stamp may still win later. And it trusts
 // members: one that lies about itself counts as a copy.
 //
 // Rejected: a majority of the members that we know (a restarted node knows too few, and one that remembers old
@@ -20,7 +20,7 @@ struct CopyWaits: Equatable, Sendable {
     var request: RequestID
     var stamp: Stamp
     /// The latest stamp that is known to be this write or on top of it. A long wait outlasts what `Ancestry` keeps.
-    var heir: Stamp
+    var descendant: Stamp
     var goal: CopyGoal
     var since: Instant
     var until: Instant
@@ -28,7 +28,7 @@ struct CopyWaits: Equatable, Sendable {
     /// Whether a concurrent write has taken this one's place; nil if we cannot tell.
     fileprivate func isSuperseded(_ ancestry: Ancestry) -> Bool? {
       if let isKept = ancestry.contains(stamp) { return !isKept }
-      return ancestry.contains(heir) == true ? false : nil
+      return ancestry.contains(descendant) == true ? false : nil
     }
   }
 
@@ -42,7 +42,7 @@ struct CopyWaits: Equatable, Sendable {
   /// When the first wait times out.
   private var firstEnd = Instant.distantFuture
   /// When to check whether somebody has waited long enough: at once after news of a copy.
-  private var lookAt = Instant.distantFuture
+  private var checkAt = Instant.distantFuture
   /// When the next round of pings is due.
   private var roundAt = Instant(microseconds: 0)
   /// When the rate limit allows the next round.
@@ -56,7 +56,7 @@ struct CopyWaits: Equatable, Sendable {
     perSecond: CopyWaits.pingRate, burst: CopyWaits.pingBurst, at: Instant(microseconds: 0))
 
   var isEmpty: Bool { list.isEmpty }
-  var deadline: Instant { list.isEmpty ? .distantFuture : min(firstEnd, lookAt, roundAt) }
+  var deadline: Instant { list.isEmpty ? .distantFuture : min(firstEnd, checkAt, roundAt) }
 
   /// A client wants to know when enough members hold this stamp.
   /// - Returns: whether there was room.
@@ -64,9 +64,9 @@ struct CopyWaits: Equatable, Sendable {
     _ request: RequestID, for stamp: Stamp, _ goal: CopyGoal, within time: Duration, at now: Instant, limit: Int
   ) -> Bool {
     guard list.count < limit else { return false }
-    list.append(Wait(request: request, stamp: stamp, heir: stamp, goal: goal, since: now, until: now + time))
+    list.append(Wait(request: request, stamp: stamp, descendant: stamp, goal: goal, since: now, until: now + time))
     firstEnd = min(firstEnd, now + time)
-    lookAt = now
+    checkAt = now
     if stamp != asked { roundAt = min(roundAt, allowedAt) }
     return true
   }
@@ -87,7 +87,7 @@ struct CopyWaits: Equatable, Sendable {
   /// A member's own datagram says what it holds.
   mutating func heard(_ message: Message, at now: Instant) {
     guard !list.isEmpty else { return }
-    lookAt = now
+    checkAt = now
     switch message.sender.durability {
     case .inMemory: break
     case .stored: disks.keep(message.stamp, hash: Lineage.hash(of: message.stamp), of: message.sender)
@@ -97,7 +97,10 @@ struct CopyWaits: Equatable, Sendable {
         disks.keep(Stamp(generation: generation, value: .min), hash: hash, of: message.sender)
       }
       let early = max(now + CopyWaits.usualSync, allowedAt)
-      if !isEarly, roundAt > early { (roundAt, isEarly) = (early, true) }
+      if !isEarly, roundAt > early {
+        roundAt = early
+        isEarly = true
+      }
     }
   }
 
@@ -109,7 +112,7 @@ struct CopyWaits: Equatable, Sendable {
     using generator: inout Generator,
     into outbox: inout Outbox
   ) {
-    lookAt = .distantFuture
+    checkAt = .distantFuture
     let copies = Copies(context, ancestry, disks, onOwnDisk: onOwnDisk, since: joined)
     list = list.compactMap { wait in
       var wait = wait
@@ -117,7 +120,7 @@ struct CopyWaits: Equatable, Sendable {
       let isOver: Bool
       switch isSuperseded {
       case false?:
-        wait.heir = latest
+        wait.descendant = latest
         isOver = copies.holding(wait.stamp) >= copies.needed(for: wait.goal)
       case true?: isOver = true
       // A notify may have brought our stamp before the datagram with its lineage.
@@ -146,7 +149,11 @@ struct CopyWaits: Equatable, Sendable {
       outbox.ask(.ping(target: target), target, for: .copy)
     }
     // The wanted stamp may be smaller than the last one, if that one was given up (`Register.giveUp`).
-    if wanted != asked { (asked, rounds, isEarly) = (wanted, 0, false) }
+    if wanted != asked {
+      asked = wanted
+      rounds = 0
+      isEarly = false
+    }
     rounds += 1
     let quickRounds = CopyWaits.quickRounds + context.members.activeCount / CopyWaits.perRound
     let interval = rounds < quickRounds ? CopyWaits.interval : CopyWaits.longInterval
@@ -186,7 +193,7 @@ private struct Disks: Equatable, Sendable {
     /// Another process may have another disk.
     fileprivate var incarnation: UInt64
     var stored: Stamp
-    /// The hash of the stamp on its disk, which tells an ancestor of ours from a rival.
+    /// The hash of the stamp on its disk, which tells an ancestor of ours from a concurrent stamp.
     var hash: UInt16
   }
 
@@ -227,12 +234,17 @@ private struct Copies {
   private var stored: [Stamp] = []
 
   init(_ context: Context, _ ancestry: Ancestry, _ disks: Disks, onOwnDisk: Stamp?, since joined: Instant) {
-    (self.ancestry, self.disks, self.joined) = (ancestry, disks, joined)
+    self.ancestry = ancestry
+    self.disks = disks
+    self.joined = joined
     active = context.members.activeCount
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     // Without a disk we hold what we answered. With one, our copy counts like any other, once it is on the disk.
     if let onOwnDisk {
-      if ancestry.contains(onOwnDisk) == true { (held, stored) = ([onOwnDisk], [onOwnDisk]) }
+      if ancestry.contains(onOwnDisk) == true {
+        held = [onOwnDisk]
+        stored = [onOwnDisk]
+      }
     } else {
       held = [Stamp(generation: .max, value: .max)]
     }
@@ -246,8 +258,8 @@ private struct Copies {
     stored.sort(by: >)
   }
 
-  /// What a member would still have after a power cut, if it has a disk; and what it holds, if not. Nil if that is a
-  /// rival of our stamp, or unknown.
+  /// What a member would still have after a power cut, if it has a disk; and what it holds, if not. Nil if that is
+  /// concurrent with our stamp, or unknown.
   private func safe(_ member: MemberEntry) -> Stamp? {
     guard let heard = member.heard, heard >= joined else { return nil }
     guard member.durability != .inMemory else {

@@ -1,16 +1,17 @@
-// What a node saw of the writes that it accepted: each leads to the present stamp, or was overwritten, or we cannot tell.
+// What a node saw of the writes that it accepted: each leads to the present stamp, or was overwritten, or we cannot
+// tell.
 //
-// A write that loses to a concurrent one vanishes without a trace from the value itself. That cannot be helped where the
-// greatest stamp wins, but it can be told: the write is no longer among the ancestors of our stamp (`Ancestry`). If the
-// new stamp's lineage does not reach back to the write, we cannot tell.
+// A write that loses to a concurrent one vanishes without a trace from the value itself. That cannot be helped where
+// the greatest stamp wins, but it can be detected: the write is no longer among the ancestors of our stamp
+// (`Ancestry`). If the new stamp's lineage does not reach back to the write, we cannot tell.
 //
-// We say so at once, and never take it back, although somebody may have written on top of an overwritten write, and
+// We report that at once, and never revise it, although somebody may have written on top of an overwritten write, and
 // that branch may win in the end. The exact number of lost writes is all accepted writes minus the rise of the
 // generation. Rejected: asking all members before calling a write lost, which took up to a minute, and no longer
 // following a write once all members hold it. A node that started within a partition does not know all members, and
-// would lose its writes in silence.
+// would lose its writes unnoticed.
 
-/// The account of a node's own writes. Its counts only grow, and no write is in both.
+/// Counts a node's own writes by outcome. Its counts only grow, and no write is in both.
 package struct OwnWrites: Equatable, Sendable {
   /// What a new stamp did to our writes.
   struct Losses: Equatable, Sendable {
@@ -24,7 +25,7 @@ package struct OwnWrites: Equatable, Sendable {
 
   /// Our latest writes that led to the present stamp, oldest first.
   private var recent: [Stamp] = []
-  /// How many writes led to the oldest of those. No lineage names them, so they share one fate.
+  /// How many writes led to the oldest of those. No lineage names them, so they all have the same outcome.
   private var older: UInt64 = 0
 
   /// A client's write is accepted.
@@ -39,22 +40,25 @@ package struct OwnWrites: Equatable, Sendable {
     recent.append(write)
   }
 
-  /// Gives a verdict on the writes that are no longer known to lead to the present stamp, and forgets them.
+  /// Classifies the writes that are no longer known to lead to the present stamp, and forgets them.
   /// - Parameter isAncestor: whether a write led to it; nil if we cannot tell.
   mutating func judge(_ isAncestor: (Stamp) -> Bool?) -> Losses {
-    var verdict = Losses()
-    if let oldest = recent.first, isAncestor(oldest) != true { (verdict.unknown, older) = (older, 0) }
+    var losses = Losses()
+    if let oldest = recent.first, isAncestor(oldest) != true {
+      losses.unknown = older
+      older = 0
+    }
     recent.removeAll { write in
       switch isAncestor(write) {
       case true?: return false
-      case false?: verdict.overwritten.append(write)
-      case nil: verdict.unknown += 1
+      case false?: losses.overwritten.append(write)
+      case nil: losses.unknown += 1
       }
       return true
     }
-    overwritten += UInt64(verdict.overwritten.count)
-    unknown += verdict.unknown
+    overwritten += UInt64(losses.overwritten.count)
+    unknown += losses.unknown
     assert(overwritten + unknown <= accepted)
-    return verdict
+    return losses
   }
 }

@@ -1,15 +1,12 @@
 // Clients' writes that are not answered yet, and what each of them waits for.
 //
 // A write waits at most twice. In a node's first moments it waits until the node knows what the cluster holds, or has
-// waited long enough for that: otherwise a restarted node would write at generation 1, behind everybody's back. Then it
-// gets its stamp. With a disk it waits again, and nobody sees it, until the disk has that stamp.
+// waited long enough for that: otherwise a restarted node would write at generation 1, and the write would be lost.
+// Then it gets its stamp. With a disk it waits again, and nobody sees it, until the disk has that stamp.
 //
 // At most one stamp is on its way to the disk, always the newest: all writes that come meanwhile share the next one
-// (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose sync
-// failed, even if the next sync succeeds. A disk that is only silent has failed until it answers.
-//
-// Rejected: refusing early writes (a client that starts with its node would have to try again, which clients seldom do
-// well), a record on the disk for each write (the newest stamp stands for all before it), and a retry after an error.
+// (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose
+// sync failed, even if the next sync succeeds. A disk that hangs counts as failed until it answers.
 
 /// The waiting writes, in the order in which they came, and what the disk has.
 struct PendingWrites: Equatable, Sendable {
@@ -35,7 +32,7 @@ struct PendingWrites: Equatable, Sendable {
   private(set) var isHung = false
   /// The last stamp that the disk is known to have.
   private(set) var stored: Stamp
-  private var onItsWay: Stamp?
+  private var inFlight: Stamp?
   /// When a disk that has not answered counts as failed.
   private(set) var diskDeadline = Instant.distantFuture
   /// When we refuse the writes that wait for the cluster's stamp.
@@ -84,8 +81,8 @@ struct PendingWrites: Equatable, Sendable {
 
   /// Whether to store the latest stamp now: if the disk does not have it, and has nothing else to do.
   mutating func beginStoring(_ latest: Stamp, at now: Instant) -> Bool {
-    guard hasDisk, failure == nil, onItsWay == nil, latest != stored else { return false }
-    onItsWay = latest
+    guard hasDisk, failure == nil, inFlight == nil, latest != stored else { return false }
+    inFlight = latest
     diskDeadline = now + PendingWrites.diskTimeout
     return true
   }
@@ -94,8 +91,10 @@ struct PendingWrites: Equatable, Sendable {
   /// - Returns: the writes that need not wait any longer, oldest first.
   mutating func finishedStoring() -> [(write: VersionedStamp, request: RequestID)] {
     isHung = false
-    guard let stamp = onItsWay else { return [] }
-    (stored, onItsWay, diskDeadline) = (stamp, nil, .distantFuture)
+    guard let stamp = inFlight else { return [] }
+    stored = stamp
+    inFlight = nil
+    diskDeadline = .distantFuture
     let covered = list.prefix { if case .disk(let write) = $0.state { write.stamp <= stamp } else { false } }
     defer { list.removeFirst(covered.count) }
     return stamped(covered)
@@ -106,15 +105,15 @@ struct PendingWrites: Equatable, Sendable {
   mutating func failedStoring(_ reason: String) -> [RequestID] {
     error = reason
     isHung = false
-    onItsWay = nil
+    inFlight = nil
     return refuseAll()
   }
 
-  /// The disk is silent. Nothing waits any longer, and the stamp on its way covers no write that comes later.
+  /// The disk has timed out. Nothing waits any longer, and the stamp on its way covers no write that comes later.
   /// - Returns: the requests to refuse.
   mutating func gaveUpWaiting() -> [RequestID] {
     isHung = true
-    if onItsWay != nil { onItsWay = .initial }
+    if inFlight != nil { inFlight = .initial }
     return refuseAll()
   }
 
@@ -129,7 +128,7 @@ struct PendingWrites: Equatable, Sendable {
   /// - Returns: their requests.
   mutating func abandon() -> [RequestID] {
     // The stamp on its way covers no write that comes from now on.
-    if onItsWay != nil { onItsWay = .initial }
+    if inFlight != nil { inFlight = .initial }
     let requests = stamped(list[...]).map(\.request)
     list.removeLast(requests.count)
     return requests
@@ -145,8 +144,8 @@ struct PendingWrites: Equatable, Sendable {
   /// would take effect after their clients have given up.
   private static let earlyTimeout: Duration = .seconds(4)
   /// The timeout for the disk: longer than storage networks need to fail over, and longer than clients wait. With less,
-  /// a hiccup of shared storage would make all nodes unready at once.
+  /// a short outage of shared storage would make all nodes unready at once.
   static let diskTimeout: Duration = .seconds(30)
-  /// Why the disk has failed then.
+  /// The failure reason after that timeout.
   static var silence: String { "no answer for \(diskTimeout.microseconds / 1_000_000) s" }
 }

@@ -1,4 +1,4 @@
-// This node's copy of the value: the stamp, what led to it, and the account of the writes that this node accepted.
+// This node's copy of the value: the stamp, what led to it, and the outcomes of the writes that this node accepted.
 //
 // The greater stamp wins, whatever its lineage says: the order must not depend on what a node happens to know. The
 // lineage only says what the winner replaced (see `OwnWrites`).
@@ -6,7 +6,7 @@
 // Generation 0 is the exception. Nobody wrote it: it is each node's own setting, and is never adopted. Otherwise one
 // node that starts without the setting would turn a whole cluster's 0 into 42.
 
-/// This node's stamp and the account of its own writes.
+/// This node's stamp and the outcomes of its own writes.
 package struct Register: Equatable, Sendable {
   /// The stamp, with what it was written on top of.
   private(set) var held: VersionedStamp
@@ -15,10 +15,10 @@ package struct Register: Equatable, Sendable {
   package private(set) var ownWrites = OwnWrites()
   /// What led to `latest`.
   private(set) var ancestry: Ancestry
-  /// How often this node gave up a stamp that no clock allows.
+  /// How often this node retracted a stamp that was above the ceiling.
   package private(set) var retractions: UInt64 = 0
   /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
-  private var hidden: VersionedStamp?
+  private var unaccepted: VersionedStamp?
 
   /// - Parameters:
   ///   - restored: what this node held when it last ran, or its initial value.
@@ -33,28 +33,28 @@ package struct Register: Equatable, Sendable {
   /// What the stamp was written on top of.
   var lineage: Lineage { held.lineage }
   /// What the next write is made on top of.
-  package var latest: VersionedStamp { hidden ?? held }
+  package var latest: VersionedStamp { unaccepted ?? held }
 
   /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
   mutating func write(_ value: Int64, ceiling: UInt64) -> VersionedStamp? {
     guard latest.generation < ceiling else { return nil }
     let new = latest.next(value)
     ancestry.follow(new)
-    hidden = new
+    unaccepted = new
     return new
   }
 
   /// Accepts a write of ours, which the disk has if there is one. A greater stamp may have come meanwhile.
   mutating func accept(_ write: VersionedStamp, at now: Instant) {
     ownWrites.accept(write.stamp)
-    if hidden?.stamp == write.stamp { hidden = nil }
+    if unaccepted?.stamp == write.stamp { unaccepted = nil }
     if write.stamp > stamp { hold(write, at: now) }
   }
 
   /// Withdraws the writes that are not accepted yet, because the disk failed. They may appear after a restart.
   mutating func withdraw() {
-    if hidden != nil { ancestry.follow(held) }
-    hidden = nil
+    if unaccepted != nil { ancestry.follow(held) }
+    unaccepted = nil
   }
 
   /// Keeps the greater of our stamp and another's, if somebody wrote that.
@@ -63,13 +63,13 @@ package struct Register: Equatable, Sendable {
     guard other.generation > 0 else { return false }
     if other.stamp > latest.stamp {
       ancestry.follow(other)
-      hidden = nil
+      unaccepted = nil
     }
     guard other.stamp > stamp else {
-      // A notify of the original program may have brought the stamp before its writer's own datagram did.
+      // A notify of the Go tutorial's program may have brought the stamp before its writer's own datagram did.
       if lineage == .unknown, other.stamp == stamp, other.lineage != .unknown {
         held.lineage = other.lineage
-        if hidden == nil { ancestry.follow(held) }
+        if unaccepted == nil { ancestry.follow(held) }
       }
       return false
     }
@@ -77,13 +77,14 @@ package struct Register: Equatable, Sendable {
     return true
   }
 
-  /// What the changes since the last verdict did to our own writes.
+  /// What the changes since the last call did to our own writes.
   mutating func judge() -> OwnWrites.Losses { ownWrites.judge { ancestry.stillContains($0) } }
 
   /// Holds this stamp in place of a greater one. Nobody can say what led to either.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Losses {
     hold(VersionedStamp(other), at: now)
-    (ancestry, hidden) = (Ancestry(of: held), nil)
+    ancestry = Ancestry(of: held)
+    unaccepted = nil
     retractions += 1
     return ownWrites.judge { _ in nil }
   }

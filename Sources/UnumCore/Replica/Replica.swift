@@ -1,6 +1,7 @@
-// This node's copy of the value: writes from clients, stamps from members and unverified peers, the disk, and clients that wait.
+// This node's copy of the value: writes from clients, stamps from members and unverified peers, the disk, and clients
+// that wait.
 //
-// A write's life, and who holds it meanwhile:
+// The stages of a write, and the type that handles each:
 //
 //   waits until the node knows what the cluster holds        PendingWrites
 //   gets its stamp, on top of the latest write here          Register
@@ -8,9 +9,6 @@
 //   is accepted: shown, answered and pushed                  Register
 //   its client may wait until others hold it                 CopyWaits
 //   may be overwritten by a concurrent write                 OwnWrites
-//
-// Rejected: one object for each write that goes through all states. That is an allocation for each write, though the
-// newest one stands for all before it, on the disk and at members.
 
 /// The value, and everything that waits for it.
 package struct Replica: Equatable, Sendable {
@@ -31,7 +29,7 @@ package struct Replica: Equatable, Sendable {
 
   // MARK: Clients
 
-  /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise when it does.
+  /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise once it is.
   mutating func set(
     _ value: Int64, _ request: RequestID, readiness: ReadinessState, isAuthoritative: Bool, _ context: Context,
     into outbox: inout Outbox
@@ -48,7 +46,8 @@ package struct Replica: Equatable, Sendable {
     }
   }
 
-  /// Takes the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end soon.
+  /// Takes the writes that waited for the cluster's stamp once the wait is over, and refuses them if it will not end
+  /// soon.
   @inline(__always)
   mutating func releaseWrites(
     readiness: ReadinessState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
@@ -104,7 +103,8 @@ package struct Replica: Equatable, Sendable {
   /// The disk has stored the stamp, so our writes up to that one are accepted.
   mutating func stored(at now: Instant, into outbox: inout Outbox) {
     if writes.isHung { outbox.report(.storeRecovered) }
-    let (stored, before) = (writes.finishedStoring(), register.stamp)
+    let stored = writes.finishedStoring()
+    let before = register.stamp
     for (write, _) in stored {
       register.accept(write, at: now)
       report(register.judge(), into: &outbox)
@@ -137,13 +137,14 @@ package struct Replica: Equatable, Sendable {
   func describeDisk(in sender: inout Message.Sender, isBrief: Bool) {
     sender.durability = writes.durability(of: register.stamp)
     guard sender.durability == .storing, !isBrief else { return }
-    (sender.storedGeneration, sender.storedHash) = (writes.stored.generation, Lineage.hash(of: writes.stored))
+    sender.storedGeneration = writes.stored.generation
+    sender.storedHash = Lineage.hash(of: writes.stored)
   }
 
   // MARK: Other nodes
 
-  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for unverified peers, members still
-  /// post it, and that changes nothing.
+  /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for unverified peers,
+  /// members still post it, and that changes nothing.
   mutating func notified(
     of write: VersionedStamp, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
@@ -168,7 +169,9 @@ package struct Replica: Equatable, Sendable {
   /// Merges the stamp of a datagram, and notes what its sender holds.
   /// - Returns: false if the stamp is above the ceiling, and was ignored.
   mutating func receive(_ incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) -> Bool {
-    let (message, now, ceiling) = (incoming.message, context.time, context.ceiling)
+    let message = incoming.message
+    let now = context.time
+    let ceiling = context.ceiling
     let member = incoming.listedProcess(in: context)
     let isTaken = message.stamp.generation <= ceiling.forMembers
     if isTaken {
@@ -204,7 +207,8 @@ package struct Replica: Equatable, Sendable {
     }
     context.members.observe(at: member) { $0.showed(stamp) }
     if before == nil, stamp.generation == 0, register.stamp.generation == 0, stamp != register.stamp {
-      let (name, address) = (context.members[member].name, context.members[member].address)
+      let name = context.members[member].name
+      let address = context.members[member].address
       outbox.report(.initialValuesDiffer(name: name, address, theirs: stamp.value, ours: register.stamp.value))
     }
     if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
@@ -214,7 +218,8 @@ package struct Replica: Equatable, Sendable {
     _ write: VersionedStamp, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
     into outbox: inout Outbox
   ) {
-    let (held, stamp) = (register.stamp, write.stamp)
+    let held = register.stamp
+    let stamp = write.stamp
     guard register.merge(write, at: now) else { return }
     report(register.judge(), into: &outbox)
     outbox.emit(.publish(stamp))
@@ -223,9 +228,9 @@ package struct Replica: Equatable, Sendable {
     store(at: now, into: &outbox)
   }
 
-  private func report(_ verdict: OwnWrites.Losses, into outbox: inout Outbox) {
-    for write in verdict.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
-    if verdict.unknown > 0 { outbox.report(.writesUnknown(verdict.unknown, since: register.stamp)) }
+  private func report(_ losses: OwnWrites.Losses, into outbox: inout Outbox) {
+    for write in losses.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
+    if losses.unknown > 0 { outbox.report(.writesUnknown(losses.unknown, since: register.stamp)) }
   }
 
   // MARK: Time
@@ -233,7 +238,7 @@ package struct Replica: Equatable, Sendable {
   @inline(__always)
   var deadline: Instant { min(writes.earlyDeadline, writes.diskDeadline, copies.deadline) }
 
-  /// Gives up on writes that came too early and on a disk that hangs, and looks after the clients that wait for copies.
+  /// Gives up on writes that came too early and on a disk that hangs, and serves the clients that wait for copies.
   mutating func advance(
     readiness: ReadinessState, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
@@ -249,7 +254,8 @@ package struct Replica: Equatable, Sendable {
   /// written on top of it. The greatest stamp that members hold replaces it. If none is known, the value stays and its
   /// generation starts over, so that it survives if all clocks were wrong.
   mutating func checkCeiling(_ context: inout Context, into outbox: inout Outbox) {
-    let (ceiling, givenUp) = (context.ceiling.forMembers, register.stamp)
+    let ceiling = context.ceiling.forMembers
+    let givenUp = register.stamp
     guard givenUp.generation > ceiling else { return }
     let stamp = context.members.forgetStamps(above: ceiling) ?? Stamp(generation: 1, value: givenUp.value)
     report(register.giveUp(for: stamp, at: context.time), into: &outbox)

@@ -1,20 +1,19 @@
-// Reports that clocks differ by more than we tolerate (see `Ceiling`), but not at each datagram that shows it.
-// Rejected: a counter alone (nobody looks at it while a node refuses what others accept).
+// Reports that clocks differ by more than we tolerate (see `Ceiling`), with backoff.
 
 /// When we may next report that clocks differ by too much.
 struct SkewReports: Equatable, Sendable {
   private var reportAt: Instant
-  private var silence = SkewReports.usualSilence
+  private var backoff = SkewReports.initialBackoff
 
   init(at now: Instant) { reportAt = now }
 
-  /// A member's incarnation or generation shows that its clock is far ahead, or ours far behind. Reports it at once, and then more and more
-  /// rarely. After an hour of quiet it starts over.
+  /// A member's incarnation or generation shows that its clock is far ahead, or ours far behind. Reports it at once,
+  /// and then more and more rarely. After an hour of quiet it starts over.
   mutating func differs(from member: Address, at claimed: UInt64, _ context: Context, into outbox: inout Outbox) {
     let now = context.time
     guard reportAt <= now else { return }
-    if now - reportAt > SkewReports.longestSilence { silence.reset() }
-    reportAt = now + silence.wait()
+    if now - reportAt > SkewReports.longestInterval { backoff.reset() }
+    reportAt = now + backoff.wait()
     let name = context.members.index(of: member).map { context.members[$0].name } ?? ""
     // Compare with the wall clock, not the effective clock, or a clock that is far behind would seem less wrong.
     let ahead = claimed - min(claimed, context.now.wall)
@@ -22,6 +21,6 @@ struct SkewReports: Equatable, Sendable {
   }
 
   /// The time until the report is repeated; it doubles each time.
-  private static let usualSilence = Backoff(from: .seconds(10), to: longestSilence)
-  private static let longestSilence: Duration = .seconds(3600)
+  private static let initialBackoff = Backoff(from: .seconds(10), to: longestInterval)
+  private static let longestInterval: Duration = .seconds(3600)
 }

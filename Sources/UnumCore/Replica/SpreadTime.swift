@@ -2,8 +2,7 @@
 //
 // Members say in each datagram what they hold. So it is enough to count the members that newly show the write, which
 // costs nothing per datagram. We follow one write at a time: a stream of writes gives enough samples, and in a stream
-// most are replaced before they have arrived. Rejected: asking members, as we do for clients that wait for copies (that
-// would spend packets on a statistic).
+// most are replaced before they have arrived.
 
 /// Follows one write of this node.
 struct SpreadTime: Equatable, Sendable {

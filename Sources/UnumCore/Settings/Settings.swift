@@ -35,7 +35,8 @@ package struct Settings: Equatable, Sendable {
 
   /// Who agrees on each write (`--voters`); nil if every node writes on its own.
   package var voters: VoterSet?
-  /// How long an operation waits for the voters: several takeovers, even across the world. A client may ask for another time.
+  /// How long an operation waits for the voters: several takeovers, even across the world. A client may ask for another
+  /// time.
   package var agreementTimeout: Duration = .seconds(2)
   /// The most that a client may ask for: enough for several takeovers on disks that take seconds for each sync.
   package static let longestAgreementTimeout: Duration = .seconds(120)
@@ -55,18 +56,18 @@ package struct Settings: Equatable, Sendable {
 
   // MARK: Size
 
-  /// Up to this many active members, everybody deals with everybody at once: a write goes to all by direct mail, and all
-  /// press a suspect, which then gets 630 pings a second. That is quickest. In a larger cluster few do such things at once,
-  /// and the others take turns, so that nobody's load grows with the cluster.
+  /// Up to this many active members, all members act at once: a write goes to all by direct mail (Demers et al. 1987),
+  /// and all ping a suspect, which then gets 630 pings a second. That is quickest. In a larger cluster few do such
+  /// things at once, and the others take turns, so that nobody's load grows with the cluster.
   ///
-  /// At 200 writes a second on 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and a write is on
-  /// all nodes after 1.0 ms instead of 2.6.
+  /// At 200 writes a second on 50 nodes, direct mail takes a quarter of the datagrams that fan-out takes, and a write
+  /// is on all nodes after 1.0 ms instead of 2.6.
   package var smallCluster = 64
-  /// How many members of a large cluster press a suspect, on average, besides its accuser (see `Suspicion`). It takes
+  /// How many members of a large cluster ping a suspect, on average, besides its accuser (see `Suspicion`). It takes
   /// three to end a suspicion early, and one suspect in seventy has fewer.
   package var witnesses = 8
-  /// When all members of a large cluster have to ping the same one, they spread that over this time for each member. So it
-  /// gets 500 pings a second, and all of a thousand members know of a death two seconds after the first.
+  /// When all members of a large cluster have to ping the same one, they spread that over this time for each member. So
+  /// it gets 500 pings a second, and all of a thousand members know of a death two seconds after the first.
   package var turnSpacing: Duration = .milliseconds(2)
 
   // MARK: Probing (SWIM, section 3.1)
@@ -102,8 +103,8 @@ package struct Settings: Equatable, Sendable {
   /// How long a fully confirmed suspect has to refute. Five of our pings fit in, one more than a death needs; at 0.4 s
   /// and below, those pings decide. 0.7 s would find a crash 0.2 s later in the median and 0.4 s later in 99 %
   /// (2.18 s), and 1 s would find it 0.5 s later. In 720 simulated node-hours at 20 % loss no running member was
-  /// declared dead. A shorter time forgives less when a process stops for a moment: with this one a member survives any
-  /// stop below 0.85 s (the probe and this), and many longer ones.
+  /// declared dead. A shorter time tolerates shorter pauses of a process: with this one a member survives any stop
+  /// below 0.85 s (the probe and this), and many longer ones.
   package var suspicionMinimum: Duration = .milliseconds(500)
   /// How long a suspect with a single accuser has to refute. Doubling or halving it changes nothing at n = 20, because
   /// other members confirm with their own pings before it ends.
@@ -130,9 +131,9 @@ package struct Settings: Equatable, Sendable {
   /// probes only if all three monitors of a killed member end with it, or lost their connections to it in the last few
   /// seconds.
   package var sentinels = 3
-  /// The time between two pings to a member whose port refuses. Four of them decide, or more if datagrams get lost, once
-  /// the last has had time for its round trip. So a machine whose port refuses connections may be busy for four times this long
-  /// without being declared dead.
+  /// The time between two pings to a member whose port refuses. Four of them decide, or more if datagrams get lost,
+  /// once the last has had time for its round trip. So a machine whose port refuses connections may be busy for four
+  /// times this long without being declared dead.
   package var evidenceInterval: Duration = .milliseconds(10)
 
   // MARK: Dissemination (SWIM, section 4.1)
@@ -171,9 +172,9 @@ package struct Settings: Equatable, Sendable {
   /// Repeats leave this many pushes for the first rounds of newer stamps: fifteen rounds. A repeat makes up for one
   /// loss in fifty; a first round that has to wait loses a write.
   package var pushReserve = 60
-  /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough for
-  /// one death with all its rounds. If more members change, each datagram carries more of them (see `NewsRounds`). At
-  /// 50 a second, these datagrams alone keep two cores busy that 500 nodes share.
+  /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough
+  /// for one death with all its rounds. If more members change, each datagram carries more of them (see `NewsRounds`).
+  /// At 50 a second, these datagrams alone keep two cores busy that 500 nodes share.
   package var newsRate = 20
   package var newsBurst = 48
   /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and a burst of
@@ -181,7 +182,7 @@ package struct Settings: Equatable, Sendable {
   /// as soon, so an eighth of the pushes is enough.
   package var replyRate = 100
   package var replyBurst = 60
-  /// How often to notify over HTTP: the safety net, and all that the original program understands.
+  /// How often to notify over HTTP: a fallback, and all that the Go tutorial's program understands.
   package var notifyInterval: Duration = .seconds(2)
   /// How many members each notify goes to.
   package var notifyFanout = 2
@@ -192,8 +193,8 @@ package struct Settings: Equatable, Sendable {
   package var mismatchGrace: Duration = .seconds(2)
   /// The least time between two pulls.
   package var pullInterval: Duration = .seconds(1)
-  /// A pull that taught us nothing doubles the wait, up to this: two lists that can't agree must not keep talking for
-  /// ever.
+  /// A pull that taught us nothing doubles the wait, up to this: two nodes whose lists cannot converge must not keep
+  /// pulling at full rate.
   package var pullBackoff: Duration = .seconds(60)
   /// A page that does not arrive is requested again after this long.
   package var pageTimeout: Duration = .milliseconds(200)
@@ -218,8 +219,9 @@ package struct Settings: Equatable, Sendable {
   /// The most members that are listed, dead ones included. 10,000 take 1.4 MB: 104 bytes each, 24 for their place in
   /// the probe order, and spare room for an eighth more.
   package var maximumMembers = 10_000
-  /// Three limits per second, of this many each: datagrams from unknown unverified peers, datagrams from unverified peers at
-  /// addresses that we know, and addresses that we verify because a member mentions them (see `SourceRateLimiter`).
+  /// Three limits per second, of this many each: datagrams from unverified peers at unknown addresses, those from
+  /// unverified peers at known addresses, and addresses that we verify because a member mentions them (see
+  /// `SourceRateLimiter`).
   package var unverifiedPeerRate = 100
   /// How many newcomers above that limit are challenged each second to prove their address: 190 bytes for their 500. A
   /// flood of as many forged newcomers, 2 MB/s, keeps no real one out; among ten times as many a real one gets in at

@@ -1,5 +1,5 @@
 // Who votes. The operator states it, and it never changes: another list is another cluster. Rejected: quorums from the
-// member list (two sides of a partition would each find one), and changing the list while it runs (a second protocol).
+// member list, because both sides of a partition would find one.
 
 /// The voters of a cluster, and the stamp that they begin with.
 package struct VoterSet: Equatable, Sendable {

@@ -1,4 +1,4 @@
-// What a node says about the voters, when it is asked and when something changes.
+// The status of the voters, for queries and for the log.
 
 /// Whether a voter can vote now, and if not, why. The raw value is the byte on the wire.
 public enum VoterState: UInt8, CaseIterable, Sendable {
@@ -35,7 +35,7 @@ public struct AgreementStatus: Equatable, Sendable {
   public var voters: [VoterStatus]
   /// The names that several active members have.
   public var duplicated: [String]
-  /// Who proposes; nil without a quorum, and from the proposer's end until the next write.
+  /// The proposer's name; nil without a quorum, and after a proposer has stopped until the next write.
   public var proposer: String?
   /// Why this node's operations would fail now; nil if it sees no reason.
   public var problem: AgreementProblem?
@@ -43,13 +43,13 @@ public struct AgreementStatus: Equatable, Sendable {
   package var ballot: UInt64
   /// The last round that this voter knows to be decided.
   package var round: UInt64
-  /// What came of the operations of this node's own clients.
+  /// The outcomes of the operations of this node's own clients.
   package var outcomes: OutcomeCounts
 
-  /// What a member does. The list also has earlier processes with the proposer's name, which are gone.
+  /// A member's role. The list also has earlier processes with the proposer's name, which are gone.
   func role(of member: Member) -> Member.Role {
     guard voters.contains(where: { $0.name == member.name }) else { return .follower }
-    // A ballot names a seat, and not which of two namesakes began it.
+    // A ballot names a seat, and not which of two members with the same name began it.
     guard !duplicated.contains(member.name) else { return .voter }
     return member.name == proposer && member.isActive ? .proposer : .voter
   }
@@ -76,7 +76,7 @@ package struct OutcomeCounts: Equatable, Sendable {
   }
 }
 
-/// News of the voters, for the log.
+/// A change among the voters, for the log.
 package enum AgreementReport: Equatable, Sendable {
   /// This voter has learnt that its disk holds the seat of its name.
   case seated
@@ -84,7 +84,7 @@ package enum AgreementReport: Equatable, Sendable {
   case proposing(ballot: UInt64)
   /// Operations have been failing at this node for some seconds.
   case failing(AgreementProblem, voters: [VoterStatus])
-  /// That is over.
+  /// Operations succeed again.
   case recovered
   /// For some seconds, the active members at these addresses have had one voter's name.
   case duplicateName(String, [Address])

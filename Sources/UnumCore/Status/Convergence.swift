@@ -1,4 +1,4 @@
-// "Has it converged?", for one member and for all.
+// Whether members have converged on our stamp, for one member and for all.
 //
 // Each datagram carries its sender's stamp, so a node can answer without asking anybody. Rejected: two classes, current
 // and behind (a member that we have not heard from since a write is neither).

@@ -12,7 +12,7 @@ package struct Counters: Equatable, Sendable {
   private var drops = [UInt64](repeating: 0, count: DropReason.allCases.count)
   /// Probes that ended without an answer, direct or indirect.
   package internal(set) var failedProbes: UInt64 = 0
-  /// Accusations of ourselves that we outbid.
+  /// Accusations against this node that it refuted.
   package internal(set) var refutations: UInt64 = 0
   /// Suspicions that we raised or passed on.
   package internal(set) var suspicions: UInt64 = 0

@@ -26,7 +26,7 @@ package struct IncompatiblePeer: Equatable, Sendable {
   /// Whether the node has another key, or none.
   package var isAboutKeys: Bool { why == .otherKey || why == .noKey }
 
-  /// Nil unless the sender of this header is an obstacle to a node of the cluster with this hash.
+  /// Nil unless the sender of this header is incompatible with a node of the cluster with this hash.
   init?(_ header: Header, from node: Address, to cluster: UInt64) {
     guard header.version != Wire.version || header.cluster != cluster else { return nil }
     self.init(header.version != Wire.version ? .version(header.version) : .cluster, node)

@@ -1,8 +1,8 @@
 // The member list as people see it in `/members`.
 //
-// A view adds two conclusions that the protocol has no use for: whether the member holds our stamp, and whether a dead
-// member was replaced by a process with its name at another address. Rejected: keeping these in the list, where each
-// change of our stamp would have to update all members.
+// `Member` adds two conclusions that the protocol has no use for: whether the member holds our stamp, and whether a
+// dead member was replaced by a process with its name at another address. Rejected: keeping these in the list, where
+// each change of our stamp would have to update all members.
 
 /// One member, as a node sees it.
 public struct Member: Equatable, Sendable {

@@ -1,8 +1,9 @@
-// Readiness as applications and clients see it. `ReadinessState` is the state machine behind it, and has the reasons.
+// The node's state as applications and clients see it: a summary of `ReadinessState`, which has the reasons.
 
 /// Whether a node's value can be trusted.
 ///
-/// Over HTTP, in `Unum-State`, a node says only `ready`, `alone` or `unready`, and one that drains keeps its last word.
+/// Over HTTP, in `Unum-State`, a node says only `ready`, `alone` or `unready`, and one that drains keeps its last
+/// state.
 public enum NodeState: String, Codable, Sendable {
   /// It is waiting to hear the cluster's value, usually for milliseconds.
   case starting
@@ -18,7 +19,7 @@ public enum NodeState: String, Codable, Sendable {
   package init(_ readiness: ReadinessState) {
     switch readiness {
     case .starting: self = .starting
-    case .ready(let worth), .withoutSeat(let worth): self = worth == .alone ? .alone : .ready
+    case .ready(let connectivity), .withoutSeat(let connectivity): self = connectivity == .alone ? .alone : .ready
     case .unreachable, .heldBack, .withoutMajority, .notStoring: self = .unready
     case .leaving: self = .leaving
     }

@@ -1,7 +1,7 @@
 // What a node says about itself when it is asked: the state behind `/members` and `/metrics`, and the small views that
 // a checker takes after each step. `Node+Queries.swift` fills them in.
 //
-// They are copies. Rejected: opening the member list itself to other modules, which would then depend on its layout.
+// They are copies, so that other modules do not depend on the layout of the member list.
 
 /// A node's state, copied out at one moment.
 public struct StatusSnapshot: Equatable, Sendable {
@@ -17,13 +17,13 @@ public struct StatusSnapshot: Equatable, Sendable {
   package var convergence: ConvergenceCount
   /// Writes accepted by this node.
   public var sets: UInt64
-  /// How many of them gave way to a stamp that was not written on top of them.
+  /// How many of them were replaced by a stamp that was not written on top of them.
   public var overwrittenWrites: UInt64
-  /// How many of them gave way to a stamp of which we cannot tell.
+  /// How many of them were replaced by a stamp whose lineage does not show whether it was written on top of them.
   public var unknownWrites: UInt64
   /// How many active members have an incarnation too far above our clock: one of the two clocks is wrong by days.
   public var clocksAhead: Int
-  /// How many stamps we gave up because no clock allows them.
+  /// How many stamps we retracted because they were above the ceiling.
   package var retractions: UInt64
   /// 0 is healthy; each point slows our own accusations (Lifeguard, section IV.A).
   public var localHealth: Int

@@ -1,5 +1,4 @@
-// Waits that double: for attempts and reports that repeat, and matter less the longer they go on. Rejected: equal
-// waits, which are too long at first or too short later.
+// Exponential backoff, for attempts and reports that repeat, and matter less the longer they go on.
 
 /// How long to wait before the next attempt or report.
 struct Backoff: Equatable, Sendable {
@@ -8,7 +7,8 @@ struct Backoff: Equatable, Sendable {
   private var next: Duration
 
   init(from first: Duration, to longest: Duration) {
-    (self.first, self.longest) = (first, longest)
+    self.first = first
+    self.longest = longest
     next = first
   }
 

@@ -1,4 +1,4 @@
-// Time, as the core sees it: an argument.
+// Time, which the core gets as an argument.
 //
 // The core reads no clock. The owner of a node hands it the two clocks with each event: the monotonic clock, which
 // schedules everything, and the wall clock, which only bounds generations and dates incarnations. Rejected: one clock

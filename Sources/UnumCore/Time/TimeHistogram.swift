@@ -2,8 +2,8 @@
 // time.
 //
 // All durations have the same ranges, from a tenth of a millisecond to ten seconds in steps of 1, 2.5 and 5: a round
-// trip in a rack and a slow disk both fall into the middle of them. Rejected: ranges for each kind, which nobody could
-// compare, and percentiles computed here, which cannot be added up.
+// trip in a rack and a slow disk both fall into the middle of them. Unlike percentiles, counts can be added up across
+// nodes.
 
 /// Durations, counted by range.
 package struct TimeHistogram: Equatable, Sendable {

@@ -1,7 +1,7 @@
-// What a client may ask of the voters, and what comes of it.
+// What a client may ask of the voters, and its outcome.
 //
-// An operation is a pure function of the stamp before it. So nobody sends answers around: whoever knows that stamp works
-// them out.
+// An operation is a pure function of the stamp before it. So outcomes are not sent: whoever knows that stamp computes
+// them.
 
 /// A read or a write that the voters put into one order with all others.
 package struct AgreedOperation: Equatable, Sendable {
@@ -28,10 +28,11 @@ package struct AgreedOperation: Equatable, Sendable {
   /// Carries it out. Each write raises the generation by one.
   package func apply(to stamp: inout Stamp) -> AgreedOutcome {
     guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
-    let (value, overflows): (Int64, Bool)
+    let value: Int64
+    var overflows = false
     switch change {
     case nil: return .done(stamp)
-    case .set(let new): (value, overflows) = (new, false)
+    case .set(let new): value = new
     case .add(let amount): (value, overflows) = stamp.value.addingReportingOverflow(amount)
     }
     guard !overflows, stamp.generation < Wire.maximumGeneration else { return .overflow(stamp) }
@@ -44,7 +45,7 @@ extension AgreedOperation.Change {
   package static var read: Self { nil }
 }
 
-/// What came of an operation.
+/// The outcome of an operation.
 package enum AgreedOutcome: Equatable, Sendable {
   /// A write made this stamp, or a read found it.
   case done(Stamp)
@@ -67,12 +68,12 @@ public enum AgreementProblem: UInt8, CaseIterable, Sendable {
   /// This voter's disk is new, and has not been given the seat of its name: that takes a majority of the others, and
   /// waits while another live member has the name.
   case noSeat
-  /// Too many voters have lost their disks, or one has while they were bootstrap. No waiting mends that.
+  /// Too many voters have lost their disks, or one has during the bootstrap. Waiting does not help.
   case disksLost
   /// The voters did not answer in time.
   case timeout
-  /// The voters that answer hold an older stamp than nodes show: a disk was restored from a copy, or a member lies. They
-  /// wait for a voter that holds the newer one.
+  /// The voters that answer hold an older stamp than nodes show: a disk was restored from a copy, or a member lies.
+  /// They wait for a voter that holds the newer one.
   case belowKnown
 
   /// Its code in errors, whose raw value also names it in `/members`.

@@ -7,8 +7,8 @@
 //
 //   a day    nothing is lost: joining, detection and writes work as with correct clocks
 //   a year   all nodes converge on one value and one list, but may have to ask for what others would tell them
-//   more     they may refuse each other's generations, and report it (`SkewReports`); once the clocks are set right they
-//            continue without a restart (`Replica.checkCeiling`)
+//   more     they may refuse each other's generations, and report it (`SkewReports`); once the clocks are set right
+//            they continue without a restart (`Replica.checkCeiling`)
 //
 // A clock before the day of the release counts as that day: many machines start in 1970. Rejected: limits relative to
 // what a node holds (one message could make nodes disagree for ever about what to accept), an effective clock that
@@ -36,12 +36,13 @@ package struct Ceiling: Equatable, Sendable {
   package var forUnverifiedPeers: UInt64 { effectiveClock + Ceiling.day }
 
   /// The ceiling for stamps from members and for our own writes. A node whose clock is a year behind accepts a stamp
-  /// that an unverified peer gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
+  /// that a client gave to a node whose clock is a year ahead. That still leaves a day's room, 86 billion writes, on
   /// top of it. More would cost nothing, because writable generations follow a member's lie at once.
   package var forMembers: UInt64 { effectiveClock + 2 * Ceiling.year + 2 * Ceiling.day }
 
   /// The highest incarnation that we accept from anyone but the member itself. A node that hears of a higher one pings
-  /// the member. Then it has the member's own word, and accepts what others say about that incarnation.
+  /// the member. Then it has the incarnation from the member itself, and accepts what others say about that
+  /// incarnation.
   package var forHearsay: UInt64 { effectiveClock + Ceiling.day }
 
   /// If a member starts with a higher incarnation, its clock is ahead by more than a day, or ours is behind by as much.

@@ -1,5 +1,5 @@
-// What a member says about its copy in each datagram, so that clients that wait for copies know what each copy is
-// worth.
+// What a member says about its copy in each datagram, so that clients that wait for copies know how durable each copy
+// is.
 
 /// How a node keeps the stamp that it shows.
 package enum Durability: UInt8, Equatable, Sendable {

@@ -2,12 +2,12 @@
 //
 // A stamp alone does not say which write it replaced. If two sides of a partition write, one side's value wins, and
 // nobody could tell the other side which of its writes were overwritten. With the lineage, a node finds the generation
-// where the two parted: its writes after that were overwritten, and the ones before were not.
+// where the two diverged: its writes after that were overwritten, and the ones before were not.
 //
-// Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten. A rival matches by
-// chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 more bytes in each datagram, where a
-// ping has 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and one miss in 65,535 is
-// not), and the names of writers (they say who wrote, but not on top of what).
+// Each hash has 16 bits. An ancestor always matches its hash, so it is never taken for overwritten. A concurrent stamp
+// matches by chance once in 65,535 times and is then missed. Rejected: the whole stamps (128 more bytes in each
+// datagram, where a ping has 100), fewer hashes of more bits (a partition with eight writes a side is ordinary, and one
+// miss in 65,535 is not), and the names of writers (they say who wrote, but not on top of what).
 
 /// The ancestors of a stamp, as far as they are known.
 package struct Lineage: Equatable, Hashable, Sendable {

@@ -37,7 +37,8 @@ extension Stamp: Codable {
       value: try fields.decode(Int64.self, forKey: .value))
   }
 
-  /// Writes `{"generation":7,"text":"5","value":5}`. The text is for readers whose numbers are doubles, as in a browser.
+  /// Writes `{"generation":7,"text":"5","value":5}`. The text is for readers whose numbers are doubles, as in a
+  /// browser.
   public func encode(to encoder: any Swift.Encoder) throws {
     var fields = encoder.container(keyedBy: CodingKeys.self)
     try fields.encode(generation, forKey: .generation)

@@ -95,7 +95,9 @@ package struct StoreFile: Sendable {
     offset: Int, slot: [UInt8]
   ) {
     last.sequence += 1
-    (last.stamp, last.lineage, last.votes) = (stamp, lineage, votes ?? last.votes)
+    last.stamp = stamp
+    last.lineage = lineage
+    last.votes = votes ?? last.votes
     return (Int(last.sequence % UInt64(StoreFile.slots)) * StoreFile.slotSize, slot)
   }
 

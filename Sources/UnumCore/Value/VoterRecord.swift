@@ -1,14 +1,17 @@
 // What the voters agree on, and what each of them keeps on its disk. There is no log: the state is the stamp, and a
 // receipt for each voter's last batch.
 
-/// One proposer's turn: a ballot of Paxos. Ballots are ordered by counter, then seat, then chance.
+/// A Paxos ballot. Ballots are ordered by counter, then by seat, then by a random number.
 package struct Ballot: Comparable, Sendable {
   package var counter: UInt64
-  /// The proposer's seat in the highest byte, and below it a random number: two processes may bear one name, and one
-  /// that restarts does not remember all ballots that it began.
+  /// The proposer's seat in the highest byte, and below it a random number: two processes may have the same name, and
+  /// one that restarts does not remember all ballots that it began.
   package var proposer: UInt64
 
-  package init(counter: UInt64, proposer: UInt64) { (self.counter, self.proposer) = (counter, proposer) }
+  package init(counter: UInt64, proposer: UInt64) {
+    self.counter = counter
+    self.proposer = proposer
+  }
 
   package init(counter: UInt64, seat: Int, random: UInt64) {
     self.init(counter: counter, proposer: UInt64(seat) << 56 | random >> 8)
@@ -36,7 +39,10 @@ package struct Seat: Equatable, Sendable {
   package var before: Stamp
 
   package init(holder: UInt64, round: UInt64, batch: UInt64 = 0, before: Stamp = Stamp(generation: 0, value: 0)) {
-    (self.holder, self.round, self.batch, self.before) = (holder, round, batch, before)
+    self.holder = holder
+    self.round = round
+    self.batch = batch
+    self.before = before
   }
 
   package static let vacant: UInt64 = 0
@@ -51,13 +57,15 @@ package struct AgreedState: Equatable, Sendable {
   package var seats: [Seat]
 
   package init(round: UInt64, stamp: Stamp, seats: [Seat]) {
-    (self.round, self.stamp, self.seats) = (round, stamp, seats)
+    self.round = round
+    self.stamp = stamp
+    self.seats = seats
   }
 
   package static let blank = AgreedState(round: 0, stamp: Stamp(generation: 0, value: 0), seats: [])
 
-  /// How many of its own seats must vote for it. The bootstrap needs all: otherwise two new disks could found a second
-  /// cluster beside one that they know nothing of.
+  /// How many of its own seats must vote for it. The bootstrap needs all: otherwise two new disks could bootstrap a
+  /// second cluster beside one that they know nothing of.
   package var quorum: Int { round == 1 ? seats.count : seats.count / 2 + 1 }
 
   /// The disk that holds a seat; `Seat.vacant` if none does, as in round 0.
@@ -82,8 +90,8 @@ package struct SeatSet: Equatable, Sendable {
 
 /// What a voter has on its disk. Whatever it is asked, this is its answer.
 package struct VoterRecord: Equatable, Sendable {
-  /// Drawn when the disk was made, and never `Seat.vacant`. A disk that was emptied has forgotten its promises, and must
-  /// not pass for the old one.
+  /// Drawn when the disk was made, and never `Seat.vacant`. A disk that was emptied has forgotten its promises, and
+  /// must not pass for the old one.
   package var identity: UInt64
   /// It accepts nothing from a lower ballot.
   package var promised = Ballot.zero
@@ -106,9 +114,8 @@ extension VoterRecord {
   /// - Parameter words: at least seven.
   init(identity: UInt64, words: [UInt64]) {
     self.identity = identity
-    (promised, accepted) = (
-      Ballot(counter: words[0], proposer: words[1]), Ballot(counter: words[2], proposer: words[3])
-    )
+    promised = Ballot(counter: words[0], proposer: words[1])
+    accepted = Ballot(counter: words[2], proposer: words[3])
     state = AgreedState(words: Array(words[4...]))
   }
 }

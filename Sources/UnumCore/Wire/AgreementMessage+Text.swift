@@ -50,8 +50,8 @@ extension AgreementMessage {
     case .poll: "polls"
     case .pollAnswer(let answer):
       "has synced round \(answer.round) of ballot \(answer.accepted.counter) (\(answer.disk))"
-    case .forwardingToken(let forwardingToken, _):
-      forwardingToken.problem.map { "gives no forwarding token (\($0))" } ?? "gives a forwarding token"
+    case .forwardingToken(let token, _):
+      token.problem.map { "gives no forwarding token (\($0))" } ?? "gives a forwarding token"
     case .forward(let forward): "forwards its batch \(forward.id.number), of \(forward.operations.count)"
     case .verdict(let id, .applied(let before), _): "batch \(id.number) was applied to \(before.inWords)"
     case .verdict(let id, .notApplied(let problem), _): "batch \(id.number) was not applied (\(problem))"

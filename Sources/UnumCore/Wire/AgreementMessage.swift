@@ -1,4 +1,4 @@
-// What voters say to each other, and what other nodes say to them. All of it may be lost, repeated or late.
+// The messages between voters, and between voters and other nodes. Any of them may be lost, repeated or late.
 
 /// The body of a datagram of the kind `agreement`.
 package enum AgreementMessage: Equatable, Sendable {
@@ -12,7 +12,7 @@ package enum AgreementMessage: Equatable, Sendable {
   case commit(AgreedState)
   /// "Put this into a round", from the voter with this disk to the proposer. Answered by `commit`.
   case submit(identity: UInt64, Batch)
-  /// "What has your disk synced, and how are you?" Answered by `pollAnswer`, without a sync.
+  /// "What has your disk synced, and what is your status?" Answered by `pollAnswer`, without a sync.
   case poll(nonce: UInt64)
   case pollAnswer(PollAnswer)
   /// From a node that does not vote. Answered by `forwardingToken`.
@@ -20,7 +20,7 @@ package enum AgreementMessage: Equatable, Sendable {
   case forwardingToken(ForwardingToken, VoterView)
   /// "Submit this for me." Answered by `verdict`.
   case forward(Forward)
-  /// What came of it, and a forwarding token for the next one.
+  /// The batch's result, and a forwarding token for the next one.
   case verdict(ForwardID, AgreedResults, ForwardingToken)
 }
 
@@ -34,11 +34,13 @@ package struct Batch: Equatable, Sendable {
   package var operations: [AgreedOperation]
 
   package init(id: UInt64, after: UInt64, operations: [AgreedOperation]) {
-    (self.id, self.after, self.operations) = (id, after, operations)
+    self.id = id
+    self.after = after
+    self.operations = operations
   }
 }
 
-/// How a voter's disk is. The raw value is what goes on the wire.
+/// The health of a voter's disk. The raw value is what goes on the wire.
 package enum DiskHealth: UInt8, CaseIterable, Sendable {
   case working
   /// A sync has been under way for seconds. It works again when that ends.
@@ -97,7 +99,7 @@ package struct VoterView: Equatable, Sendable {
   }
 }
 
-/// A voter's leave to forward operations to this very process, for a short while by its own clock.
+/// Permission to forward operations to one process of one voter, for a short while by its own clock.
 package struct ForwardingToken: Equatable, Sendable {
   /// Drawn when the voter started.
   package var process: UInt64
@@ -106,7 +108,9 @@ package struct ForwardingToken: Equatable, Sendable {
   package var problem: AgreementProblem?
 
   package init(process: UInt64, expires: Instant, problem: AgreementProblem? = nil) {
-    (self.process, self.expires, self.problem) = (process, expires, problem)
+    self.process = process
+    self.expires = expires
+    self.problem = problem
   }
 }
 
@@ -117,7 +121,10 @@ package struct ForwardID: Equatable, Sendable {
   /// Rises with each batch.
   package var number: UInt64
 
-  package init(process: UInt64, number: UInt64) { (self.process, self.number) = (process, number) }
+  package init(process: UInt64, number: UInt64) {
+    self.process = process
+    self.number = number
+  }
 }
 
 /// A batch on its way to a voter.
@@ -136,7 +143,7 @@ package struct Forward: Equatable, Sendable {
   }
 }
 
-/// What came of some operations.
+/// The result of a group of operations.
 package enum AgreedResults: Equatable, Sendable {
   /// They were carried out, beginning with this stamp.
   case applied(before: Stamp)

@@ -1,5 +1,4 @@
-// Detects damaged datagrams. Rejected: UDP's own checksum, which has sixteen bits and is optional over IPv4, and a
-// keyed hash, which also detects forgeries and belongs to the encryption.
+// Detects damaged datagrams. UDP's own checksum has only sixteen bits, and is optional over IPv4.
 
 /// CRC-32C (Castagnoli): it detects every burst error of up to 32 bits, and most wire formats in the field use it.
 package enum Checksum {

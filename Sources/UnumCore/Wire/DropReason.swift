@@ -33,9 +33,9 @@ package enum DropReason: String, CaseIterable, Sendable {
   case notMember = "not_member"
   /// The list has no room for another member.
   case full = "full"
-  /// It is not encrypted, and our encryption requires that.
+  /// It is not encrypted, and our mode requires encryption.
   case unencrypted = "unencrypted"
-  /// Its encryption is broken: somebody without the key made or changed it.
+  /// Its authentication tag is wrong: somebody without the key made or changed it.
   case forged = "forged"
   /// It is encrypted, and is a replay, or too old to check.
   case replayed = "replayed"

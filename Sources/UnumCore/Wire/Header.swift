@@ -1,8 +1,7 @@
 // The first ten bytes of every datagram, which are the same in all versions and all clusters.
 //
 // A node that speaks another version, or belongs to another cluster, can say that much to us and we to it, and a node
-// that knows why nobody answers need not believe that it is alone. Rejected: a number that says "not understood" in the
-// body (the body of another version is what we cannot read).
+// that knows why nobody answers need not believe that it is alone.
 
 /// The clear header of a datagram. It never changes.
 package struct Header: Equatable, Sendable {

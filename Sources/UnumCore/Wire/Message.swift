@@ -56,7 +56,7 @@ package struct Message: Equatable, Sendable {
     package var storedHash: UInt16?
     /// The highest version of the wire format that it understands.
     package var highestVersion = Wire.version
-    /// Shows the receiver that the datagram is the sender's own word, wherever it comes from (see `Cookies`).
+    /// Shows the receiver that the datagram is really from this sender, whatever its source address (see `Cookies`).
     package var cookie: UInt64 = 0
 
     package init(

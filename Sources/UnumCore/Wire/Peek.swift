@@ -1,7 +1,7 @@
 // A few fields read from a datagram without decoding it, for rules and traces, which look at every datagram of a
-// simulation. Rejected: decoding each one (it costs ten times as much), and offsets in every place that reads a field.
+// simulation.
 
-/// A few fields of a datagram, at their fixed offsets. Only its length is checked: it may be anybody's noise.
+/// A few fields of a datagram, at their fixed offsets. Only its length is checked: it may be arbitrary bytes.
 package struct Peek: Sendable {
   /// Nil for a kind that this version does not know.
   package let kind: Message.Kind?

@@ -5,20 +5,22 @@
 //   3 vote           8 bytes of identity, promised ballot, accepted ballot, state
 //   4 commit         state
 //   5 submit         8 bytes each of identity, id and after; operations
-//   6 forwarding token wanted  nothing
-//   7 forwarding token         forwarding token; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one, or 0
-//   8 forward        8 bytes each of process and number; forwarding token; 4 bytes of timeout in ms; operations
+//   6 token wanted   nothing
+//   7 token          token; 1 byte, the number of seats; 1 of `VoterState` for each; 1, the proposer's seat plus one,
+//                    or 0
+//   8 forward        8 bytes each of process and number; token; 4 bytes of timeout in ms; operations
 //   9 verdict        8 bytes each of process and number; 1 byte (0 applied, 1 not applied, 2 unknown); 1 byte of
-//                    `AgreementProblem`, or 0; the stamp before, or zeros; forwarding token
+//                    `AgreementProblem`, or 0; the stamp before, or zeros; token
 //  10 poll           8 bytes of nonce
-//  11 poll answer    8 bytes each of nonce, identity and round; accepted ballot, highest ballot; 1 byte of `DiskHealth`;
-//                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it hears;
-//                    1 byte of `AgreementProblem`, or 0
+//  11 poll answer    8 bytes each of nonce, identity and round; accepted and highest ballot; 1 byte of `DiskHealth`;
+//                    1 byte (bit 0: it holds its seat; bit 1: it proposes); 1 byte with a bit for each seat that it
+//                    hears; 1 byte of `AgreementProblem`, or 0
 //
-//   ballot        8 bytes of counter; 1 of seat and 7 of chance
-//   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a stamp
+//   ballot      8 bytes of counter; 1 of seat and 7 random ones
+//   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a
+//               stamp
 //   stamp       8 bytes each of generation and value
-//   forwarding token      8 bytes each of process and expiry; 1 byte of `AgreementProblem`, or 0
+//   token       a `ForwardingToken`: 8 bytes each of process and expiry; 1 byte of `AgreementProblem`, or 0
 //   operations  2 bytes, their number; for each 1 byte (bits 0-1: 0 read, 1 set, 2 add; bit 2: a condition follows),
 //               8 of argument unless it reads, and the condition's stamp
 
@@ -35,7 +37,9 @@ extension Wire {
 
   static func size(of message: AgreementMessage) -> Int {
     let sizeOf = { (state: AgreedState) in 1 + 8 * AgreedState.wordCount(seats: state.seats.count) }
-    let (word, pair, forwardingToken) = (8, 16, 17)
+    let word = 8
+    let pair = 16
+    let token = 17
     switch message {
     case .prepare: return 1 + pair
     case .accept(_, let state): return 1 + pair + sizeOf(state)
@@ -45,9 +49,9 @@ extension Wire {
     case .forwardingTokenWanted: return 1
     case .poll: return 1 + word
     case .pollAnswer: return 1 + 3 * word + 2 * pair + 4
-    case .forwardingToken(_, let view): return 1 + forwardingToken + 2 + view.states.count
-    case .forward(let forward): return 1 + pair + forwardingToken + 4 + 2 + size(of: forward.operations)
-    case .verdict: return 1 + pair + 2 + pair + forwardingToken
+    case .forwardingToken(_, let view): return 1 + token + 2 + view.states.count
+    case .forward(let forward): return 1 + pair + token + 4 + 2 + size(of: forward.operations)
+    case .verdict: return 1 + pair + 2 + pair + token
     }
   }
 }
@@ -60,7 +64,8 @@ extension WireEncoder {
       begin(2, ballot.counter, ballot.proposer)
       put(state)
     case .vote(let record):
-      let (promised, accepted) = (record.promised, record.accepted)
+      let promised = record.promised
+      let accepted = record.accepted
       begin(3, record.identity, promised.counter, promised.proposer, accepted.counter, accepted.proposer)
       put(record.state)
     case .commit(let state):
@@ -70,19 +75,19 @@ extension WireEncoder {
       begin(5, identity, batch.id, batch.after)
       put(batch.operations)
     case .forwardingTokenWanted: begin(6)
-    case .forwardingToken(let forwardingToken, let view):
+    case .forwardingToken(let token, let view):
       begin(7)
-      put(forwardingToken)
+      put(token)
       put(view)
     case .forward(let forward):
       begin(8, forward.id.process, forward.id.number)
       put(forward.forwardingToken)
       put(UInt32(clamping: forward.timeout.microseconds / 1000))
       put(forward.operations)
-    case .verdict(let id, let verdict, let forwardingToken):
+    case .verdict(let id, let verdict, let token):
       begin(9, id.process, id.number)
       put(verdict)
-      put(forwardingToken)
+      put(token)
     case .poll(let nonce): begin(10, nonce)
     case .pollAnswer(let answer): put(answer)
     }
@@ -119,10 +124,10 @@ extension WireEncoder {
     put(stamp.value)
   }
 
-  private mutating func put(_ forwardingToken: ForwardingToken) {
-    put(forwardingToken.process)
-    put(forwardingToken.expires.microseconds)
-    put(forwardingToken.problem?.rawValue ?? 0)
+  private mutating func put(_ token: ForwardingToken) {
+    put(token.process)
+    put(token.expires.microseconds)
+    put(token.problem?.rawValue ?? 0)
   }
 
   private mutating func put(_ verdict: AgreedResults) {
@@ -161,7 +166,9 @@ extension WireDecoder {
     case 2: .accept(try ballot(), try state())
     case 3: .vote(try voterRecord())
     case 4: .commit(try state())
-    case 5: .submit(identity: try name(), Batch(id: try name(), after: try integer(), operations: try operations()))
+    case 5:
+      .submit(
+        identity: try identifier(), Batch(id: try identifier(), after: try integer(), operations: try operations()))
     case 6: .forwardingTokenWanted
     case 7: .forwardingToken(try forwardingToken(), try voterView())
     case 8:
@@ -177,7 +184,7 @@ extension WireDecoder {
   }
 
   /// The number of a disk or a batch. 0 stands for none.
-  private mutating func name() throws(DecodeError) -> UInt64 {
+  private mutating func identifier() throws(DecodeError) -> UInt64 {
     let number = try integer(UInt64.self)
     guard number != 0 else { throw DecodeError(.malformed) }
     return number
@@ -207,8 +214,10 @@ extension WireDecoder {
   }
 
   private mutating func voterRecord() throws(DecodeError) -> VoterRecord {
-    var record = VoterRecord(identity: try name())
-    (record.promised, record.accepted, record.state) = (try ballot(), try ballot(), try state())
+    var record = VoterRecord(identity: try identifier())
+    record.promised = try ballot()
+    record.accepted = try ballot()
+    record.state = try state()
     guard record.accepted <= record.promised else { throw DecodeError(.malformed) }
     return record
   }
@@ -220,7 +229,7 @@ extension WireDecoder {
   /// Whatever else a later version says about a disk, it is not "working".
   private mutating func pollAnswer() throws(DecodeError) -> PollAnswer {
     let nonce = try integer(UInt64.self)
-    let identity = try name()
+    let identity = try identifier()
     let round = try integer(UInt64.self)
     let accepted = try ballot()
     let highest = try ballot()

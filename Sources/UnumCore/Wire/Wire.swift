@@ -7,7 +7,7 @@
 //                 body
 //       10     1  the highest version that the sender understands
 //       11     1  kind (`Message.Kind`); from 128 on critical
-//       12     1  sender's flags: bit 0 is authoritative, bit 1 wants an introduction, bit 2 held
+//       12     1  sender's flags: bit 0 authoritative, bit 1 wants an introduction, bit 2 held
 //                 back (it does not know the value either), bits 3-4 how it
 //                 keeps the stamp: 0 in memory, 1 on its way to the disk, 2 on
 //                 the disk, 3 on its way, and D follows; bit 5 lossy
@@ -17,7 +17,7 @@
 //       37    16  stamp: lineage, hashes of 16 bits (`Lineage`)
 //       53     8  digest of the sender's active members
 //       61     8  nonce; 0 if no answer is wanted
-//       69     8  cookie: proves that it is the sender's own word (`Cookies`)
+//       69     8  cookie: authenticates the sender (`Cookies`)
 //       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
 //     77+A     2  number of bytes that follow for the kind
 //              K  by kind:
@@ -31,7 +31,7 @@
 //                   ack       8 bytes of a challenge, or nothing; never with D
 //                   agreement see `Wire+Agreement.swift`
 //                   misdirected, join, nack, gossip, direct mail   nothing
-//              D  8 bytes if the sender's flags say so: the generation that its disk has. That stamp's hash may follow in 2.
+//              D  8 bytes if the sender's flags say so: its disk's generation. That stamp's hash may follow in 2.
 //                 They count among the bytes for the kind; they are not read if the kind is unknown
 //              1  number of records
 //              R  each record: 1 byte, the number of bytes that follow;
@@ -41,8 +41,9 @@
 //              Z  anything; we write zeros, up to the size that the answer may have
 //              4  CRC-32C of everything before it
 //
-// A datagram is at most 1,232 bytes, with 48 reserved for an encryption: key id, boot id, counter, salt and tag, less the
-// checksum that the tag replaces. An encrypted datagram has bit 0 of the flags set and is refused by a node without a key.
+// A datagram is at most 1,232 bytes, with 48 reserved for encryption: key id, boot id, counter, salt and tag, less the
+// checksum that the tag replaces. An encrypted datagram has bit 0 of the flags set and is refused by a node without a
+// key.
 //
 // Room to grow. A later version may add bits to each byte of flags (header, sender, pull, page, a record's state),
 // kinds, bytes after the known ones of a kind and of a record, and bytes after the records. A node ignores what it does
@@ -118,9 +119,9 @@ package enum Wire {
   /// The first kind that a node must not read as `gossip` if it does not know it.
   static let firstCriticalKind: UInt8 = 128
   /// The size of a datagram that introduces its sender to a node that may not know it. It is as large as every path
-  /// lets through, because an unverified peer gets no more bytes than it sends, and this has to pay for three datagrams: the
-  /// answer with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong. With
-  /// names of the usual length it pays for a second ping as well.
+  /// lets through, because an unverified peer gets no more bytes than it sends, and this has to cover three datagrams:
+  /// the answer with the answerer's record, a ping that verifies the sender's address, and a notice if that is wrong.
+  /// With names of the usual length it covers a second ping as well.
   package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
   package static let largestRecord = 96

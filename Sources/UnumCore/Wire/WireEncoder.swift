@@ -1,6 +1,5 @@
 // A message becomes bytes here and nowhere else, and only this file knows how many: the header, the body and the
-// records each have their own function. Rejected: counting the bytes after they are written (code that adds records has
-// to know the remaining room beforehand).
+// records each have their own function.
 
 extension Wire {
   /// The bytes of one datagram.

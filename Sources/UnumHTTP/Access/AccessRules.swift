@@ -1,9 +1,8 @@
 // Which requests a client may make: tokens, each with a scope.
 //
 // A client sends its token with each request (RFC 6750), and the node compares it with those that it knows. Without any
-// tokens, everybody may do everything, as a node on a trusted network always did. Rejected: names and passwords (nobody
-// remembers a password for an integer, and a slow hash of it would cost a thousand writes), and sessions (a node keeps
-// nothing about its clients, and clients switch nodes all the time).
+// tokens, everybody may do everything, which suits a trusted network. Rejected: passwords (a slow hash would cost as
+// much as a thousand writes), and sessions (nodes keep no client state, and clients often switch nodes).
 
 import HTTPTypes
 import Unum
@@ -49,7 +48,8 @@ struct AccessRules: Equatable, Sendable {
   /// What a client may do.
   /// - Parameters:
   ///   - fields: the values of its Authorization fields.
-  ///   - isEncrypted: whether members must sign their notifies. Then anybody else's need a token, even if writes need none.
+  ///   - isEncrypted: whether members must sign their notifies. Then anybody else's need a token, even if writes need
+  ///     none.
   func rights(_ fields: [String] = [], isEncrypted: Bool = false) -> AccessRights {
     open.subtracting(isEncrypted && !opensNotify ? .notify : []).union(rightsOfToken(in: fields))
   }
@@ -61,13 +61,13 @@ struct AccessRules: Equatable, Sendable {
     return tokens.reduce([]) { $0.union(AccessRules.isEqual($1.bytes, token) ? $1.scope.rights : []) }
   }
 
-  /// The name of the token in these fields, if it has one. Only for clients that have been let in.
+  /// The name of the token in these fields, if it has one. Only for clients that are already authorized.
   func nameOfToken(in fields: [String]) -> String? {
     guard fields.count == 1, let token = AccessRules.token(in: fields[0]) else { return nil }
     return tokens.first { $0.name != nil && AccessRules.isEqual($0.bytes, token) }?.name
   }
 
-  /// The answer to a client that lacks a right.
+  /// The error for a client that lacks a right.
   /// - Parameter fields: the values of its Authorization fields.
   func problem(for needed: AccessRights, _ fields: [String], hasKeys: Bool) -> HTTPProblem {
     let scope = (AccessScope.allCases.first { $0.rights.contains(needed) } ?? .admin).rawValue
@@ -79,7 +79,8 @@ struct AccessRules: Equatable, Sendable {
     }
     var challenge = "Bearer realm=\"unum\""
     if !rightsOfToken(in: fields).isEmpty {
-      (problem.status, problem.reason) = (.forbidden, "forbidden")
+      problem.status = .forbidden
+      problem.reason = "forbidden"
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
     } else if !fields.isEmpty {
       problem.sentence = "This node does not know the token that came with this request. " + problem.sentence

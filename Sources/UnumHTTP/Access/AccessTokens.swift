@@ -1,4 +1,4 @@
-// The format of a token file: one token per line, after its scope, and perhaps before its name.
+// The format of a token file: each line has a scope, a token and an optional name.
 
 public import Unum
 
@@ -11,11 +11,13 @@ package enum AccessScope: String, CaseIterable, Sendable {
 package struct AccessToken: Equatable, Sendable {
   package var scope: AccessScope
   package var bytes: [UInt8]
-  /// Whose it is, for the history.
+  /// Its owner, as shown in the history.
   package var name: String?
 
   package init(_ scope: AccessScope, _ bytes: [UInt8], name: String? = nil) {
-    (self.scope, self.bytes, self.name) = (scope, bytes, name)
+    self.scope = scope
+    self.bytes = bytes
+    self.name = name
   }
 
   /// The shortest secret, in bytes: 128 bits. At a million guesses a second, finding it takes 10^25 years.

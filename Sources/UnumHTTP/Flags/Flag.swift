@@ -1,4 +1,4 @@
-// The views of the one integer that OpenFeature's providers can ask for. They convert no types, so each has its key.
+// The value as OpenFeature flags. Providers do not convert between types, so each representation has its own key.
 
 import Crypto
 import NIOCore
@@ -42,36 +42,36 @@ enum Flag: Hashable, Sendable {
     // People who try a flag with curl send no body, which counts as no context.
     let request = body.flatMap { $0.readableBytes > 0 ? String(buffer: $0) : nil } ?? "{}"
     let example = #"as in {"context":{"targetingKey":"1234"}}"#
-    guard let question = JSON.value(Question.self, from: request, keepsNames: true) else {
-      return JSON.value(Anything.self, from: request) == nil
+    guard let parsed = JSON.value(EvaluationRequest.self, from: request, keepsNames: true) else {
+      return JSON.value(AnyJSON.self, from: request) == nil
         ? Evaluation(
           key, error: "PARSE_ERROR", "The body must be JSON, \(example).")
         : Evaluation(
           key, error: "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
     }
-    guard let target = question.context?.targetingKey, !target.isEmpty else {
+    guard let target = parsed.context?.targetingKey, !target.isEmpty else {
       return Evaluation(key, error: "TARGETING_KEY_MISSING", "A rollout needs a targetingKey, such as a user's ID.")
     }
     return Evaluation(key, isOn: Flag.bucket(of: target) < percentage, reason: "SPLIT")
   }
 
   /// From 0 to 99: the first four bytes of the key's SHA-256, big-endian, modulo 100. The guide promises this, and any
-  /// change would move users between the groups. Rejected: a faster hash, because this one is in every language.
+  /// change would move users between the groups. There are faster hashes, but every language has this one.
   private static func bucket(of target: String) -> Int64 {
     SHA256.hash(data: Array(target.utf8)).prefix(4).reduce(0) { $0 << 8 | Int64($1) } % 100
   }
 }
 
 /// What a rollout needs of a request. A context may have any other attributes.
-private struct Question: Decodable {
+private struct EvaluationRequest: Decodable {
   struct Context: Decodable { var targetingKey: String? }
   var context: Context?
 }
 
 /// Any JSON at all.
-private struct Anything: Decodable { init(from decoder: any Decoder) {} }
+private struct AnyJSON: Decodable { init(from decoder: any Decoder) {} }
 
-/// How far an application can trust a flag. SDKs pass this on, unlike the fields of an answer.
+/// How far an application can trust a flag. SDKs pass this on, unlike response headers.
 struct FlagMetadata: Encodable {
   /// As in `Unum-State`.
   let state: NodeState

@@ -9,7 +9,7 @@ import Unum
 import UnumText
 
 extension UnumRoutes {
-  /// The answer about all flags.
+  /// The response to a bulk evaluation.
   private struct Evaluations: Encodable {
     struct Stream: Encodable {
       let type = "sse"
@@ -49,7 +49,7 @@ extension UnumRoutes {
   private func allFlags(_ request: RouteRequest, of stamp: Stamp, _ metadata: FlagMetadata, rollout: Evaluation)
     -> RouteResponse
   {
-    // A page keeps its tag when another user signs in, so the tag must cover all that the context decides.
+    // A web client keeps its ETag when another user signs in, so the tag must cover all that depends on the context.
     let tag = "\"\(stamp.text)-\(metadata.state.rawValue)-\(rollout.outcome)\""
     var answer = RouteResponse(status: .notModified)
     if request.fields["if-none-match"]?.contains(tag) != true {

@@ -1,42 +1,42 @@
 "use strict";
 // Keeps the page up to date. It asks only the node that it came from, so all that it shows is what this node knows.
 
-const the = id => document.getElementById(id);
+const byId = id => document.getElementById(id);
 /** An application may have mounted the routes under a prefix. */
 const base = location.pathname.replace(/\/+$/, "").replace(/^\/+/, "/");
 for (const link of document.querySelectorAll("footer a")) link.setAttribute("href", base + link.getAttribute("href"));
 const numbers = new Intl.NumberFormat("en");
 const milliseconds = time => time == null ? "–" : `${time < 10 ? time.toFixed(1) : Math.round(time)} ms`;
 
-/** A node sends a sign of life at least every 4 s. One that has missed two hangs, or is out of reach. */
+/** A node sends a heartbeat at least every 4 s. After two missed ones it is hung or unreachable. */
 const longestSilence = 9000;
 
 /** The last answer of /members, the stamp that the page shows, and since when. */
 let view = null, shown = "", changed = 0;
-/** Asks the node. If it wants a token, the reader gives one, which is kept until the tab is closed. */
+/** Asks the node. If it wants a token, the user enters one, which is kept until the tab is closed. */
 async function ask(path, options = {}) {
   const token = sessionStorage.getItem("token");
   const headers = { Accept: "application/json", ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
   const answer = await fetch(base + path, { ...options, headers });
-  if (answer.status === 401 || answer.status === 403 && token) the("access").hidden = false;
+  if (answer.status === 401 || answer.status === 403 && token) byId("access").hidden = false;
   // A token that needs TLS must not cross the network again with each retry.
   if (answer.status === 403 && token && (await answer.clone().json().catch(() => ({}))).reason === "tls_needed") {
     sessionStorage.removeItem("token");
-    the("token").placeholder = "Only over https://";
+    byId("token").placeholder = "Only over https://";
   }
   return answer;
 }
 
 function useToken(event) {
   event.preventDefault();
-  sessionStorage.setItem("token", the("token").value.trim());
-  the("token").value = "";
-  the("access").hidden = true;
-  the("receipt").textContent = "";
-  look();
+  sessionStorage.setItem("token", byId("token").value.trim());
+  byId("token").value = "";
+  byId("access").hidden = true;
+  byId("receipt").textContent = "";
+  refresh();
 }
 
-/** The greatest stamp that this page has seen. A write brings it along, so it comes after what the reader saw. */
+/** The greatest stamp that this page has seen. A write sends it as seen=, so it is ordered after what the user saw. */
 let seen = null;
 let timer = 0;
 
@@ -54,8 +54,8 @@ function showValue(stamp) {
   if (shown === stampText(stamp)) return;
   shown = stampText(stamp);
   changed = performance.now();
-  the("number").textContent = stamp.text;
-  the("number").classList.toggle("long", stamp.text.length > 7);
+  byId("number").textContent = stamp.text;
+  byId("number").classList.toggle("long", stamp.text.length > 7);
   document.title = `${stamp.text} · Unum`;
   showWriter();
 }
@@ -68,15 +68,15 @@ function showWriter() {
     if (!found || `${found[2]}.${found[1]}` !== shown) continue;
     writer = found[3] === "self" ? ", written here" : `, brought by ${found[3]}`;
   }
-  the("origin").textContent = `Generation ${shown.split(".")[0]}${writer}`;
+  byId("origin").textContent = `Generation ${shown.split(".")[0]}${writer}`;
 }
 
-/** What the page showed when the reader began to type. The page moves on by itself, and a condition must not. */
+/** The stamp shown when the user began to type. The page keeps updating, but the If-Match condition must not. */
 let basis = null;
 
 async function write(event) {
   event.preventDefault();
-  const field = the("new"), receipt = the("receipt"), button = event.submitter?.id;
+  const field = byId("new"), receipt = byId("receipt"), button = event.submitter?.id;
   receipt.className = "";
   receipt.textContent = "Writing …";
   try {
@@ -84,7 +84,7 @@ async function write(event) {
     const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
     const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
     const result = await answer.json();
-    // The reader has been told the present value, and may decide again.
+    // The user has been told the current value, and may decide again.
     if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
     receipt.className = answer.ok ? "" : "bad";
     receipt.textContent = answer.ok ? copiesText(result) : result.detail;
@@ -94,11 +94,11 @@ async function write(event) {
     receipt.textContent = "The node did not answer, so nobody knows whether it took the value. "
       + (button === "swap" ? "It is safe to press the same button again." : "If you write again, both may take effect.");
   }
-  look();
+  refresh();
 }
 
 async function readLinearizable() {
-  const receipt = the("receipt");
+  const receipt = byId("receipt");
   try {
     const answer = await ask("/get?linearizable"), result = await answer.json();
     receipt.className = answer.ok ? "" : "bad";
@@ -110,13 +110,13 @@ async function readLinearizable() {
 }
 
 function copiesText(receipt) {
-  // The forecast knows nothing of voters.
+  // The prediction does not model voters.
   const forecast = view?.agreement ? "" : predicted();
   return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after `
     + `${milliseconds(receipt.waited_ms)}${forecast ? `; the simulation predicts ${forecast}` : ""}.`;
 }
 
-/** In the simulation the last copy is known after the longest round trip, as all members are pinged at once. */
+/** In the simulation the last copy is known after the maximum RTT, as all members are pinged at once. */
 function predicted() {
   const trips = roundTrips();
   return trips.length ? milliseconds(trips[trips.length - 1]) : "";
@@ -174,7 +174,7 @@ function drawRing(members) {
   });
   const listed = new Set(members.map(member => member.address));
   for (const [address, node] of nodes) if (!listed.has(address)) { node.group.remove(); nodes.delete(address); }
-  the("ring").replaceChildren(...members.map(member => nodes.get(member.address).group));
+  byId("ring").replaceChildren(...members.map(member => nodes.get(member.address).group));
 }
 
 function cell(text, name) {
@@ -195,11 +195,11 @@ function row(member) {
 
 /** A node may come back without voters, at the same address. */
 function showVoters(agreement) {
-  for (const id of ["swap", "add", "read"]) the(id).hidden = !agreement;
+  for (const id of ["swap", "add", "read"]) byId(id).hidden = !agreement;
   document.querySelector("label[for=new]").textContent = agreement ? "Number" : "New value";
-  the("voters").textContent = agreement?.summary ?? "";
+  byId("voters").textContent = agreement?.summary ?? "";
   const isBad = agreement?.problem || agreement?.duplicated.length || agreement?.voters.some(voter => voter.state !== "voting");
-  the("voters").className = isBad ? "bad" : "";
+  byId("voters").className = isBad ? "bad" : "";
 }
 
 function show(answer) {
@@ -211,31 +211,31 @@ function show(answer) {
   const { current, behind, unheard } = answer.convergence, others = current + behind + unheard;
   const text = others ? `${current + 1} of ${others + 1} active members hold ${answer.stamp.text}`
     : "No other active member is known";
-  // It names no time: nobody asks the members, and their pings show a value seconds after it has arrived.
-  the("copies").textContent = `${text}.`;
-  the("ring").setAttribute("aria-label", text);
+  // No time is shown: we learn the members' values from their pings, seconds after the values arrived.
+  byId("copies").textContent = `${text}.`;
+  byId("ring").setAttribute("aria-label", text);
   drawRing(answer.members);
-  the("rows").replaceChildren(...answer.members.map(row));
+  byId("rows").replaceChildren(...answer.members.map(row));
   const trips = roundTrips();
-  the("trips").textContent = trips.length
+  byId("trips").textContent = trips.length
     ? `${milliseconds(trips[trips.length >> 1])}, ${milliseconds(trips[trips.length - 1])}` : "–";
-  the("health").textContent = answer.local_health;
+  byId("health").textContent = answer.local_health;
   const least = answer.overwritten_writes;
   const range = numbers.format(least) + (answer.unknown_writes ? ` to ${numbers.format(least + answer.unknown_writes)}` : "");
-  the("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
+  byId("writes").textContent = `${numbers.format(answer.sets)}; ${range}`;
 }
 
-async function look() {
+async function refresh() {
   clearTimeout(timer);
   try {
     const answer = await ask("/members", { signal: AbortSignal.timeout(longestSilence) });
     if (answer.ok) show(await answer.json());
-  } catch { /* The stream of events says so. */ }
+  } catch { /* watch() reports a lost connection. */ }
   clearTimeout(timer);
-  timer = setTimeout(look, pause());
+  timer = setTimeout(refresh, pause());
 }
 
-/** Often while a value spreads, so that one sees it; rarely otherwise, and in proportion to the size of the answer. */
+/** The polling interval: short while a value spreads, otherwise long and in proportion to the number of members. */
 function pause() {
   if (document.hidden) return 5000;
   const size = view ? view.members.length : 1;
@@ -243,7 +243,7 @@ function pause() {
   return isSpreading ? Math.max(60, size) : Math.max(1000, size * 5);
 }
 
-// What happened
+// The log
 
 let lines = [];
 
@@ -256,14 +256,14 @@ function showLine(line) {
   const element = document.createElement("li");
   element.className = line.level;
   element.append(time, line.message);
-  const tape = the("tape");
+  const tape = byId("tape");
   if (lines.length === 1) tape.replaceChildren();
   tape.prepend(element);
   while (tape.children.length > 100) tape.lastChild.remove();
   if (line.message.startsWith("NewVal")) showWriter();
 }
 
-// Who wrote
+// The history
 
 const origins = {
   client: entry => `written by ${entry.from ?? "a client"}`, application: () => "written by the application",
@@ -282,22 +282,22 @@ function historyRow(entry) {
 }
 
 /** Asks only while the list is open, because it may need a token that the rest of the page does not. */
-async function lookBack() {
+async function refreshHistory() {
   clearTimeout(historyTimer);
-  if (!the("history").open) return;
+  if (!byId("history").open) return;
   try {
     const answer = await ask("/history"), text = await answer.text();
     const needsToken = answer.status === 401 || answer.status === 403;
-    the("history-note").textContent = answer.ok ? "This node knows only its own clients; unum history asks all members."
+    byId("history-note").textContent = answer.ok ? "This node knows only its own clients; unum history asks all members."
       : needsToken ? "This needs a token with the scope admin." : `/history answers ${answer.status} here.`;
-    if (text !== shownHistory) the("entries").replaceChildren(...answer.ok ? JSON.parse(text).entries.reverse().map(historyRow) : []);
+    if (text !== shownHistory) byId("entries").replaceChildren(...answer.ok ? JSON.parse(text).entries.reverse().map(historyRow) : []);
     shownHistory = text;
-  } catch { /* The stream of events says so. */ }
+  } catch { /* watch() reports a lost connection. */ }
   clearTimeout(historyTimer);
-  historyTimer = setTimeout(lookBack, document.hidden ? 5000 : 1000);
+  historyTimer = setTimeout(refreshHistory, document.hidden ? 5000 : 1000);
 }
 
-// This node's figures
+// This node's statistics
 
 const samples = [];
 
@@ -314,7 +314,7 @@ async function measure() {
         acks: sum(/^unum_datagrams_total\{kind="ack",direction="received"\} (\d+)$/gm),
       });
       if (samples.length) showRates();
-    } catch { /* The stream of events says so. */ }
+    } catch { /* watch() reports a lost connection. */ }
   }
   setTimeout(measure, 5000);
 }
@@ -325,9 +325,9 @@ function showRates() {
   // A node that was started again counts from zero.
   if (!before || last.sent < before.sent) { samples.splice(0, samples.length - 1); return; }
   const rate = key => ((last[key] - before[key]) / (last.time - before.time) * 1000).toFixed(1);
-  the("datagrams").textContent = `${rate("sent")}, ${rate("received")}`;
+  byId("datagrams").textContent = `${rate("sent")}, ${rate("received")}`;
   const pings = last.pings - samples[0].pings, missing = Math.max(pings - (last.acks - samples[0].acks), 0);
-  the("unanswered").textContent = pings ? `${(missing / pings * 100).toFixed(missing ? 1 : 0)} %` : "–";
+  byId("unanswered").textContent = pings ? `${(missing / pings * 100).toFixed(missing ? 1 : 0)} %` : "–";
 }
 
 // The connection
@@ -336,8 +336,8 @@ let isConnected = false;
 
 /** Screen readers announce each change, so the same text is left alone. */
 function showLink(text, kind = "") {
-  if (the("link").textContent !== text) the("link").textContent = text;
-  the("link").className = kind;
+  if (byId("link").textContent !== text) byId("link").textContent = text;
+  byId("link").className = kind;
 }
 
 /** Only the next answer of /members can tell whether the page is live. */
@@ -365,7 +365,7 @@ async function watch() {
     isLocked = answer.status === 401 || answer.status === 403;
     if (answer.ok) {
       connected(true);
-      look();
+      refresh();
       const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
       for (let part = await reader.read(); !part.done; part = await reader.read()) {
@@ -385,17 +385,17 @@ async function watch() {
 
 function take(event) {
   const [, name, data] = /^event: (.*)\ndata: (.*)$/m.exec(event) ?? [];
-  if (name === "value") { showValue(JSON.parse(data)); look(); }
-  if (name === "member" || name === "state") { clearTimeout(timer); timer = setTimeout(look, 20); }
+  if (name === "value") { showValue(JSON.parse(data)); refresh(); }
+  if (name === "member" || name === "state") { clearTimeout(timer); timer = setTimeout(refresh, 20); }
   if (name === "log") showLine(JSON.parse(data));
 }
 
-for (const id of ["write", "picture", "figures", "past"]) the(id).hidden = false;
-the("write").addEventListener("submit", write);
-the("new").addEventListener("input", () => { basis = the("new").value ? basis ?? shown : null; });
-the("read").addEventListener("click", readLinearizable);
-the("access").addEventListener("submit", useToken);
-the("history").addEventListener("toggle", lookBack);
-document.addEventListener("visibilitychange", () => { if (!document.hidden) look(); });
+for (const id of ["write", "picture", "figures", "past"]) byId(id).hidden = false;
+byId("write").addEventListener("submit", write);
+byId("new").addEventListener("input", () => { basis = byId("new").value ? basis ?? shown : null; });
+byId("read").addEventListener("click", readLinearizable);
+byId("access").addEventListener("submit", useToken);
+byId("history").addEventListener("toggle", refreshHistory);
+document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
 watch();
 measure();

@@ -1,5 +1,4 @@
-// The objects that only the HTTP interface has. Tools rely on their names: we may add some, but
-// never change one.
+// The JSON bodies that only the HTTP interface uses. Tools rely on their keys: we may add keys, but never rename one.
 
 import Unum
 import UnumText
@@ -11,7 +10,7 @@ extension JSON {
     func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
   }
 
-  /// The answer to `/members`.
+  /// The response of `/members`.
   struct Members: Encodable {
     let members: [Member]
     let stamp: Stamp
@@ -65,7 +64,7 @@ extension JSON {
     }
   }
 
-  /// The answer to `/readyz`, if it is yes.
+  /// The response of `/readyz` on a ready node.
   struct Ready: Encodable {
     let ready = true
     let reason: String

@@ -70,7 +70,8 @@ enum MembersText {
   }
 
   private static func collisions(_ status: StatusSnapshot) -> String {
-    let (overwritten, unknown) = (status.overwrittenWrites, status.unknownWrites)
+    let overwritten = status.overwrittenWrites
+    let unknown = status.unknownWrites
     guard overwritten > 0 || unknown > 0 else { return "" }
     let writes = "\(status.sets) write\(status.sets == 1 ? "" : "s")"
     return "Of \(writes) to this node, \(overwritten) \(overwritten == 1 ? "was" : "were") overwritten"
@@ -79,7 +80,7 @@ enum MembersText {
 }
 
 extension StatusSnapshot {
-  /// The same with its members in the order that people expect: `node2` before `Node10`. Namesakes are by address.
+  /// The snapshot with its members in natural order: `node2` before `Node10`. Equal names stay ordered by address.
   var sortedByName: StatusSnapshot {
     var status = self
     status.members = members.map { (key: StatusSnapshot.sortKey($0.name), member: $0) }
@@ -87,7 +88,7 @@ extension StatusSnapshot {
     return status
   }
 
-  /// A name in small letters, in which each number has its length in front, so that a longer one comes later.
+  /// The lowercased name, with each number prefixed by its length, so that longer numbers sort later.
   private static func sortKey(_ name: String) -> [UInt8] {
     let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
     var rest = Array(name.lowercased().utf8)[...]

@@ -2,9 +2,8 @@
 //
 // The page arrives with the current value, members and log, so it can be read without JavaScript; its script then keeps
 // them up to date. All of it is embedded in the program, and the page talks only to the node that served it. A fresh
-// nonce allows its styles and its script, so no text that an unverified peer chose can ever run, even if it got past the
-// escaping. Rejected: files beside the program, and hashes instead of the nonce, which would change with every edit of
-// the script.
+// nonce allows its styles and its script, so untrusted text can never run, even if it got past the
+// escaping. Hashes instead of the nonce would change with every edit of the script.
 
 import Logging
 import Unum
@@ -55,12 +54,12 @@ enum PageText {
 
         /get                     the value
         /set/5                   writes 5, also with GET\(hasVoters ? agreed : "")
-        /members                 who is there, and who holds which value
+        /members                 the members, and the value that each holds
         /watch                   each new value as it comes
         /history                 the last values, and who wrote them
         /ofrep/v1/evaluate/flags the value as feature flags, for OpenFeature (POST)
         /readyz, /livez          whether this node knows the value; whether it runs
-        /metrics                 figures for Prometheus
+        /metrics                 metrics for Prometheus
         /trace                   what this node did in the last minute, and why, for its own machine
         /notify/<value>/<generation>   tells this node a value, as other nodes do
         /openapi.json            all of this, for tools
@@ -94,10 +93,11 @@ enum PageText {
   }
 
   private static func item(_ line: LogLine) -> String {
-    "<li class=\"\(line.level.rawValue)\"><time>\(Timestamp.text(microseconds: line.time))</time>\(escaped(line.message))"
+    let time = Timestamp.text(microseconds: line.time)
+    return "<li class=\"\(line.level.rawValue)\"><time>\(time)</time>\(escaped(line.message))"
   }
 
-  /// Escapes text for the page, so that an unverified peer's name cannot become a tag.
+  /// Escapes text for the page, so that an untrusted name cannot become a tag.
   static func escaped(_ text: String) -> String {
     var result = ""
     for scalar in text.unicodeScalars {

@@ -8,7 +8,7 @@ import UnumCore
 
 /// The counters of one node's HTTP interface.
 final class RequestCounts: Sendable {
-  /// What `UnumServer` knows of its connections. Somebody else's server does not tell us.
+  /// What `UnumServer` knows of its connections. Unknown in an application's own server.
   struct Connections {
     /// All of them, including those that wait for a change.
     var open = 0
@@ -25,8 +25,8 @@ final class RequestCounts: Sendable {
   private let tallies = NIOLockedValueBox([Route?: Tally]())
   let connections = NIOLockedValueBox<Connections?>(nil)
 
-  /// Counts an answer.
-  /// - Parameter time: from the complete request to its answer; nil if the client asked to wait.
+  /// Counts a response.
+  /// - Parameter time: from the complete request to its response; nil if the client asked to wait.
   func count(_ route: Route?, status: Int, after time: Duration?) {
     tallies.withLockedValue { tallies in
       tallies[route, default: Tally()].statuses[status, default: 0] += 1
@@ -34,8 +34,8 @@ final class RequestCounts: Sendable {
     }
   }
 
-  /// The counters for `/metrics`. A series appears with its first answer, because a hundred series of zeros would tell
-  /// nobody anything.
+  /// The counters for `/metrics`. A series appears with its first response, because a hundred series of zeros would
+  /// tell nobody anything.
   func metrics(watchers: Int, of limit: Int) -> [Metric] {
     var metrics = [
       Metric.gauge("unum_http_watchers", "Open HTTP connections that wait for a change.", watchers),

@@ -1,6 +1,6 @@
 // A text with placeholders.
 
-/// A text in which each `{{name}}` is a placeholder. Rejected: a template library, for a few placeholders on one page.
+/// A text in which each `{{name}}` is a placeholder. One page does not justify a template library.
 struct Template {
   private var pieces: [(text: String, place: String)] = []
 

@@ -1,9 +1,8 @@
 // The host and port that a request is for, as its Host field or its target names them.
 //
 // A proxy in front may use this text to decide whom a request is for, so we refuse a text that two parsers might read
-// differently (RFC 9112, section 3.2). Rejected: accepting anything, because every name leads to the same value. Then
-// the rules for browsers, which depend on the host, would depend on how this server reads what a browser would never
-// send.
+// differently (RFC 9112, section 3.2). Every name leads to the same value, but `BrowserRules` depends on the host, so
+// it must be unambiguous.
 
 import Unum
 
@@ -42,7 +41,7 @@ struct Authority: Equatable {
     self.port = port
   }
 
-  /// Whether this is an address, so that no name server decides where it leads.
+  /// Whether this is an IP address, which DNS cannot rebind.
   var isNumeric: Bool { Address(ip: host, port: 1) != nil }
 
   /// Whether this is a host name. RFC 3986 (section 3.2.2) allows more characters than real names use. Percent-encoded

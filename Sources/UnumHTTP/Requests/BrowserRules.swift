@@ -1,4 +1,4 @@
-// What a browser may ask a node to do.
+// Protection against cross-site request forgery (CSRF) and DNS rebinding, and the CORS rules.
 //
 // A browser sends whatever a page tells it to send: `<img src="http://127.0.0.1:8080/set/666">` is a write, and so is a
 // prefetched link. A page may also point its own host name at a node's address, which makes the node part of its site.
@@ -12,8 +12,8 @@
 // sending Accept-Language. So a request that has this field may come from a page, and must not use a host name that may
 // belong to that page.
 //
-// Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser asks about it
-// only after it has sent a simple request.
+// Rejected: refusing GET for writes, which the interface is known for, and CORS alone, because a browser checks it only
+// after it has sent a simple request.
 
 import HTTPTypes
 import NIOHTTP1
@@ -67,7 +67,7 @@ struct BrowserRules: Sendable {
     self.origins = origins.compactMap(Origin.init)
   }
 
-  /// The fields that let an allowed site's page see an answer (CORS). They grant nothing else: `check` refuses that
+  /// The CORS headers that let an allowed origin read a response. They grant nothing else: `check` refuses that
   /// page's writes like any other's. Rejected: Hummingbird's middleware, which would cover an application's own routes.
   func grants(for request: RouteRequest) -> ResponseFields {
     guard !origins.isEmpty, [.get, .watch, .flags].contains(request.route) else { return ResponseFields() }
@@ -81,7 +81,7 @@ struct BrowserRules: Sendable {
       ]
     }
     // A page may send any fields, such as those of its tracing. Rejected: `*`, which does not cover Authorization.
-    // GET and POST need no grant. Ten minutes spare nearly all preflights; each answer needs its own grant anyway.
+    // GET and POST need no grant. Ten minutes save nearly all preflights; each response needs its own grant anyway.
     return [
       "Vary": "Origin, Access-Control-Request-Headers", "Access-Control-Allow-Origin": origin,
       "Access-Control-Allow-Headers": request.fields["access-control-request-headers"] ?? "",
@@ -89,7 +89,7 @@ struct BrowserRules: Sendable {
     ]
   }
 
-  /// Refuses what a browser must not ask.
+  /// Refuses a browser's request for an unknown host name, and its cross-site writes.
   func check(_ request: RouteRequest) throws(HTTPProblem) {
     let fields = BrowserFields(request.fields)
     // Monitors that ask whether a node is ready often pose as browsers.
@@ -98,8 +98,8 @@ struct BrowserRules: Sendable {
     guard let host, isOurs(host) else {
       throw HTTPProblem(
         .misdirectedRequest, "other_host",
-        "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": ask for its IP address "
-          + "or localhost, or allow the name with the setting `allowedHosts`.")
+        "This node does not answer browsers under the name \"\(UntrustedText.visible(host?.host ?? ""))\": "
+          + "ask for its IP address or localhost, or allow the name with the setting `allowedHosts`.")
     }
     let writes = request.route.isWrite || request.route == .notify || request["seen"] != nil
     // A page of another site gains nothing by a false User-Agent: that takes CORS, so its request has an Origin.

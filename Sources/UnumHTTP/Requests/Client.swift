@@ -3,30 +3,32 @@
 import NIOConcurrencyHelpers
 import Unum
 
-/// The other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in somebody else's server
-/// it stands for one request.
+/// The other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in an application's own
+/// server it stands for one request.
 final class Client: Sendable {
   /// Nil if the server does not say.
   let address: Address?
   /// Cancelled once the client has closed its side, or the connection has ended.
   let disconnection = Cancellation()
-  /// How many slots it has in the waiting room: one while it waits.
+  /// How many slots it has in the `WatcherRegistry`: one while it waits.
   let slots = NIOLockedValueBox(0)
   /// Whether it speaks TLS with `UnumServer`.
   let isSecure: Bool
   /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
   let avoidsTLS: Bool
-  /// Finds out whether it is still there; nil in `UnumServer`, which knows.
+  /// Detects a disconnect; nil in `UnumServer`, which sees it directly.
   let inbound: InboundWatch?
 
   init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false, inbound: InboundWatch? = nil) {
     self.inbound = inbound
-    (self.address, self.isSecure, self.avoidsTLS) = (address, isSecure, avoidsTLS)
+    self.address = address
+    self.isSecure = isSecure
+    self.avoidsTLS = avoidsTLS
   }
 
   var isWaiting: Bool { slots.withLockedValue { $0 > 0 } }
 
-  /// Runs something that takes long, and cancels ``presence`` if the client leaves meanwhile.
+  /// Runs a long operation, and cancels `disconnection` if the client disconnects meanwhile.
   @concurrent func whileWatched<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
     guard let inbound else { return try await body() }
     return try await withThrowingTaskGroup(of: Void.self) { tasks in

@@ -1,4 +1,4 @@
-// Notices that a waiting client has gone, in an application's own server. `UnumServer` sees that by itself.
+// Detects that a waiting client has disconnected, in an application's own server. `UnumServer` sees that by itself.
 //
 // Hummingbird does not cancel a handler then. It offers `consumeWithInboundCloseHandler`, after which it serves no more
 // requests on that connection. So the watch begins only when a client has waited for a while, and short waits keep
@@ -10,7 +10,7 @@ import NIOConcurrencyHelpers
 
 /// Watches the connection of one request.
 final class InboundWatch: Sendable {
-  /// Longer than nearly all waits for copies, and short enough that places of departed clients do not add up.
+  /// Longer than nearly all waits for copies, and short enough that slots of disconnected clients do not pile up.
   private static let delay: Duration = .seconds(1)
 
   private let request: Request
@@ -25,13 +25,13 @@ final class InboundWatch: Sendable {
     hasBegun.withLockedValue { $0 = true }
     try await request.body.consumeWithInboundCloseHandler(
       { body in
-        // Hummingbird sees the close only behind the body.
+        // Hummingbird sees the close only after the body.
         for try await _ in body {}
         while true { try await Task.sleep(for: WaitTime.longest) }
       }, onInboundClosed: onClose)
   }
 
-  /// Tells the client not to send another request, if the watch has begun or will do so during this answer.
+  /// Tells the client not to send another request, if the watch has begun or will do so during this response.
   func fields(for response: RouteResponse) -> ResponseFields {
     guard response.stream != nil || hasBegun.withLockedValue({ $0 }) else { return [:] }
     // HTTP/2 forbids this field. A request does not say its version, but only HTTP/1 has it, or capitals in names.
@@ -40,7 +40,8 @@ final class InboundWatch: Sendable {
   }
 
   /// Whether the body still leads to a connection. It does not in a test of a router, or if a middleware has made a new
-  /// request. Hummingbird demands a connection and has no property that tells, so we look, and in doubt do not watch.
+  /// request. Hummingbird requires a connection but has no API to test for one, so we use reflection, and do not watch
+  /// if in doubt.
   private var hasConnection: Bool { InboundWatch.holdsConnection(request.body, depth: 4) }
 
   /// - Parameter depth: four levels are the body's storage, its case's values, an optional, and what that wraps.

@@ -13,6 +13,7 @@ package struct Origin: Equatable, Sendable {
     guard parts.count == 2, parts[0] == "http" || parts[0] == "https", let authority = Authority(String(parts[1]))
     else { return nil }
     usualPort = parts[0] == "http" ? 80 : 443
-    (host, port) = (authority.host, authority.port ?? usualPort)
+    host = authority.host
+    port = authority.port ?? usualPort
   }
 }

@@ -2,7 +2,7 @@
 
 import NIOHTTP1
 
-/// Finds header fields by name. All names are given in small letters.
+/// Finds header fields by name. All names are given in lower case.
 struct RequestFields: Sendable {
   let all: HTTPHeaders
   /// One bit for each length that a name has, modulo 64.
@@ -13,7 +13,7 @@ struct RequestFields: Sendable {
     lengths = headers.reduce(0) { $0 | 1 &<< UInt64($1.name.utf8.count) }
   }
 
-  /// The values of the fields with this name, without the blanks that may follow them (RFC 9110, section 5.5).
+  /// The values of the fields with this name, without trailing whitespace (RFC 9110, section 5.5).
   func values(_ name: String) -> [String] {
     lengths & 1 &<< UInt64(name.utf8.count) == 0 ? [] : search(name)
   }
@@ -34,7 +34,7 @@ struct RequestFields: Sendable {
 }
 
 extension String {
-  /// Whether this is that word, whatever its case. The word has no capitals.
+  /// Compares case-insensitively with a word, which must be in lower case.
   func matches(_ word: String, asPrefix: Bool = false) -> Bool {
     guard utf8.count == word.utf8.count || asPrefix && utf8.count > word.utf8.count else { return false }
     let own = utf8.span

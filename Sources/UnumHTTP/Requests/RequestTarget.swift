@@ -2,7 +2,7 @@
 
 import HummingbirdCore
 
-/// A target, taken apart.
+/// A parsed request target.
 struct RequestTarget: Sendable {
   /// The segments of the path as they were sent, without empty ones.
   private(set) var segments: [String] = []

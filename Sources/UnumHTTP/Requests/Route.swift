@@ -13,7 +13,7 @@ extension UnumRoutes {
     case add
     /// `/notify/<value>/<generation>`, which members post to each other.
     case notify
-    /// `/members`: who is there, and who holds which value.
+    /// `/members`: the members, and the value that each holds.
     case members
     /// `/watch`: server-sent events.
     case watch
@@ -21,7 +21,7 @@ extension UnumRoutes {
     case livez
     /// `/readyz`: whether the node has the cluster's value and, if it votes, has got its seat.
     case readyz
-    /// `/metrics`: figures for Prometheus.
+    /// `/metrics`: metrics for Prometheus.
     case metrics
     /// `/`: a page in a browser, and an overview in a terminal.
     case summary
@@ -77,7 +77,7 @@ extension Route {
 
   /// Whether it takes this method.
   ///
-  /// GET writes because it did in the original and every reader of the tutorial types it. HEAD never writes, because
+  /// GET writes because it does in the Go tutorial, whose readers expect it. HEAD never writes, because
   /// crawlers and monitors send it in the belief that it is harmless. Only POST adds, because proxies may send a GET or
   /// a PUT twice.
   func allows(_ method: HTTPMethod, hasArguments: Bool) -> Bool {

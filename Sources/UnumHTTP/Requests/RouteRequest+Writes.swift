@@ -1,5 +1,4 @@
-// Reads from a request what the node is to do: a write with its condition, a notify or a linearizable read, and how long
-// that may take.
+// Parses the operation of a request (a write with its condition, a notify or a linearizable read) and its timeout.
 
 import HTTPTypes
 import NIOCore
@@ -60,7 +59,7 @@ extension RouteRequest {
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
   }
 
-  /// The stamp that must be the present one; nil if any will do.
+  /// The stamp that If-Match requires; nil if any will do.
   private func condition() throws(HTTPProblem) -> Stamp? {
     guard let tag = fields["if-match"], tag != "*" else { return nil }
     guard !tag.utf8.contains(UInt8(ascii: ",")), let stamp = Stamp(text: tag) else {
@@ -109,13 +108,14 @@ extension RouteRequest {
     }
     guard !route.isWrite || hasVoters || self["wait"] != nil else {
       throw .badRequest(
-        "Nothing was written: without the setting `voters`, timeout= is only for copies; say how many too, as in wait=majority."
+        "Nothing was written: without the setting `voters`, timeout= is only for copies; "
+          + "say how many too, as in wait=majority."
       )
     }
     return time
   }
 
-  /// Whether the client wants a read that is never behind.
+  /// Whether the client wants a linearizable read.
   func isLinearizable() throws(HTTPProblem) -> Bool {
     try parameter("linearizable", is: "true, false or empty") { $0.isEmpty ? true : Bool($0) } ?? false
   }

@@ -1,4 +1,4 @@
-// One request, and the ways to read a value from it. Each way has its sentence for a value that is wrong.
+// One request, with the checks common to all routes and the parsers for its parameters.
 
 import HTTPTypes
 import NIOCore
@@ -57,7 +57,7 @@ final class RouteRequest: Sendable {
       "Nothing was done: this node does not belong to the cluster \(quoted(other.value)); check the address.")
   }
 
-  /// Refuses a token that others could read on its way, whether it is valid or not.
+  /// Refuses a token sent in cleartext, whether it is valid or not.
   func checkEncryption() throws(HTTPProblem) {
     guard client.avoidsTLS else { return }
     guard fields.values("authorization").allSatisfy({ AccessRules.token(in: $0) == nil }) else { throw .tokenInClear }
@@ -80,7 +80,7 @@ final class RouteRequest: Sendable {
       .map(\.rawValue).joined(separator: ", ")
   }
 
-  /// Refuses what would otherwise be dropped in silence: a request may ask for a guarantee, and a typing error must not
+  /// Refuses unknown and repeated parameters: a request may ask for a guarantee, and a typing error must not
   /// take that away.
   func checkParameters() throws(HTTPProblem) {
     guard !parameters.isEmpty, let own = route.parameters else { return }

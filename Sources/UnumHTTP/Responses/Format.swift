@@ -1,4 +1,4 @@
-// The format of an answer, as the client wants it (RFC 9110, section 12.5.1).
+// Content negotiation: the format of a response (RFC 9110, section 12.5.1).
 
 /// Text for people, JSON for programs.
 enum Format: String, Sendable {

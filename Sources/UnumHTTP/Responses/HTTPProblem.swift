@@ -1,4 +1,4 @@
-// An error as clients get it.
+// An HTTP error: plain text, or problem details (RFC 9457).
 //
 // Its status says whether anything was written: after a 503, and after any 4xx but `overwritten`, nothing was, and the
 // client may try another node. After a 504, something was or may have been.
@@ -10,23 +10,25 @@ import UnumText
 /// A refused request, and why.
 struct HTTPProblem: Error, Sendable {
   var status: HTTPResponse.Status
-  /// A word in snake_case, by which programs tell errors of one status apart. Unlike the sentence, it never changes.
+  /// A word in snake_case, by which programs tell errors of one status apart. Unlike `detail`, it never changes.
   var reason: String
   /// What was wrong, and how to fix it.
   var sentence: String
   var fields = ResponseFields()
   /// What is known of a write that waited for copies.
   var receipt: Receipt?
-  /// The present stamp, if it is the reason.
+  /// The current stamp, if it is the reason.
   var current: Stamp?
 
   init(_ status: HTTPResponse.Status, _ reason: String, _ sentence: String) {
-    (self.status, self.reason, self.sentence) = (status, reason, sentence)
+    self.status = status
+    self.reason = reason
+    self.sentence = sentence
   }
 
   static func badRequest(_ sentence: String) -> HTTPProblem { HTTPProblem(.badRequest, "bad_request", sentence) }
 
-  /// For what may well succeed in a second.
+  /// A transient error, with `Retry-After`.
   static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable)
     -> HTTPProblem
   {
@@ -41,7 +43,7 @@ struct HTTPProblem: Error, Sendable {
     "There is no such path here; the paths are /get, /set/<n>, /add/<n>, /notify/<value>/<generation>, /watch, "
       + "/members, /livez, /readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
 
-  /// It comes too late for this token, but a client that never works gets repaired.
+  /// This token is already exposed, but refusing it makes sure that the client's configuration gets fixed.
   static let tokenInClear = HTTPProblem(
     .forbidden, "tls_needed",
     "Nothing was done: from other machines, this node takes tokens only over https://. This one was not encrypted, so "
@@ -93,7 +95,7 @@ extension HTTPProblem: Encodable {
 }
 
 extension RouteResponse {
-  /// An error: a sentence, or problem details (RFC 9457) for programs.
+  /// An error as plain text, or as problem details (RFC 9457).
   init(_ problem: HTTPProblem, _ format: Format) {
     switch format {
     case .text: self.init(problem.sentence + "\n", type: RouteResponse.plainText)

@@ -1,12 +1,12 @@
-// Answers that depend only on the stamp and the node's state. Each is made for the first client that asks, and not when
-// the stamp arrives: of a thousand writes a second, most are never read on this node.
+// A cache of the responses that depend only on the stamp and the node's state. Each is made for the first client that
+// asks, and not when the stamp arrives: of a thousand writes a second, most are never read on this node.
 
 import NIOConcurrencyHelpers
 import Unum
 import UnumCore
 import UnumText
 
-/// The answers for the present stamp and state.
+/// The responses for the current stamp and state.
 final class PreparedResponses: Sendable {
   enum Kind: Hashable {
     case value(isJSON: Bool)
@@ -43,8 +43,8 @@ final class PreparedResponses: Sendable {
     return response
   }
 
-  /// The fields that every answer has. `Unum-State` lets a client tell a ready node's answer from anything else, and RFC
-  /// 9110 (section 6.6.1) requires the date. The other two keep browsers from taking an answer for a script, and from
+  /// The headers of every response. `Unum-State` lets a client tell a ready node's response from anything else, and RFC
+  /// 9110 (section 6.6.1) requires the date. The other two keep browsers from treating a response as a script, and from
   /// giving it to a page of another site.
   func commonFields(in state: NodeState) -> ResponseFields {
     let now = Now.timeOfDay

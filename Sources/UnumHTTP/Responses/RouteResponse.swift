@@ -1,4 +1,4 @@
-// An answer as a plain value. `UnumServer` writes its bytes, and a router makes a response of it.
+// A response as a plain value. `UnumServer` writes its bytes, and a router converts it to Hummingbird's `Response`.
 
 import HTTPTypes
 import Hummingbird
@@ -6,11 +6,11 @@ import NIOCore
 import Unum
 import UnumText
 
-/// An answer that is not yet tied to a connection.
+/// A response that is not yet tied to a connection.
 struct RouteResponse: Sendable {
   var status = HTTPResponse.Status.ok
   var fields: ResponseFields
-  /// Those that every answer of this second has.
+  /// The headers shared by all responses, cached for a second.
   var commonFields = ResponseFields()
   var body = ""
   /// Writes a body whose length nobody knows yet, in place of `body`.
@@ -18,7 +18,7 @@ struct RouteResponse: Sendable {
 
   static let plainText = "text/plain; charset=utf-8"
 
-  /// - Parameter caching: by default no cache may keep an answer, least of all the answer to a GET that writes.
+  /// - Parameter caching: by default no cache may keep a response, least of all the response to a GET that writes.
   init(_ body: String = "", status: HTTPResponse.Status = .ok, type: String? = nil, caching: String = "no-store") {
     self.body = body
     self.status = status
@@ -47,7 +47,7 @@ struct RouteResponse: Sendable {
     }
   }
 
-  /// The answer for Hummingbird.
+  /// The response for Hummingbird.
   func response(isHead: Bool) -> Response {
     let headers = fields.parsed + commonFields.parsed
     if let stream, !isHead {
@@ -57,7 +57,7 @@ struct RouteResponse: Sendable {
     return isHead ? whole.createHeadResponse() : whole
   }
 
-  /// The answer in HTTP/1.1. Rejected: NIO's encoder, which costs a read a third of its throughput.
+  /// The response encoded as HTTP/1.1. Rejected: NIO's encoder, which costs a read a third of its throughput.
   func bytes(isHead: Bool) -> ByteBuffer {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(512 + body.utf8.count)
@@ -84,14 +84,14 @@ extension [UInt8] {
   }
 }
 
-/// The header fields of an answer, as the lines that HTTP/1.1 sends. So prepared fields cost one copy.
+/// The header fields of a response, as the lines that HTTP/1.1 sends. So prepared fields cost one copy.
 struct ResponseFields: Sendable {
   private(set) var bytes: [UInt8] = []
 
-  /// Those of a usual answer fit into this many bytes.
+  /// The headers of a typical response fit into this many bytes.
   private static let usualSize = 192
 
-  /// - Parameter value: without line ends, which no value of a request has either.
+  /// - Parameter value: must not contain CR or LF. Values taken from a request never do.
   mutating func add(_ name: String, _ value: String) {
     if bytes.isEmpty { bytes.reserveCapacity(Self.usualSize) }
     bytes.add(name, value)

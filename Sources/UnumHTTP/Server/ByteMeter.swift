@@ -1,19 +1,19 @@
-// Watches the bytes that go into NIO's decoder, which says nothing about half a head, skips padding without a limit,
+// Inspects the bytes that go into NIO's decoder, which does not report a partial head, skips padding without a limit,
 // and reads `RTSP/1.0` as `HTTP/1.0`.
 
 import NIOCore
 
-/// The part of `ConnectionGuard` that stands in front of the decoder.
+/// The part of `ConnectionGuard` that sits in front of the decoder.
 final class ByteMeter: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
-  /// The bytes since the read in which the last request was complete. The guard sets this back.
+  /// The bytes since the read in which the last request was complete. `ConnectionGuard` resets it.
   var pending = 0
   /// Whether input still matters. After the last request it is thrown away here, so that the decoder cannot keep any.
   var takesMore = true
   /// Whether the last read ended as a head does.
   private(set) var endsWithEmptyLine = true
-  /// The last bytes of the connection's first line, in which a client of another protocol gives itself away.
+  /// The last bytes of the connection's first line, which name the protocol.
   private var lineEnd: [UInt8] = []
 
   private static let emptyLine = Array("\r\n\r\n".utf8)

@@ -1,9 +1,9 @@
 // Lets the routes answer a connection's requests on the event loop, and bounds what the connection may cost.
 //
 // It takes one complete request at a time, and reads no further while another one waits. So a request has a deadline,
-// answers keep their order whichever way they take, and a client that pipelines without reading makes us hold one read
-// and one socket's worth of answers. Rejected: NIO's pipelining handler, which cannot take an answer as bytes and
-// does not notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
+// responses keep their order whichever path they take, and a client that pipelines without reading makes us hold one
+// read and one socket buffer of responses. Rejected: NIO's pipelining handler, which cannot take a response as bytes
+// and does not notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
 
 import HTTPTypes
 import NIOConcurrencyHelpers
@@ -11,7 +11,8 @@ import NIOCore
 import NIOHTTP1
 import Unum
 
-/// Stands between NIO's decoder and Hummingbird, which gets only what waits or streams. Used only on its loop.
+/// Sits between NIO's decoder and Hummingbird, which gets only requests that wait or stream. Confined to its event
+/// loop.
 final class ConnectionGuard: ChannelDuplexHandler {
   typealias InboundIn = HTTPServerRequestPart
   typealias InboundOut = HTTPServerRequestPart
@@ -21,9 +22,9 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private enum Phase {
     /// Waits for a request, or the rest of one. Can move to: answering, closing.
     case reading
-    /// Waits for the answer to a request. Can move to: reading, closing.
+    /// Waits for the response to a request. Can move to: reading, closing.
     case answering
-    /// The last answer is written, and we throw away input until the client closes. Can move to: nothing.
+    /// The last response is written, and we throw away input until the client closes. Can move to: nothing.
     case closing(isFlushed: Bool)
   }
 
@@ -33,15 +34,15 @@ final class ConnectionGuard: ChannelDuplexHandler {
     indirect case failure(HTTPProblem)
   }
 
-  /// What a connection is doing, and the sweep at which it began that. The lowest has least to lose.
+  /// What a connection is doing, and the sweep at which it began that. The lowest is evicted first.
   enum Standing: Comparable {
-    /// It has its last answer, and the client has not closed it yet.
+    /// Its last response is written, and the client has not closed it yet.
     case answered(since: Int)
     /// It is between two requests.
     case idle(since: Int)
     /// A request has begun to arrive, or the first one is on its way.
     case unfinished(since: Int)
-    /// The client does not read its answers.
+    /// The client does not read its responses.
     case blocked(since: Int)
     /// The client waits for us.
     case busy(since: Int)
@@ -55,7 +56,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   /// The place in the pipeline from which bytes go straight to the socket, or to its TLS.
   private var wire: ChannelHandlerContext?
   private var phase = Phase.reading
-  /// Whether the request that is being answered speaks HTTP/1.0, and whether the connection ends with its answer.
+  /// Whether the request that is being answered speaks HTTP/1.0, and whether the connection ends with its response.
   private var isHTTP10 = false
   private var isLast = false
   private var arriving: IncomingRequest?
@@ -65,21 +66,23 @@ final class ConnectionGuard: ChannelDuplexHandler {
   private var isReadDue = false
   private var isWritable = true
   private var inputEnded = false
-  /// Whether any request has been complete, and whether the last one had a body.
-  private var (isUsed, hadBody) = (false, false)
+  /// Whether any request has been complete.
+  private var isUsed = false
+  /// Whether the last complete request had a body.
+  private var hadBody = false
   /// `advance` is running, so code that it calls need not call it.
   private var isAdvancing = false
-  /// The sweep at which the present request began to arrive; nil between requests.
+  /// The sweep at which the current request began to arrive; nil between requests.
   private var requestBegan: Int?
   /// The sweep after which something last happened.
-  private var lastMoved: Int
+  private var lastActive: Int
 
   init(client: Client, table: ConnectionTable, wire: ChannelHandlerContext, handover: Handover) {
     self.client = client
     self.table = table
     self.wire = wire
     self.handover = handover
-    lastMoved = table.tick
+    lastActive = table.tick
   }
 
   // MARK: From the client
@@ -96,10 +99,11 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   func handlerRemoved(context: ChannelHandlerContext) {
-    (self.context, wire) = (nil, nil)
+    self.context = nil
+    wire = nil
     table.remove(self)
     client.disconnection.cancel()
-    // A request that no task has taken may hold a place among the watchers.
+    // A request that no task has taken may hold a watcher's slot.
     _ = handover.withLockedValue { $0.take() }
   }
 
@@ -144,7 +148,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if event as? ChannelEvent == .inputClosed {
-      // A client that is gone must not keep its slot, and one that has only finished sending still gets its answers.
+      // A client that is gone must not keep its slot, and one that has only finished sending still gets its responses.
       inputEnded = true
       client.disconnection.cancel()
     } else if !(event is ChannelShouldQuiesceEvent) {
@@ -157,7 +161,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
   private func readIfThereIsRoom() {
     guard isReadDue, queue.isEmpty, isWritable else { return }
-    // During an answer we read only to notice that the client has gone, and not to collect its next request.
+    // While a response is pending we read only to notice that the client has gone, and not to collect its next request.
     if case .answering = phase, requestBegan != nil, meter.takesMore { return }
     isReadDue = false
     wire?.read()
@@ -175,12 +179,16 @@ final class ConnectionGuard: ChannelDuplexHandler {
       table.releaseBody(of: self)
     }
     queue.append(entry)
-    (requestBegan, lastMoved, meter.pending, isUsed) = (nil, table.tick, 0, true)
+    requestBegan = nil
+    lastActive = table.tick
+    meter.pending = 0
+    isUsed = true
   }
 
   // MARK: One request after another
 
-  /// Starts what can be started, ends what must end, and reads on. Called after everything that may affect these.
+  /// Starts queued requests, closes the connection if it is done, and resumes reading. Called after every change of
+  /// state.
   private func advance() {
     guard !isAdvancing, let context else { return }
     isAdvancing = true
@@ -203,7 +211,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
     if case .reading = phase { !queue.isEmpty && isWritable } else { false }
   }
 
-  /// What follows when no request is left to start.
+  /// Closes the connection or sends `100 Continue`, if either is due once the queue is empty.
   private func settle(_ context: ChannelHandlerContext) {
     if case .closing(isFlushed: true) = phase, inputEnded { return context.close(promise: nil) }
     guard case .reading = phase, queue.isEmpty else { return }
@@ -267,10 +275,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
     guard case .answering = phase else { return }
     if let connection = connectionField(isStream: false) { response.fields.add("Connection", connection) }
     send(response.bytes(isHead: isHead))
-    finishAnswer()
+    finishResponse()
   }
 
-  /// Takes Hummingbird's answers, which assume HTTP/1.1 and a connection that stays open.
+  /// Takes Hummingbird's responses, which assume HTTP/1.1 and a connection that stays open.
   func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
     guard case .answering = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
     switch unwrapOutboundIn(data) {
@@ -286,11 +294,11 @@ final class ConnectionGuard: ChannelDuplexHandler {
     case .body: context.write(data, promise: promise)
     case .end:
       context.write(data, promise: promise)
-      finishAnswer()
+      finishResponse()
     }
   }
 
-  /// Decides whether the connection ends with the present answer.
+  /// Decides whether the connection ends with the current response.
   /// - Returns: the value of its Connection field; nil if it needs none.
   private func connectionField(isStream: Bool) -> String? {
     isLast = isLast || isStream && isHTTP10 || table.isDraining
@@ -303,12 +311,13 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
-    (isWritable, lastMoved) = (context.channel.isWritable, table.tick)
+    isWritable = context.channel.isWritable
+    lastActive = table.tick
     context.fireChannelWritabilityChanged()
     advance()
   }
 
-  /// Keeps little in store for a client that does not read: a hundred events. The usual buffers would grow to
+  /// Limits the buffers of a client that does not read to about a hundred events. The usual buffers would grow to
   /// megabytes of values that were replaced long ago.
   private func prepareForStream(_ context: ChannelHandlerContext) {
     try? context.channel.syncOptions?.setOption(.socketOption(.so_sndbuf), value: 16_384)
@@ -319,9 +328,10 @@ final class ConnectionGuard: ChannelDuplexHandler {
     wire?.write(NIOAny(bytes), promise: promise)
   }
 
-  private func finishAnswer() {
+  private func finishResponse() {
     guard case .answering = phase else { return }
-    (phase, lastMoved) = (.reading, table.tick)
+    phase = .reading
+    lastActive = table.tick
     table.releaseBody(of: self)
     // The client could not send the rest of its next request while we did not read.
     if requestBegan != nil { requestBegan = table.tick }
@@ -335,38 +345,40 @@ final class ConnectionGuard: ChannelDuplexHandler {
     closeAfterWrites()
   }
 
-  /// We close our side once the last answer is written; the other side closes when the client does, or after a moment.
+  /// We close our side once the last response is written; the other side closes when the client does, or after a
+  /// moment.
   private func closeAfterWrites() {
     guard let context else { return }
     phase = .closing(isFlushed: false)
-    lastMoved = table.tick
+    lastActive = table.tick
     meter.takesMore = false
     arriving = nil
     queue.removeAll()
     table.releaseBody(of: self)
     let written = context.eventLoop.makePromise(of: Void.self)
     written.futureResult.assumeIsolated().whenSuccess { [self] in
-      (phase, lastMoved) = (.closing(isFlushed: true), table.tick)
+      phase = .closing(isFlushed: true)
+      lastActive = table.tick
       self.context?.close(mode: inputEnded ? .all : .output, promise: nil)
     }
     send(ByteBuffer(), promise: written)
   }
 }
 
-// MARK: What the table asks
+// MARK: Timeouts and eviction
 
 extension ConnectionGuard {
   var standing: Standing {
     switch phase {
-    case .closing(let isFlushed): isFlushed ? .answered(since: lastMoved) : .blocked(since: lastMoved)
-    case _ where !isWritable: .blocked(since: lastMoved)
-    case .answering: .busy(since: lastMoved)
-    case .reading where !isUsed && table.tick - lastMoved <= 1: .unfinished(since: requestBegan ?? lastMoved)
-    case .reading: requestBegan.map { .unfinished(since: $0) } ?? .idle(since: lastMoved)
+    case .closing(let isFlushed): isFlushed ? .answered(since: lastActive) : .blocked(since: lastActive)
+    case _ where !isWritable: .blocked(since: lastActive)
+    case .answering: .busy(since: lastActive)
+    case .reading where !isUsed && table.tick - lastActive <= 1: .unfinished(since: requestBegan ?? lastActive)
+    case .reading: requestBegan.map { .unfinished(since: $0) } ?? .idle(since: lastActive)
     }
   }
 
-  /// Another second has passed.
+  /// Enforces the timeouts. Called once a second.
   func sweep() {
     switch standing {
     case .answered(let since): if table.tick - since >= HTTPLimits.lingerSeconds { abort() }

@@ -1,6 +1,6 @@
-// Who is connected, and who has to go when there is no room.
+// Tracks open connections, and chooses which to evict at the limit.
 //
-// A newcomer always gets in, in place of the connection that has least to lose. Rejected: refusing the newcomer, as
+// A new connection is always admitted, and replaces the least active one. Rejected: refusing the new one, as
 // Hummingbird's own limit does. Then a thousand silent connections would keep out the probes of an orchestrator, which
 // would kill the process, and the value with it.
 //
@@ -13,7 +13,7 @@ import UnumCore
 
 /// The connections of one server, and what they share. Used only on their loop.
 final class ConnectionTable {
-  /// A machine's connections are counted, so that one with many cannot take the places of others.
+  /// A machine's connections are counted, so that one with many cannot crowd out the others.
   private final class Share {
     var connections = 0
     /// The memory of its large bodies.
@@ -21,27 +21,31 @@ final class ConnectionTable {
   }
 
   let routes: UnumRoutes
-  /// Whether connections end with their next answer.
+  /// Whether connections end with their next response.
   var isDraining = false
   /// Sweeps so far.
   private(set) var tick = 0
   private let limits: HTTPLimits
   private var connections: [ObjectIdentifier: (guard: ConnectionGuard, share: Share, number: Int)] = [:]
   private var machines: [Address: Share] = [:]
-  /// The memory of each large body, from its arrival until its answer, and the sum.
+  /// The memory of each large body, from its arrival until its response, and the sum.
   private var bodies: [ObjectIdentifier: Int] = [:]
   private var bodyBytes = 0
   private var lastNumber = 0
-  /// The peak number of connections since we last released memory, and their number a second ago.
-  private var (peak, before) = (0, 0)
-  /// When the last sweep ran, and when the loop will have caught up after a stall.
-  private var (swept, caughtUp) = (Instant.sinceBoot, Instant(microseconds: 0))
+  /// The peak number of connections since we last released memory.
+  private var peak = 0
+  /// The number of connections at the last sweep.
+  private var before = 0
+  /// When the last sweep ran.
+  private var swept = Instant.sinceBoot
+  /// When the loop will have caught up after a stall.
+  private var caughtUp = Instant(microseconds: 0)
 
   /// A longer gap between sweeps is a stall: the loop stood still for at least a second, and few clients give up
   /// sooner. It takes about as long to read the backlog afterwards.
   private static let stall: Duration = .seconds(2)
   /// This many connections take some megabytes, which are worth releasing once they are gone.
-  private static let crowd = 256
+  private static let releaseThreshold = 256
 
   init(routes: UnumRoutes, limits: HTTPLimits) {
     self.routes = routes
@@ -55,21 +59,21 @@ final class ConnectionTable {
     return now < caughtUp || now - swept > ConnectionTable.stall
   }
 
-  /// Another second has passed: ends connections that have lasted too long.
+  /// Closes connections that have timed out. Called once a second.
   func sweep() {
     tick += 1
     if .sinceBoot - swept > ConnectionTable.stall { caughtUp = .sinceBoot + ConnectionTable.stall }
     swept = .sinceBoot
     for connection in Array(connections.values) { connection.guard.sweep() }
-    // While a crowd is still leaving, most of its memory is still in use.
-    if peak - connections.count >= ConnectionTable.crowd, connections.count >= before {
+    // While the number is still falling, most of the memory is still in use.
+    if peak - connections.count >= ConnectionTable.releaseThreshold, connections.count >= before {
       peak = connections.count
       Machine.giveBackMemory()
     }
     before = connections.count
   }
 
-  /// Those that wait for a change have a limit of their own.
+  /// The connections besides watchers, which have a limit of their own.
   private var ordinary: Int { connections.count - routes.watchers.count }
 
   /// Whether there is no room, and the machine at this address has more than its share.
@@ -101,7 +105,7 @@ final class ConnectionTable {
   }
 
   /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. A client
-  /// that waits for us goes last, and only when the spare places are taken too.
+  /// that waits for us goes last, and only when the spare connections are used up too.
   private func makeRoom() {
     var lowest: (rank: (Int, ConnectionGuard.Standing, Int), guard: ConnectionGuard)?
     for (connection, share, number) in connections.values {

@@ -1,6 +1,6 @@
 // Hummingbird's HTTP/1.1, with our guard in each connection's pipeline. Only requests that wait or stream get past it.
 //
-// Each connection with TLS takes the certificate of the moment, and keeps it. Rejected: HummingbirdTLS, which fixes the
+// Each TLS connection uses the certificate that is current when it opens. Rejected: HummingbirdTLS, which fixes the
 // certificate at the start.
 
 import HummingbirdCore
@@ -54,7 +54,8 @@ struct GuardedChannel {
   }
 
   func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
-    let (address, tls) = (channel.remoteAddress.flatMap { Address($0) }, certificate.withLockedValue { $0?.context })
+    let address = channel.remoteAddress.flatMap { Address($0) }
+    let tls = certificate.withLockedValue { $0?.context }
     let avoidsTLS = tls != nil && !isSecure && !Self.isLocal(address, on: channel)
     let client = Client(address: address, isSecure: isSecure, avoidsTLS: avoidsTLS)
     let handover = Handover(nil)

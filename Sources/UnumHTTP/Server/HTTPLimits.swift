@@ -1,7 +1,7 @@
 // The limits on what a client may cost, each with its reason.
 //
 // A node's HTTP port is open to anyone who can reach it, and it shares the machine's memory with others. Each limit has
-// an answer that names it, because a closed connection teaches nobody anything.
+// an error response that names it, because a closed connection would not tell the client why.
 
 import HTTPTypes
 import NIOHTTP1
@@ -36,17 +36,17 @@ struct HTTPLimits: Sendable {
   /// Seconds after which a silent connection is closed. Notifies come every two seconds, and monitors every 15 to 60. A
   /// shorter time makes them reconnect; a longer one keeps the connections of clients that are gone.
   static let idleSeconds = 60
-  /// Seconds that a client has to read our last answer and close. If we closed with input unread, the kernel would
-  /// reset the connection, and the answer might be lost on the way (RFC 9112, section 9.6).
+  /// Seconds that a client has to read our last response and close. If we closed with input unread, the kernel would
+  /// reset the connection, and the response might be lost on the way (RFC 9112, section 9.6).
   static let lingerSeconds = 2
   /// Connections per second that machines with more than their share may open while there is no room. With more, a
-  /// crowd delays all others; with fewer, a proxy that leaves its connections open cannot serve its clients.
+  /// flood delays all other clients; with fewer, a proxy that leaves its connections open cannot serve its clients.
   static let replacementsPerSecond = 1000
 
   /// Open connections, besides those that wait. A cluster of a hundred nodes and its monitors opens a few hundred. With
   /// more, one careless client could take the memory that the machine's other work needs.
   let connections: Int
-  /// More connections, for when all others wait for the node. An orchestrator must not kill a node for being popular.
+  /// More connections, for when all others wait for the node. Health probes must still get through under load.
   let spare: Int
   /// Connections that wait for a change or for copies.
   let watchers: Int
@@ -54,14 +54,14 @@ struct HTTPLimits: Sendable {
   /// peer opens, and leaves room for sixteen machines that open as many as they can.
   let share: Int
 
-  /// Fits the limits into the files that there are. If connections used up all of them, the system would refuse to
-  /// accept the next one, and that client would never learn why.
+  /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse
+  /// to accept the next one, and that client would never learn why.
   init(openFiles: Int, watchers wanted: Int, share: Int?) {
-    // Sockets, loops, the log, look-ups and notifies take some thirty. If there are enough, as many stay free.
+    // Sockets, event loops, the log, DNS lookups and notifies take about 30. If there are enough, as many stay free.
     let files = max(openFiles - 32, 2)
     let ordinary = min(1024, max(files - 64 - 32, files / 2))
     spare = min(64, files - ordinary)
-    // If files are scarce, watchers take a quarter of the ordinary connections' places.
+    // If files are scarce, watchers take a quarter of the ordinary connections.
     let own = files - ordinary - spare - 32
     watchers = min(wanted, max(own, ordinary / 4))
     connections = watchers > own ? ordinary - watchers : ordinary
@@ -69,14 +69,14 @@ struct HTTPLimits: Sendable {
   }
 }
 
-/// The answers when a limit is exceeded, or the input is not a request at all.
+/// The errors when a limit is exceeded, or the input is not a request at all.
 extension HTTPProblem {
   static let targetTooLong = HTTPProblem(
     .uriTooLong, "too_large", "A request's target has at most \(HTTPLimits.target) bytes.")
   static let bodyTooLong = HTTPProblem(
     .contentTooLarge, "too_large",
-    "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; POST /set needs only the value, and "
-      + "flags only the targetingKey.")
+    "A body has at most \(HTTPLimits.body) bytes, or \(HTTPLimits.context) for flags; "
+      + "POST /set needs only the value, and flags only the targetingKey.")
   static let tooManyBodies = notNow(
     "overloaded", "This node is receiving as many large bodies as it may; send yours again, or a smaller one.")
   static let tooSlow = HTTPProblem(
@@ -98,7 +98,8 @@ extension HTTPProblem {
     case .headerOverflow:
       self.init(
         .requestHeaderFieldsTooLarge, "too_large",
-        "A request has at most \(HTTPLimits.fieldCount) header fields, and with its target they have at most \(HTTPLimits.head) bytes."
+        "A request has at most \(HTTPLimits.fieldCount) header fields, "
+          + "and with its target they have at most \(HTTPLimits.head) bytes."
       )
     default: self = .badRequest("This is not an HTTP request: \(error).")
     }

@@ -9,17 +9,17 @@ import Unum
 struct IncomingRequest {
   let method: HTTPMethod
   let target: RequestTarget
-  /// Nil if the path leads nowhere.
+  /// Nil if no route matches the path.
   let route: Route?
   let fields: RequestFields
   let isHTTP10: Bool
-  /// Whether the connection ends with the answer.
+  /// Whether the connection ends with the response.
   let isLast: Bool
   private(set) var body: ByteBuffer?
   /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue: Bool
 
-  /// Checks what is wrong with a head, whatever its route.
+  /// Validates the head, whatever its route.
   /// - Parameter knownHost: the last host that this connection named, which need not be checked again.
   init(_ head: HTTPRequestHead, isSecure: Bool, knownHost: inout String) throws(HTTPProblem) {
     guard head.version.major == 1 else { throw .otherProtocol }

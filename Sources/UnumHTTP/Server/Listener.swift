@@ -1,7 +1,7 @@
 // One port of a server: it accepts connections, and at a stop lets them finish.
 //
-// Rejected: Hummingbird's `Server`, which takes only names, and has the system look up even a literal address. That fails
-// for `::1` on a machine whose other addresses are all IPv4, as in most containers.
+// Rejected: Hummingbird's `Server`, which takes only names, and has the system look up even a literal address. That
+// fails for `::1` on a machine whose other addresses are all IPv4, as in most containers.
 
 import Logging
 import NIOCore
@@ -22,7 +22,9 @@ struct Listener {
     logger: Logger
   ) async throws {
     let quiescing = ServerQuiescingHelper(group: table.eventLoop)
-    (self.quiescing, self.connections, self.logger) = (quiescing, connections, logger)
+    self.quiescing = quiescing
+    self.connections = connections
+    self.logger = logger
     socket = try await ServerBootstrap(group: table.eventLoop)
       .serverChannelOption(.backlog, value: Int32(clamping: limits.connections))
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -1,4 +1,4 @@
-// What a server shows its clients over TLS.
+// The server's TLS certificate.
 //
 // It is checked when it is made, so that a mistake is one line at the start or at a reload, and not a handshake that
 // fails for every client.
@@ -53,7 +53,8 @@ public struct ServerCertificate: Sendable {
     // RFC 8996 forbids the older versions.
     configuration.minimumTLSVersion = .tlsv12
     configuration.applicationProtocols = ["http/1.1"]
-    // `ConnectionGuard` decides how long a client has to close. One that is evicted must not keep its file any longer.
+    // `ConnectionGuard` decides how long a client has to close. One that is evicted must not keep its socket any
+    // longer.
     configuration.shutdownTimeout = .zero
     do {
       context = try NIOSSLContext(configuration: configuration)
@@ -79,7 +80,9 @@ public struct ServerCertificate: Sendable {
   }
 
   private static func checkDates(of certificate: NIOSSLCertificate) throws(Problem) {
-    let (now, from, until) = (Int(Now.timeOfDay / 1_000_000), certificate.notValidBefore, certificate.notValidAfter)
+    let now = Int(Now.timeOfDay / 1_000_000)
+    let from = certificate.notValidBefore
+    let until = certificate.notValidAfter
     guard now < from || now > until else { return }
     let fault = now < from ? "is not valid before \(text(seconds: from))" : "expired at \(text(seconds: until))"
     throw Problem(

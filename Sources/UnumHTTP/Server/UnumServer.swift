@@ -21,13 +21,13 @@ public final class UnumServer: Service {
     /// A second address, in the same form, that speaks TLS and needs a ``certificate``. Both share the limits. With it,
     /// ``address`` refuses tokens from other machines.
     public var secureAddress: String?
-    /// What ``secureAddress`` shows its clients, until ``UnumServer/replaceCertificate(with:)``.
+    /// The certificate that ``secureAddress`` presents, until ``UnumServer/replaceCertificate(with:)``.
     public var certificate: ServerCertificate?
-    /// Who may ask what. The limit on watchers is lowered if there are too few files for it.
+    /// Access control and limits. The limit on watchers is lowered if there are too few file descriptors for it.
     public var routes: UnumRoutes.Configuration
     /// How long to keep serving after a graceful shutdown has begun, while `/readyz` already says 503.
     public var drainTime = Duration.zero
-    /// How many files the node and its connections may use; nil for all that the process may open.
+    /// How many file descriptors the node and its connections may use; nil for all that the process may open.
     public var openFiles: Int?
 
     /// Makes a configuration. The properties of the same names say what the parameters mean.
@@ -60,15 +60,15 @@ public final class UnumServer: Service {
   private let bound = NIOLockedValueBox<[StartError.Setting: Address]>([:])
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
-  /// The limit for requests in progress at a stop. A client that needs longer is not just waiting for an integer.
+  /// The limit for requests in progress at a stop. Two seconds is ample for any request of ours.
   private static let finishingTime: TimeAmount = .seconds(2)
 
   /// Makes a server, without any I/O.
   /// - Parameters:
   ///   - node: do not run it yourself; the server does.
   ///   - configuration: where and how to serve.
-  ///   - eventLoopGroup: all connections are on one of these loops, since two were slower on two cores. It should not be
-  ///     the node's, or members may suspect the node for being popular.
+  ///   - eventLoopGroup: all connections are on one of these loops, since two were slower on two cores. It should not
+  ///     be the node's, or heavy HTTP load may delay acks and get the node suspected.
   public init(
     node: UnumNode, configuration: Configuration = Configuration(),
     eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
@@ -81,7 +81,8 @@ public final class UnumServer: Service {
       openFiles: configuration.openFiles ?? Machine.openFiles, watchers: max(configuration.routes.watchers, 0),
       share: configuration.routes.connectionsPerClient)
     var access = configuration.routes
-    (access.watchers, access.connectionsPerClient) = (limits.watchers, limits.share)
+    access.watchers = limits.watchers
+    access.connectionsPerClient = limits.share
     access.extraMetrics = { [certificate] in
       configuration.routes.extraMetrics() + (certificate.withLockedValue { $0?.metrics } ?? [])
     }
@@ -94,7 +95,7 @@ public final class UnumServer: Service {
   /// The same for TLS; also nil if it speaks none.
   public var secureAddress: Address? { bound.withLockedValue { $0[.https] } }
 
-  /// Shows this certificate to new connections. Open ones go on as they are. A server without TLS ignores it.
+  /// Uses this certificate for new connections. Open ones are unaffected. A server without TLS ignores it.
   public func replaceCertificate(with new: ServerCertificate) {
     certificate.withLockedValue { if $0 != nil { $0 = new } }
   }
@@ -117,7 +118,7 @@ public final class UnumServer: Service {
   }
 
   /// Returns once the server's loop and the node's have run, for a watchdog. If either hangs, it never returns.
-  /// Rejected: a request to `/livez`, which a crowd of clients may delay.
+  /// Unlike a request to `/livez`, it does not queue behind clients.
   /// - Throws: a loop's error if it has been shut down.
   public func checkLiveness() async throws {
     try await node.checkLiveness()
@@ -130,7 +131,7 @@ public final class UnumServer: Service {
     }.get()
     let sweeps = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in table.value.sweep() }
     defer { sweeps.cancel() }
-    // The node says what matters; the libraries would add how they work.
+    // The node logs what matters, so the libraries log only errors.
     var quiet = node.logger
     quiet.logLevel = max(quiet.logLevel, .error)
     // The listeners are one service, so that they stop at the same time.
@@ -173,7 +174,7 @@ public final class UnumServer: Service {
     }
   }
 
-  /// Lets the node begin. It waits for all listeners, so that members never meet a node that cannot have its ports.
+  /// Lets the node begin. It waits for all listeners, so that a node that cannot bind its ports never joins.
   private func begin() {
     let isOpen = routes.allows(.write) || routes.allows(.notify)
     routes.securePort.withLockedValue { [port = secureAddress?.port] in $0 = port }

@@ -3,8 +3,8 @@
 // Nothing is queued for a client. It gets the newest value when that changes, and when it has read what we sent; it
 // never sees values that were replaced in between. So a client that does not read costs no more than one that does.
 //
-// Every block has data. Popular clients take a block without any for an empty event, so `retry:` and the sign of life
-// are lone lines, which become part of the next block.
+// Every block has data. Popular clients take a block without any for an empty event, so `retry:` and the heartbeat are
+// single lines, which become part of the next block.
 
 import Hummingbird
 import Logging
@@ -29,32 +29,32 @@ struct EventStream: Sendable {
   var shownMembers: [Member] = []
   var shownLine: UInt64 = 0
 
-  /// The time between two signs of life. They show the client and every proxy on the way that the connection is alive,
+  /// The time between two heartbeats. They show the client and every proxy on the way that the connection is alive,
   /// and show us if it is not. httpx gives up after five seconds, and we promise four.
-  private static let pulse: Duration = .seconds(3)
+  private static let heartbeatInterval: Duration = .seconds(3)
 
-  /// Writes events until the client is sent away or gone, or the node ends.
+  /// Writes events until the wait is cancelled, the client disconnects or the node stops.
   @concurrent func write(to writer: inout any ResponseBodyWriter, until cancellation: Cancellation) async throws {
     let changes = node.changes(of: topics)
     cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { [wakeup = changes.wakeup] in
-        while (try? await Task.sleep(for: EventStream.pulse)) != nil { wakeup.yield() }
+        while (try? await Task.sleep(for: EventStream.heartbeatInterval)) != nil { wakeup.yield() }
       }
       defer { tasks.cancelAll() }
       var stream = self
       // This tells a browser to come back a second after the stream ends. It then sends the id of the last event.
       try await writer.write(text: "retry: 1000\n")
       while await changes.next() {
-        let news = stream.news()
-        try await writer.write(text: news.isEmpty ? ":\n" : news)
+        let events = stream.pendingEvents()
+        try await writer.write(text: events.isEmpty ? ":\n" : events)
       }
     }
     try await writer.finish(nil)
   }
 
   /// The events that the client does not have yet. Only a value has an id, so the client keeps that of the last one.
-  private mutating func news() -> String {
+  private mutating func pendingEvents() -> String {
     var text = ""
     if topics.contains(.readiness), case let state = node.servingState, state != shownState {
       shownState = state
@@ -66,7 +66,7 @@ struct EventStream: Sendable {
       text += "id: \(stamp.text)\n" + event("value", stamp)
     }
     if isForFlags, !text.isEmpty { text += "data: {\"type\":\"refetchEvaluation\"}\n\n" }
-    if topics.contains(.members) { text += memberNews() }
+    if topics.contains(.members) { text += memberEvents() }
     if topics.contains(.log) {
       for line in node.recentLines where line.number > shownLine {
         shownLine = line.number
@@ -77,7 +77,7 @@ struct EventStream: Sendable {
     return text
   }
 
-  private mutating func memberNews() -> String {
+  private mutating func memberEvents() -> String {
     let now = members.list(of: node, isFirstLook: shownMembers.isEmpty)
     defer { shownMembers = now }
     guard now != shownMembers else { return "" }
@@ -102,7 +102,7 @@ struct EventStream: Sendable {
 final class SharedMembers: Sendable {
   private let last = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
 
-  /// - Parameter isFirstLook: whether round trips and copies should be up to date too.
+  /// - Parameter isFirstLook: whether RTTs and convergence should be up to date too.
   func list(of node: UnumNode, isFirstLook: Bool) -> [Member] {
     last.withLockedValue { last in
       let changes = node.memberChanges
@@ -116,7 +116,8 @@ final class SharedMembers: Sendable {
 
 extension Stamp {
   /// Whether to show this stamp to a client that has another. No node will ever hold a generation above the ceiling:
-  /// that client has made a mistake, or has a stamp that was given up. And each node has its own initial value.
+  /// that client has made a mistake, or has a stamp that the cluster has discarded. And each node has its own initial
+  /// value.
   func isNews(after known: Stamp) -> Bool {
     self > known || known.generation == 0 && self != known
       || self < known && known.generation > Ceiling(wall: Now.timeOfDay, released: Settings().released).forMembers

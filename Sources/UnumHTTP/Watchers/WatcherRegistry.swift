@@ -1,7 +1,7 @@
 // The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
 //
-// They have a limit of their own, so that they cannot take the places of clients that only want an answer. A client
-// that is sent away gets its answer now: a poll has no news, a stream ends, and a write gets the receipt so far.
+// They have a limit of their own, so that they cannot crowd out ordinary requests. A cancelled wait is answered at
+// once: a poll reports no change, a stream ends, and a write gets the receipt so far.
 
 import NIOConcurrencyHelpers
 import ServiceLifecycle
@@ -33,7 +33,7 @@ final class WatcherRegistry: Sendable {
     }
 
     /// Frees the oldest slot of the machine that has the most, if that has more than its share and the newcomer's does
-    /// not. A client that is sent away comes back at once, so a crowd would otherwise take turns for ever.
+    /// not. An evicted client reconnects at once, so without that condition clients would evict each other for ever.
     mutating func makeRoom(for machine: Address, share: Int) -> Entry? {
       guard machines[machine, default: 0] < share, let most = machines.max(by: { $0.value < $1.value }),
         most.value > share
@@ -44,21 +44,22 @@ final class WatcherRegistry: Sendable {
     }
   }
 
-  /// One client's place, until its wait is over or the place is dropped.
+  /// One client's slot. It is freed when the wait ends, or on deinit.
   final class Slot: Sendable {
-    /// Cancelled when the client is to get its answer now.
+    /// Cancelled when the client is to get its response now.
     let cancellation: Cancellation
     private let client: Client
     private let leave: @Sendable () -> Void
 
     fileprivate init(of client: Client, cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
       self.client = client
-      (self.cancellation, self.leave) = (cancellation, leave)
+      self.cancellation = cancellation
+      self.leave = leave
     }
 
     deinit { leave() }
 
-    /// Waits here. If the server stops or the client leaves meanwhile, it is sent away.
+    /// Runs the wait. It is cancelled if the server stops or the client disconnects.
     @concurrent func wait<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
       defer { leave() }
       return try await client.whileWatched {
@@ -71,7 +72,10 @@ final class WatcherRegistry: Sendable {
   private let share: Int
   private let state = NIOLockedValueBox(State())
 
-  init(limit: Int, share: Int) { (self.limit, self.share) = (limit, share) }
+  init(limit: Int, share: Int) {
+    self.limit = limit
+    self.share = share
+  }
 
   var count: Int { state.withLockedValue { $0.entries.count } }
 
@@ -100,8 +104,8 @@ final class WatcherRegistry: Sendable {
     }
   }
 
-  /// Sends away those who wait for a change, so that they show their tokens again. Those who wait for copies stay: they
-  /// were allowed to write.
+  /// Cancels the waits for a change, so that those clients authenticate again. Waits for copies continue: their writes
+  /// were authorized.
   func dismissReaders() {
     for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
       entry.cancellation.cancel()

@@ -1,8 +1,7 @@
-// The adversary: anybody who can reach a node's port without being a member. It sends noise, floods and, worse,
-// well-formed lies.
+// The adversary: anybody who can reach a node's port without being a member. It sends noise, floods and well-formed
+// lies.
 //
-// It has no place in the network: it writes a datagram, names an address that the datagram seems to come from, and the
-// cluster sends it.
+// It is not a host: it builds a datagram with a spoofed source address, and the cluster sends it.
 
 internal import UnumCore
 
@@ -26,9 +25,8 @@ struct Adversary {
 
   private var generator: Generator
 
-  /// - Parameter seed: the run's seed. The concern stays "unverified peers", because another name would change the lies of
-  ///   every seed.
-  init(seed: UInt64) { generator = Generator(seed: seed, for: "unverifiedPeers") }
+  /// - Parameter seed: the run's seed. The string "strangers" seeds the generator: changing it changes every run.
+  init(seed: UInt64) { generator = Generator(seed: seed, for: "strangers") }
 
   // MARK: Noise and lies
 
@@ -124,8 +122,8 @@ struct Adversary {
 
   // MARK: Agreement
 
-  /// A message that would count if a voter had sent it. It has that voter's address and incarnation, and fits what is on
-  /// its disk. Only the cookie is missing.
+  /// A message that would count if a voter had sent it. It has that voter's address and incarnation, and fits what is
+  /// on its disk. Only the cookie is missing.
   mutating func forgedVote(to host: Int, as voter: Int, knowing record: VoterRecord, _ targets: Targets) -> Datagram {
     let claimed = generator.chance(0.8) ? targets.address(of: voter) : ownAddress()
     let source = generator.chance(0.5) ? claimed : ownAddress()
@@ -164,8 +162,8 @@ struct Adversary {
 
   // MARK: Floods
 
-  /// The time from one datagram of a flood to the next: at most twice the mean, or floods of several hosts would march
-  /// in step with each other and with timers.
+  /// The time from one datagram of a flood to the next: at most twice the mean, or floods of several hosts would
+  /// synchronise with each other and with timers.
   mutating func gap(in flood: Flood) -> Duration {
     .microseconds(1 + generator.below(2_000_000 / max(flood.perSecond, 1)))
   }

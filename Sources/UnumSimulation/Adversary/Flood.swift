@@ -1,8 +1,8 @@
-// A flood: the adversary sends a node thousands of datagrams a second, so that it has no time for anybody else.
+// A flood: the adversary sends a node thousands of datagrams a second so that it has no time for anybody else.
 //
 // Each datagram is well-formed and of the right cluster, or it would cost the node no more than a checksum. None says
-// anything that a node could believe: a flood costs attention, and lies are something else (`Adversary`). Rejected:
-// bursts of many datagrams at one instant, most of which a socket's buffer would drop.
+// anything that a node could believe: a flood only costs processor time. Datagrams are spread over time, because a
+// socket's buffer would drop most of a burst.
 
 /// The description of a flood.
 package struct Flood: Equatable, Sendable {

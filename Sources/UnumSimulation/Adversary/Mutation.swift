@@ -1,7 +1,7 @@
 // A bug, planted at the boundary of a node: a test changes what goes in and what comes out, to see a rule fail.
 //
 // The rules see the real event, not what the mutation made of it: if a node ignores a datagram, that is a bug, and the
-// datagram still arrived. Rejected: bugs in the core itself, like the two in `Tests/System`. They are the real thing,
+// datagram still arrived. Rejected: bugs in the core itself, like the two in `Tests/System`. They are more realistic,
 // but each needs its own build, and forty builds are more than a test run can do.
 
 package import UnumCore
@@ -16,7 +16,7 @@ package struct Mutation {
   package var event: (_ host: Int, Event) -> Event? = { $1 }
   /// What is recorded of what the node gets; nil forgets it.
   package var record: (_ host: Int, Event) -> Event? = { $1 }
-  /// What happens to its effects. The event is the original one.
+  /// What happens to its effects. The event is the unmodified one.
   package var effects: (_ host: Int, Event, [Effect]) -> [Effect] = { $2 }
   /// What happens to its deadline.
   package var deadline: (_ host: Int, Instant) -> Instant = { $1 }

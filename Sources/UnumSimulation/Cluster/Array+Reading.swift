@@ -1,6 +1,5 @@
 // Passing `nodes[host]` to a function copies the node and retains each of its arrays, which took a tenth of a trial's
-// time. The compiler leaves an element in place only if the caller may change it. Rejected: `nodes.span[host]`, which
-// copies too.
+// time. The compiler leaves an element in place only if the caller may change it. `nodes.span[host]` copies too.
 
 extension Array {
   /// Calls `body` with the element at this index, without copying it. It changes nothing.

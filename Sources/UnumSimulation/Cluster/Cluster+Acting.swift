@@ -26,7 +26,7 @@ extension Cluster {
     for host in hosts.indices { perform(.start(host)) }
   }
 
-  /// Adds a host, which is down. Its seeds' names stand for these hosts.
+  /// Adds a host, which is down. Its seeds' names resolve to these hosts.
   @discardableResult
   package mutating func addHost(seeds: [[Int]] = [], settings: Settings = Settings()) -> Int {
     let number = hosts.count
@@ -52,7 +52,7 @@ extension Cluster {
     for number in 0..<count { perform(.start(number)) }
   }
 
-  /// The same, and they know each other from their first moment: see `Node.preload`.
+  /// The same, and they know each other from the start: see `Node.preload`.
   package mutating func startAcquainted(_ count: Int, settings: Settings = Settings()) {
     precondition(hosts.isEmpty, "others are there that would not be known")
     for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
@@ -82,7 +82,7 @@ extension Cluster {
       restored: restored, votes: votes(on: host))
   }
 
-  /// A client waits for copies, but for less than a second: after that, the node must not owe anybody an answer.
+  /// A client waits for copies, but for less than a second: after that, no request may be left unanswered.
   private mutating func awaitCopies(_ goal: CopyGoal, on host: Int) {
     handle(.copiesWanted(nodes[host].stamp, goal, within: .milliseconds(500), nextRequest()), on: host)
   }
@@ -106,7 +106,7 @@ extension Cluster {
 
   /// Performs an action now.
   package mutating func perform(_ action: Action) {
-    let isDone = makesSense(action)
+    let isDone = isApplicable(action)
     trace.note(action, at: time, isDone: isDone)
     guard isDone else { return }
     defer { if changesPaths(action) { notePaths() } }
@@ -177,7 +177,7 @@ extension Cluster {
   }
 
   /// If an action makes no sense when its time comes, such as a crash of a host that is down, it is skipped.
-  private func makesSense(_ action: Action) -> Bool {
+  private func isApplicable(_ action: Action) -> Bool {
     switch action {
     case .start(let host), .move(let host), .drift(let host, _), .advertise(let host, _), .upgrade(let host, _):
       hosts[host].activity == .down

@@ -1,5 +1,5 @@
-// Does what nodes ask for: datagrams go through the network, notifies over HTTP, names to the name server, and stamps
-// to the disk, as `Unum/Disk` does it with a real one.
+// Performs the effects of nodes: datagrams go through the network, notifies over HTTP, names to the name server, and
+// stamps to the disk, as `Unum/Disk` does it with a real one.
 
 internal import UnumCore
 
@@ -69,7 +69,7 @@ extension Cluster {
     }
   }
 
-  // MARK: Encrypts
+  // MARK: Encryption
 
   /// A datagram as a host's process sends it.
   mutating func encrypted(_ plain: [UInt8], by host: Int) -> [UInt8] {
@@ -78,17 +78,17 @@ extension Cluster {
 
   /// A process tells its node about a datagram that it has read, as `Agent.received` does.
   mutating func take(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
-    let effects = handle(opened(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
+    let effects = handle(decrypted(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
     if hosts[host].encryption != nil, effects.contains(.confirmFresh) { hosts[host].encryption?.prove(bytes, at: time) }
   }
 
   /// The event that the process gives its node for this datagram.
-  private mutating func opened(_ bytes: [UInt8], from source: Address, on host: Int) -> Event {
+  private mutating func decrypted(_ bytes: [UInt8], from source: Address, on host: Int) -> Event {
     let isFromHere = source == hosts[host].address
     do throws(DecodeError) {
       let plain = try hosts[host].encryption?.open(bytes, isFromHere: isFromHere, at: time) ?? bytes
       if hosts[host].encryption?.ring.mode == .require, !EncryptedDatagram.isEncrypted(bytes) {
-        breaks(.encryptionHolds, host, "it requires encrypts, and took a datagram without one")
+        breaks(.encryptionHolds, host, "requires encryption, and accepted an unencrypted datagram")
       }
       return .received(plain, from: source)
     } catch {
@@ -163,7 +163,8 @@ extension Cluster {
   /// The kernel of a machine, or something on the way, ends these connections. A lost packet is sent again.
   mutating func end(_ ended: [Connections.Connection]) {
     for connection in ended {
-      let (host, peer) = (connection.from.host, connection.to.host)
+      let host = connection.from.host
+      let peer = connection.to.host
       guard !network.isCut(from: peer, to: host) else { continue }
       let resends = httpGenerator.chance(network.conditions.loss) ? Cluster.resend : .zero
       queue.add(
@@ -206,7 +207,8 @@ extension Cluster {
   /// Gives a host an empty disk.
   package mutating func addDisk(to host: Int) {
     hosts[host].settings.hasDisk = true
-    (hosts[host].disk, hosts[host].store) = (SimulatedDisk(), nil)
+    hosts[host].disk = SimulatedDisk()
+    hosts[host].store = nil
     invariants.note(synced: .initial, on: host)
   }
 
@@ -260,7 +262,7 @@ extension Cluster {
         ?? .synced(stamp, host: host, process: process), at: end)
   }
 
-  /// A disk has done what a process asked for. A stopped process hears of it when it continues.
+  /// A sync has ended. A paused process gets the result when it resumes.
   mutating func synced(_ stamp: Stamp, on host: Int, process: Int) {
     guard hosts[host].process == process, hosts[host].activity != .down else { return }
     if let failure = ask(.sync, on: host) { return bring(.storeFailed(failure), to: host, process: process) }

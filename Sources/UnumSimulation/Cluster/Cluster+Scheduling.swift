@@ -1,4 +1,5 @@
-// Processes that cannot read at once, because they are stopped or wait for a processor: their datagrams wait in the socket.
+// Processes that cannot read at once, because they are stopped or wait for a processor: their datagrams wait in the
+// socket.
 
 internal import UnumCore
 
@@ -9,11 +10,12 @@ extension Cluster {
     for host in sharers where hosts[host].processor == nil { hosts[host].processor = id }
   }
 
-  /// The hosts of this processor have as much as they need again.
+  /// The hosts of this processor no longer wait for a core.
   mutating func endSharing(_ id: FaultID) {
     guard runQueues.removeValue(forKey: id) != nil else { return }
     for host in hosts.indices where hosts[host].processor == id {
-      (hosts[host].processor, hosts[host].isInRunQueue) = (nil, false)
+      hosts[host].processor = nil
+      hosts[host].isInRunQueue = false
       catchUp(host)
     }
   }
@@ -39,7 +41,8 @@ extension Cluster {
     guard let processor = runQueues[id]?.processor, let host = runQueues[id]?.next() else { return }
     hosts[host].isInRunQueue = false
     let sentBefore = hosts[host].sent.datagrams
-    var (handled, used) = (0, Duration.zero)
+    var handled = 0
+    var used = Duration.zero
     if hosts[host].activity == .running, hosts[host].socket.isEmpty { handle(.timePassed, on: host) }
     repeat {
       if hosts[host].activity == .running { handled += readSocket(of: host) }
@@ -54,7 +57,8 @@ extension Cluster {
   private mutating func readSocket(of host: Int) -> Int {
     let batch = Array(hosts[host].socket.prefix(Backlog.batchSize))
     hosts[host].socket.removeFirst(batch.count)
-    let (age, now) = (time - (batch.last?.arrived ?? time), time)
+    let age = time - (batch.last?.arrived ?? time)
+    let now = time
     let isStale = hosts[host].backlog.isStale(count: batch.count, age: age, at: now)
     for (number, datagram) in batch.enumerated() where hosts[host].activity == .running {
       if isStale {

@@ -1,4 +1,5 @@
-// What is done only to a cluster with voters: operations, lost and restored disks, stolen names, ambushes, forged votes.
+// What is done only to a cluster with voters: operations, lost and restored disks, duplicate names, power cuts, forged
+// votes.
 
 internal import UnumCore
 
@@ -51,7 +52,7 @@ extension Cluster {
     hosts[host].unmounted = isMounted ? nil : own
   }
 
-  /// Paxos promises nothing once a disk has forgotten a vote. So we judge the history so far, and from now on leave out
+  /// Paxos promises nothing once a disk has forgotten a vote. So we check the history so far, and from now on leave out
   /// the rules that need Paxos.
   mutating func restore(_ host: Int) {
     violation = violation ?? invariants.checkHistory(at: time)
@@ -59,7 +60,7 @@ extension Cluster {
     replaceDisk(of: host, with: hosts[host].backup)
   }
 
-  /// Whether there is room stays as it is, because the episode of a full disk ends only once.
+  /// The new disk inherits `isFull`, because the episode of a full disk ends only once.
   private mutating func replaceDisk(of host: Int, with disk: SimulatedDisk?) {
     let isFull = hosts[host].disk?.isFull == true
     hosts[host].disk = disk
@@ -72,20 +73,19 @@ extension Cluster {
     addDisk(to: host)
   }
 
-  /// A voter has begun to store a vote, which an ambush may be waiting for.
+  /// A voter has begun to store a vote, which may trigger the pending power cut.
   mutating func springAmbush(on host: Int) {
     ambush?.votes -= 1
-    guard let sprung = ambush, sprung.votes < 0 else { return }
+    guard let cut = ambush, cut.votes < 0 else { return }
     ambush = nil
-    for victim in sprung.hitsAll ? roles?.voters ?? [] : [host] where hosts[victim].activity != .down {
-      schedule(.crash(victim), at: time + sprung.delay)
-      if sprung.wipes, victim == host { schedule(.wipe(victim), at: time + sprung.delay) }
-      schedule(.start(victim), at: time + sprung.delay + sprung.outage)
+    for victim in cut.hitsAll ? roles?.voters ?? [] : [host] where hosts[victim].activity != .down {
+      schedule(.crash(victim), at: time + cut.delay)
+      if cut.wipes, victim == host { schedule(.wipe(victim), at: time + cut.delay) }
+      schedule(.start(victim), at: time + cut.delay + cut.outage)
     }
   }
 
-  /// Hands a node an unverified peer's message about agreement. Its timers run first, so the message is to blame for whatever
-  /// follows.
+  /// Delivers a forged consensus message to a node. Its timers run first, so any effect is due to the message.
   mutating func forgeVote(to host: Int, as voter: Int) {
     guard let record = votes(on: voter) else { return }
     handle(.timePassed, on: host)
@@ -95,7 +95,7 @@ extension Cluster {
     let effects = handle(.received(forgery.bytes, from: forgery.source), on: host, moreFollow: true)
     if effects.contains(where: \.takesPartInAgreement) || before != (nodes[host].votes, nodes[host].agreement) {
       breaks(
-        .unverifiedPeersHaveNoVote, host, "acts on a message about agreement from \(forgery.source), without a cookie")
+        .unverifiedPeersHaveNoVote, host, "acts on a consensus message from \(forgery.source), without a cookie")
     }
     if hosts[host].activity == .running { handle(.timePassed, on: host) }
   }

@@ -1,8 +1,8 @@
 // A simulated cluster: real nodes in virtual time over a network with faults.
 //
-// One loop takes whatever comes next, a queued event or a node's deadline, and moves the time there. Nothing waits, so
-// a quiet hour of five nodes takes a second. Everything that varies comes from one seed, through one generator for each
-// concern; the same seed is the same run, to the last byte.
+// It is a discrete-event simulation: one loop takes the next queued event or node deadline, and advances the time to
+// it. Nothing waits, so a quiet hour of five nodes takes a second. Everything that varies comes from one seed, through
+// one generator for each concern; the same seed is the same run, to the last byte.
 //
 // Rejected: real nodes on real threads with an injected clock (no replay, and no faster than real time), and a model of
 // the protocol (it proves things about the model).
@@ -121,13 +121,13 @@ package struct Cluster {
     switch hosts[host].activity {
     case .running: handle(event, on: host)
     // A real event would wait in a pipe or a socket until the process resumes; polling is close enough.
-    case .paused: queue.add(.event(event, host: host, process: process), at: time + Cluster.askAgain)
+    case .paused: queue.add(.event(event, host: host, process: process), at: time + Cluster.pausedPollInterval)
     case .down: break
     }
   }
 
   /// How often we check whether a paused process can take its waiting events, other than datagrams.
-  private static let askAgain: Duration = .milliseconds(50)
+  private static let pausedPollInterval: Duration = .milliseconds(50)
 
   // MARK: Steps
 
@@ -141,9 +141,9 @@ package struct Cluster {
     let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
     let before: EncryptionCheck? = if case .dropped = event { nodes.read(host, EncryptionCheck.init) } else { nil }
     var effects: [Effect] = []
-    if let brought = changed(event, for: host) {
-      record(brought, on: host, at: now, moreFollow: moreFollow)
-      effects = nodes[host].handle(brought, at: now, moreFollow: moreFollow)
+    if let delivered = changed(event, for: host) {
+      record(delivered, on: host, at: now, moreFollow: moreFollow)
+      effects = nodes[host].handle(delivered, at: now, moreFollow: moreFollow)
     }
     if let mutation { effects = mutation.effects(host, event, effects) }
     let published = invariants.published(host)
@@ -216,9 +216,9 @@ package struct Cluster {
     return RequestID(requests)
   }
 
-  // MARK: Agreement
+  // MARK: Convergence
 
-  /// What still keeps the cluster from agreeing, and on which host; nil if it agrees (see `Agreement`).
+  /// What still keeps the cluster from converging, and on which host; nil if it has (see `ConvergenceRules`).
   func disagreement() -> (host: Int, finding: Findings.Finding)? {
     let views = running.map { host in
       NodeView(
@@ -237,8 +237,8 @@ package struct Cluster {
     return running.allSatisfy { nodes[$0].activeMembers == (running.count, digest) }
   }
 
-  /// Runs until the cluster agrees, or the bound has passed.
-  /// - Returns: how long it took; nil if the cluster never agreed, which is a violation.
+  /// Runs until the cluster has converged, or the bound has passed.
+  /// - Returns: how long it took; nil if the cluster never converged, which is a violation.
   @discardableResult
   package mutating func settle(within bound: Duration) -> Duration? {
     let start = time
@@ -247,14 +247,14 @@ package struct Cluster {
       if time - start >= bound {
         breaks(finding.rule, host, finding.detail)
       } else {
-        run(for: Cluster.look)
+        run(for: Cluster.checkInterval)
       }
     }
     return nil
   }
 
-  /// How often we check whether the cluster agrees.
-  private static let look: Duration = .milliseconds(50)
+  /// How often we check whether the cluster has converged.
+  private static let checkInterval: Duration = .milliseconds(50)
 
   /// The processes that are running, without paused ones.
   package var running: [Int] { hosts.indices.filter { hosts[$0].activity == .running } }
@@ -276,15 +276,15 @@ package struct Cluster {
   /// Everything that all hosts sent.
   package var sent: Traffic { hosts.reduce(Traffic()) { $0 + $1.sent } }
 
-  /// Until when an accusation may be an echo of the faults: a probe whose pings all went out during the faults fails
-  /// after them, up to half a minute later with the worst local health and slow round trips. We ask each node, because
-  /// one bound for all would excuse half a minute of every trial. The accused gets a second more to refute.
+  /// Until when an accusation may be a late effect of the faults: a probe whose pings all went out during the faults
+  /// fails after them, up to half a minute later with the worst local health and slow round trips. We ask each node,
+  /// because one bound for all would excuse half a minute of every trial. The accused gets a second more to refute.
   var lastEcho: Instant {
     let ends = running.compactMap { host in nodes[host].probeEnd.map { hosts[host].clock.trueTime(of: $0) } }
     return max(ends.max() ?? time, time) + .seconds(1)
   }
 
-  // MARK: What is kept
+  // MARK: Lost writes
 
   /// How many writes a host's process lost, if all nodes hold its stamp. Nil if two stamps share a hash, as one pair in
   /// 65,535 does: then the process may be wrong.
@@ -303,7 +303,7 @@ package struct Cluster {
     violation = violation ?? invariants.violation(rule, host, detail, at: time)
   }
 
-  /// Checks what a host's node shows to people, against the truth.
+  /// Checks a node's status against the ground truth.
   mutating func check(_ view: StatusSnapshot, of host: Int) {
     violation = violation ?? invariants.check(view, of: host, at: time)
   }

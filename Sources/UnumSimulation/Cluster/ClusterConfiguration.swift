@@ -8,7 +8,7 @@ package struct ClusterConfiguration: Sendable {
   package var conditions = Conditions.lan
   /// The settings of every host; only the names of its seeds come from `seeds`.
   package var settings = Settings()
-  /// For each host, the hosts that each of its seeds' names stands for.
+  /// For each host, the hosts that each of its seeds' names resolves to.
   package var seeds: [[[Int]]]
   /// The hosts that have a disk.
   package var disks: [Int] = []
@@ -16,7 +16,7 @@ package struct ClusterConfiguration: Sendable {
   package var roles: Roles?
   /// How far the clock of each host is ahead; no entry means that it is right.
   package var clockOffsets: [Duration] = []
-  /// The keys that all hosts encryption with.
+  /// The keys that all hosts encrypt with.
   package var keys: KeyRing<SimulatedKey>?
   /// Whether `ReplayCheck` can run the processes again. It takes memory for each host.
   package var isRecorded = false

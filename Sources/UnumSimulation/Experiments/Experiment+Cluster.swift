@@ -54,7 +54,8 @@ extension Experiment {
   /// How long two halves that were apart for this time take to become one again.
   package func heal(after duration: Duration) throws(Violation) -> Duration {
     try measure { cluster in
-      let (half, other) = (Array(0..<hosts / 2), Array(hosts / 2..<hosts))
+      let half = Array(0..<hosts / 2)
+      let other = Array(hosts / 2..<hosts)
       cluster.perform(.impair(FaultID(1), Impairment.partition([half, other])))
       cluster.run(for: duration / 2)
       cluster.perform(.set(0, 1))

@@ -1,9 +1,9 @@
-// How fast nodes find the dead, and how often they accuse the living.
+// How fast nodes detect failures, and how often they raise false alarms.
 
 internal import UnumCore
 
 extension Experiment {
-  /// The thing that ends.
+  /// What fails.
   package enum End: Sendable {
     /// A process. Its machine closes its connections and refuses new ones.
     case process

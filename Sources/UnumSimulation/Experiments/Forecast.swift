@@ -15,7 +15,7 @@ package struct Forecast: Sendable {
   package struct Loss: Sendable {
     package var node: Int
     package var isMachine: Bool
-    /// When it was killed, counted from the beginning of the second act.
+    /// When it was killed, counted from the beginning of the second phase.
     package var time: Duration
     /// When the first and the last of the nodes that lived to the end marked it dead, counted from the kill; nil when
     /// that did not happen before the wait was over.
@@ -28,11 +28,11 @@ package struct Forecast: Sendable {
   package var joining: Duration?
   package var spreads: [Spread] = []
   package var losses: [Loss] = []
-  /// How often a node marked a running one suspect, and dead, in the second and third acts …
+  /// How often a node marked a running one suspect, and dead, in the second and third phases …
   package var falseAlarms = FalseAlarms()
-  /// … and the length of those acts, summed over all nodes.
+  /// … and the length of those phases, summed over all nodes.
   package var nodeTime = Duration.zero
-  /// What a node sent in a second of the second act, including the traffic about killed processes.
+  /// What a node sent in a second of the second phase, including the traffic about killed processes.
   package var perSecond = Traffic.Rate()
   /// The result of the writes if they came in a stream; nil if they came one after the other.
   package var stream: WriteStream?

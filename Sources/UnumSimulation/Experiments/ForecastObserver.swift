@@ -89,7 +89,7 @@ struct ForecastObserver {
 
   // MARK: Drawing
 
-  /// Notes how many nodes doubt the member now, if that changed.
+  /// Notes how many nodes list the member as suspect or dead now, if that changed.
   private mutating func draw(_ member: Int, at time: Instant) {
     guard time >= start, time <= end else { return }
     var point = ForecastTimeline.Point(time: time - start, suspect: 0, dead: 0)

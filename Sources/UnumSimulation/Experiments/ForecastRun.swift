@@ -1,21 +1,21 @@
 // How a forecast is made.
 //
-// One cluster goes through three acts, each of which measures one thing without disturbing another. First it comes up.
-// Then it runs for the given time while some of its processes are killed and nobody writes: that measures detection,
-// false alarms and what idling costs. Finally clients write, one write after the other: that measures how fast a write
-// spreads and what it costs. Rejected: all at once (a write's packets would hide what idling costs), and a cluster for
-// each figure (bringing up a hundred nodes costs as much as running them for half a minute).
+// One cluster goes through three phases, each of which measures one thing without disturbing another. First it comes
+// up. Then it runs for the given time while some of its processes are killed and nobody writes: that measures
+// detection, false alarms and what idling costs. Finally clients write, one write after the other: that measures how
+// fast a write spreads and what it costs. The phases share a cluster, because bringing up a hundred nodes costs as much
+// as running them for half a minute.
 
 internal import UnumCore
 
-/// A scenario being played. It cannot be copied, because a copy would only repeat the same cluster.
+/// A scenario being run. It cannot be copied, because a copy would only repeat the same cluster.
 struct ForecastRun: ~Copyable {
   private let scenario: Scenario
   private var cluster: Cluster
   private var observer: ForecastObserver
   private var forecast: Forecast
   private var generator: Generator
-  /// False alarms before the second act.
+  /// False alarms before the second phase.
   private var alarmsBefore = FalseAlarms()
 
   /// The time after which round trips have been measured, and rumours of joins and deaths have ended.
@@ -26,7 +26,7 @@ struct ForecastRun: ~Copyable {
   /// Anything slower counts as never. Probes and pulls repair whatever they can within seconds.
   private static let timeLimit: Duration = .seconds(30)
   /// How often the log is read, in virtual time. Joining and detection are exact all the same.
-  private static let look: Duration = .milliseconds(20)
+  private static let checkInterval: Duration = .milliseconds(20)
 
   init(_ scenario: Scenario) {
     self.scenario = scenario
@@ -39,7 +39,7 @@ struct ForecastRun: ~Copyable {
     generator = Generator(seed: scenario.seed, for: "forecast")
   }
 
-  // MARK: The acts
+  // MARK: Phases
 
   /// All processes start at once and find each other.
   mutating func comeUp(_ progress: (Double) -> Void) throws(Violation) {
@@ -78,7 +78,7 @@ struct ForecastRun: ~Copyable {
       try pass(end - cluster.time)
       progress(from + (to - from) * Double(part) / 100)
     }
-    forecast.perSecond = (cluster.sent - before).divided(by: lived(from: start))
+    forecast.perSecond = (cluster.sent - before).divided(by: nodeSeconds(from: start))
     observer.endTimeline(at: cluster.time)
     let killed = forecast.losses.map(\.node)
     try pass(ForecastRun.timeLimit) { $0.knowsDead(killed) }
@@ -89,8 +89,9 @@ struct ForecastRun: ~Copyable {
     guard scenario.writes > 0 else { return }
     if let rate = scenario.writeRate { return try stream(perSecond: rate) }
     let running = cluster.running
-    let quiet = try rest(running)
-    let (start, before) = (cluster.time, cluster.sent)
+    let quiet = try idleRate(running)
+    let start = cluster.time
+    let before = cluster.sent
     let first = scenario.acts.writes
     for number in 0..<scenario.writes {
       let wait = ForecastRun.writeSpacing.microseconds
@@ -103,7 +104,8 @@ struct ForecastRun: ~Copyable {
     let seconds = (cluster.time - start).inSeconds
     let all = (cluster.sent - before).divided(by: Double(running.count))
     let count = Double(scenario.writes)
-    let (packets, bytes) = (all.packets - quiet.packets * seconds, all.bytes - quiet.bytes * seconds)
+    let packets = all.packets - quiet.packets * seconds
+    let bytes = all.bytes - quiet.bytes * seconds
     // What writes add may be lost in the noise of everything else; then no figure is given.
     if packets > 0, bytes > 0 { forecast.perWrite = Traffic.Rate(packets: packets / count, bytes: bytes / count) }
   }
@@ -118,7 +120,7 @@ struct ForecastRun: ~Copyable {
   }
 
   /// What a node sends in a second if nobody was killed just before. We compare writes with that.
-  private mutating func rest(_ running: [Int]) throws(Violation) -> Traffic.Rate {
+  private mutating func idleRate(_ running: [Int]) throws(Violation) -> Traffic.Rate {
     try pass(ForecastRun.warmUp)
     let before = cluster.sent
     try pass(ForecastRun.warmUp)
@@ -139,7 +141,7 @@ struct ForecastRun: ~Copyable {
       forecast.losses[index].all = known.count == delays.count ? delays.max() : nil
     }
     forecast.falseAlarms = cluster.membershipLog.falseAlarms - alarmsBefore
-    forecast.nodeTime = .microseconds(Int64(lived(from: observer.start) * 1_000_000))
+    forecast.nodeTime = .microseconds(Int64(nodeSeconds(from: observer.start) * 1_000_000))
     forecast.timeline = observer.timeline
     forecast.hash = cluster.trace.hash
     return forecast
@@ -155,7 +157,7 @@ struct ForecastRun: ~Copyable {
   ) throws(Violation) -> Bool {
     let end = cluster.time + duration
     while cluster.time < end {
-      cluster.run(until: min(end, cluster.time + ForecastRun.look))
+      cluster.run(until: min(end, cluster.time + ForecastRun.checkInterval))
       try cluster.check()
       observer.read(cluster)
       if isDone(observer) { return true }
@@ -181,8 +183,8 @@ struct ForecastRun: ~Copyable {
       arrivals: holders.map { cluster.hosts[$0].stampSince - start }.sorted(), isComplete: isComplete)
   }
 
-  /// The seconds that all processes together ran since the second act began.
-  private func lived(from start: Instant) -> Double {
+  /// The seconds that all processes together ran since the second phase began.
+  private func nodeSeconds(from start: Instant) -> Double {
     let dead = forecast.losses.reduce(0.0) { sum, loss in
       sum + max(0, (cluster.time - (observer.start + loss.time)).inSeconds)
     }
@@ -191,7 +193,7 @@ struct ForecastRun: ~Copyable {
 }
 
 extension Scenario {
-  /// Plays the whole scenario.
+  /// Runs the whole scenario.
   ///
   /// - Parameter progress: gets the share that is done, now and then.
   /// - Throws: the rule of the protocol that was broken; figures of such a run would mean nothing.
@@ -203,7 +205,7 @@ extension Scenario {
     return run.finished()
   }
 
-  /// The shares of the whole at which the second and third acts begin, by the virtual time that each takes on a quiet
+  /// The shares of the whole at which the second and third phases begin, by the virtual time that each takes on a quiet
   /// network.
   var acts: (life: Double, writes: Double) {
     let up = ForecastRun.warmUp.inSeconds

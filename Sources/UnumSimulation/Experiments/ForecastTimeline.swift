@@ -1,4 +1,4 @@
-// The part of a forecast that we draw: how many nodes doubted which member, over time.
+// The part of a forecast that we draw: how many nodes listed which member as suspect or dead, over time.
 
 internal import UnumCore
 
@@ -12,7 +12,7 @@ package struct ForecastTimeline: Sendable {
     package var dead: Int
   }
 
-  /// A member that somebody doubted.
+  /// A member that some node listed as suspect or dead.
   package struct Row: Sendable {
     package var node: Int
     package var points: [Point]
@@ -24,7 +24,7 @@ package struct ForecastTimeline: Sendable {
 
   package init() {}
 
-  /// How much others doubted a member: the seconds for which each did, added up.
+  /// The seconds for which others listed a member as suspect or dead, summed over those nodes.
   package func doubt(of row: Row) -> Double {
     row.points.indices.reduce(0.0) { sum, index in
       let point = row.points[index]

@@ -1,7 +1,7 @@
 // Quiescence: after the faults, on a quiet network that has settled, everything works and nobody is accused.
 //
 // Everything here must hold at once, not within a bound, so it is the strictest part of a trial: each node accepts a
-// write that reaches all others, and one of them says goodbye.
+// write that reaches all others, and one of them leaves.
 
 internal import UnumCore
 
@@ -24,16 +24,18 @@ package enum QuiescenceCheck {
       cluster.breaks(.quiescent, 0, "somebody was accused on a quiet network")
     }
     if cluster.violation == nil { checkAwareness(&cluster) }
-    if cluster.violation == nil { checkGoodbye(&cluster) }
+    if cluster.violation == nil { checkLeave(&cluster) }
   }
 
-  /// All agree on one stamp, so every write that did not lead to it was lost. Each process has counted those of its own.
+  /// All agree on one stamp, so every write that did not lead to it was lost. Each process has counted those of its
+  /// own.
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
       // A node whose clock was wrong by years gave up a stamp, and nobody knows what led to the next one.
       guard status.retractions == 0, let real = cluster.losses(of: host) else { continue }
-      let (counted, reported) = (Int(status.overwrittenWrites), cluster.invariants.overwritten(host))
+      let counted = Int(status.overwrittenWrites)
+      let reported = cluster.invariants.overwritten(host)
       if counted > reported {
         cluster.breaks(.lossesAreReal, host, "counts \(counted) overwritten writes, and reported \(reported)")
       }
@@ -46,7 +48,7 @@ package enum QuiescenceCheck {
 
   /// Runs until a second passes in which nodes send little more than their probes.
   package static func checkTraffic(_ cluster: inout Cluster) {
-    let end = cluster.time + calmingTime
+    let end = cluster.time + trafficTimeout
     let period = cluster.hosts.map(\.settings.period).min() ?? .seconds(1)
     // A ping and an ack in each period, a third datagram if the two have not met, and room for an answer to a contact.
     let idle = cluster.running.count * (Int(3 / period.inSeconds) + 1) + polls(cluster)
@@ -73,7 +75,7 @@ package enum QuiescenceCheck {
   }
 
   /// How long traffic may stay up after all nodes agree: until the last pulls have found nothing.
-  private static let calmingTime: Duration = .seconds(10)
+  private static let trafficTimeout: Duration = .seconds(10)
 
   private static func checkWrite(on host: Int, _ cluster: inout Cluster) {
     let value = Int64(1_000_000 + host)
@@ -106,7 +108,8 @@ package enum QuiescenceCheck {
   private static func checkAwareness(_ cluster: inout Cluster) {
     let running = cluster.running
     let interval = running.map { cluster.nodes[$0].probeInterval }.max() ?? .zero
-    // Voters finish their writes sooner, when nodes may still be unwell and far from the end of their lists.
+    // Voters finish their writes sooner, when nodes may still have poor local health and be far from the end of their
+    // lists.
     let end = cluster.time + interval * (cluster.roles == nil ? 2 : 4) * running.count
     while cluster.violation == nil {
       var unaware: (host: Int, member: Member)?
@@ -125,16 +128,16 @@ package enum QuiescenceCheck {
       if cluster.time >= end {
         return cluster.breaks(.allAreCurrent, host, "shows \(member.address) as \(shown), long after a write")
       }
-      cluster.run(for: look)
+      cluster.run(for: checkInterval)
     }
   }
 
   /// How often we check whether all are aware of each other.
-  private static let look: Duration = .milliseconds(100)
+  private static let checkInterval: Duration = .milliseconds(100)
 
   /// When a node leaves a quiet cluster, all hear of it. If a node leaves silently, others find it dead instead, and
   /// somebody gets an alarm.
-  private static func checkGoodbye(_ cluster: inout Cluster) {
+  private static func checkLeave(_ cluster: inout Cluster) {
     guard let leaver = cluster.running.last, cluster.running.count > 1 else { return }
     let address = cluster.hosts[leaver].address
     let known = cluster.membershipLog.changes.count
@@ -150,7 +153,7 @@ package enum QuiescenceCheck {
       cluster.status(of: host).members.first { $0.address == address }?.status != .left
         || news.contains { $0.observer == host && $0.to == .dead }
     }
-    // Rumours end after a bounded number of packets, so one goodbye in some thousand misses somebody, who finds it dead
+    // Rumours end after a bounded number of packets, so one leave in some thousand misses somebody, who finds it dead
     // instead. It is a bug only if most nodes miss it.
     guard let first = missed.first, 2 * missed.count > cluster.running.count else { return }
     cluster.breaks(

@@ -1,5 +1,5 @@
-// The end of a trial with voters: one fault that lasts, in an idle cluster. Every node must say who can still vote, and a
-// bare quorum must write.
+// The end of a trial with voters: one fault that lasts, in an idle cluster. Every node must say who can still vote, and
+// a bare quorum must write.
 //
 // The faults of a schedule overlap and end within seconds, so nothing can be demanded of what nodes say meanwhile.
 
@@ -52,7 +52,7 @@ struct QuorumCheck {
     }
   }
 
-  /// The quorum needs this voter's seat, so the empty disk must not cost it that.
+  /// The quorum needs this voter's seat, so it must keep the seat after starting once on an empty disk.
   private static func startOnceWithoutDisk(_ voter: Int, _ cluster: inout Cluster) {
     for isMounted in [false, true] {
       for action in [.crash(voter), .mount(voter, isMounted), .start(voter)] as [Action] { cluster.perform(action) }
@@ -64,7 +64,7 @@ struct QuorumCheck {
   private static func checkSlowDisks(_ voters: [Int], _ cluster: inout Cluster) {
     for voter in voters {
       cluster.perform(.slowDisk(voter, .seconds(3)))
-      // Only voters that wait at the same time can take each other's ballots away.
+      // Only voters that wait at the same time can preempt each other's ballots.
       cluster.perform(.operate(voter, .add(1), if: nil, within: Settings.longestAgreementTimeout))
     }
     VotingCheck.checkAdds(on: voters, timeout: Settings.longestAgreementTimeout, &cluster)
@@ -76,7 +76,7 @@ struct QuorumCheck {
     demand(&cluster) { _, status, _ in status.problem != nil }
   }
 
-  /// Waits until each node says the truth.
+  /// Waits until each node reports the expected status.
   private static func demand(_ cluster: inout Cluster, _ isTrue: (_ host: Int, AgreementStatus, [Member]) -> Bool) {
     let end = cluster.time + .seconds(10)
     for host in cluster.running {

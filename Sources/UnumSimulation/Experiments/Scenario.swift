@@ -1,4 +1,4 @@
-// The question that `unum-sim forecast` answers.
+// The input of `unum-sim forecast`.
 
 package import UnumCore
 
@@ -7,13 +7,13 @@ package struct Scenario: Sendable {
   package var nodes = 5
   package var conditions = Conditions.lan
   package var settings = Settings()
-  /// Processes killed, one after the other, in the second act …
+  /// Processes killed, one after the other, in the second phase …
   package var kills = 0
   /// … and machines that vanish with their processes. At least one node must survive.
   package var vanishings = 0
-  /// The length of the second act.
+  /// The length of the second phase.
   package var duration: Duration = .seconds(60)
-  /// The number of writes in the third act.
+  /// The number of writes in the third phase.
   package var writes = 100
   /// Writes a second, if they come in a stream; nil when each waits for the one before.
   package var writeRate: Int?

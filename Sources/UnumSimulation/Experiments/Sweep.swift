@@ -1,8 +1,7 @@
-// Many trials with every kind of fault, added up: how many held, what they met, how long they took to settle.
+// Many trials with every kind of fault, added up: how many passed, which faults occurred, how long they took to settle.
 //
 // Trials know nothing about each other, so they may run on as many threads as there are. The sum does not depend on
-// their order. Rejected: stopping at the first trial that breaks a rule. One seed shows that there is a bug; the share
-// of seeds shows how rare it is.
+// their order. A sweep goes on after a violation, because the share of failing seeds shows how rare a bug is.
 
 internal import UnumCore
 
@@ -23,7 +22,7 @@ package struct Sweep: Sendable {
   /// Simulated time, of clusters and of all their nodes.
   package private(set) var time = Duration.zero
   package private(set) var nodeTime = Duration.zero
-  /// How long clusters took to come together after the faults, in seconds.
+  /// How long clusters took to converge after the faults, in seconds.
   package private(set) var settling = Distribution()
   /// Events that nodes handled, each followed by a check of the rules.
   package private(set) var steps = 0
@@ -53,7 +52,8 @@ package struct Sweep: Sendable {
     if shape.chance(0.5) { trial.settings.size = trial.hosts }
     // These few nodes behave as hundreds do.
     if shape.chance(0.25) {
-      (trial.settings.smallCluster, trial.settings.witnesses) = (2 + shape.below(3), 1 + shape.below(3))
+      trial.settings.smallCluster = 2 + shape.below(3)
+      trial.settings.witnesses = 1 + shape.below(3)
       trial.settings.turnSpacing = .milliseconds(50)
     }
     return trial
@@ -70,7 +70,7 @@ package struct Sweep: Sendable {
     trial.isIntroduced = false
     let share = [0.1, 0.3, 1][shape.below(3)]
     trial.kinds = FaultKind.allCases.filter { shape.chance(share) || !FaultKind.plain.contains($0) }
-    // A restored disk ends the promises of Paxos, and so most of the checks.
+    // A restored disk voids the guarantees of Paxos, and so disables most of the checks.
     if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
     var order = Array(0..<hosts)
     shape.shuffle(&order)
@@ -91,7 +91,7 @@ package struct Sweep: Sendable {
   /// How many hosts the seed has: three to seven, or eight to twenty with every sixteenth seed; all sizes in a range
   /// are equally likely.
   ///
-  /// Most protocol bugs show up with few nodes. Others need many (goodbyes that some nodes miss, helpers and
+  /// Most protocol bugs show up with few nodes. Others need many (leaves that some nodes miss, helpers and
   /// confirmations to choose from, pages of several buckets), but a few large trials are enough to find them. A cluster
   /// of twenty takes thirteen times as long as one of five: a large cluster in every sixteenth trial makes a sweep a
   /// third longer, and one in every eighth would double that cost.
@@ -115,8 +115,8 @@ package struct Sweep: Sendable {
   private static let enough = 200
   /// The greatest median and the greatest 99th percentile of settling in seconds, after faults of 10 s and of a minute.
   /// After short faults the median was 0.25 s and the 99th percentile 7.9 s, in 200 trials as in 1,000; after long ones
-  /// 0.85 s and 18 s in 200. Settling that is twice as slow exceeds these bounds, and another draw of the same faults does
-  /// not.
+  /// 0.85 s and 18 s in 200. Settling that is twice as slow exceeds these bounds, and another draw of the same faults
+  /// does not.
   private static let paceAfterShortFaults = (median: 0.4, most: 12.0)
   private static let pace = (median: 1.3, most: 30.0)
   /// Of three thousand trials with a minute of faults 99 % settled within 9.3 s, and half within 0.7 s.

@@ -1,9 +1,8 @@
-// What hours do to a cluster, in a minute: nodes forget the dead, a node rejoins after sleeping until the others forgot
-// it, and one that stayed away for as long returns as an unverified peer.
+// Tombstone expiry, with hours shortened to a minute: nodes forget the dead, a node rejoins after sleeping until the
+// others forgot it, and one that stayed away for as long returns as an unverified peer.
 //
-// A trial whose settings let nodes forget within seconds goes through this after its faults. Rejected: real hours in
-// each trial (a quiet hour of five nodes takes as long as fifteen trials), and leaving it to chance during the faults,
-// where the next fault hides what a forgotten member cannot do.
+// A trial whose settings let nodes forget within seconds goes through this after its faults, where no other fault can
+// hide a problem. Real hours would be too slow: a quiet hour of five nodes takes as long as fifteen trials.
 
 internal import UnumCore
 
@@ -15,7 +14,7 @@ enum TombstoneCheck {
     guard cluster.violation == nil else { return }
     let lifetime = cluster.hosts.map(\.settings.tombstoneLifetime).max() ?? .zero
     // Each node looks for members to forget now and then, and declaring a death takes time too.
-    let enough = lifetime + Node.forgetInterval * 2 + dying
+    let enough = lifetime + Node.forgetInterval * 2 + detectionTime
     cluster.run(for: enough)
     let keeper = cluster.running.first { host in
       cluster.status(of: host).members.contains { !$0.status.isActive }
@@ -36,21 +35,21 @@ enum TombstoneCheck {
     of enough: Duration, within bound: Duration, seed: UInt64, _ cluster: inout Cluster
   ) {
     var generator = Generator(seed: seed, for: "sleep")
-    let isNight = generator.chance(0.25)
-    let asleep = cluster.running.filter { _ in isNight || generator.chance(0.5) }
+    let allSleep = generator.chance(0.25)
+    let asleep = cluster.running.filter { _ in allSleep || generator.chance(0.5) }
     for host in asleep { cluster.perform(.pause(host)) }
     let victim = cluster.running.last
     if let victim { cluster.perform(.crash(victim)) }
     cluster.run(for: enough)
-    // If only one node is awake, it doubts itself because nobody answers, and may need longer than `dying` to detect
-    // the death.
+    // If only one node is awake, its local health worsens because nobody answers, and it may need longer than
+    // `detectionTime` to detect the death.
     if let victim, isListed(victim, on: cluster) { cluster.run(for: enough) }
-    let morning = cluster.time
+    let resumedAt = cluster.time
     for host in asleep { cluster.perform(.resume(host)) }
     // Within a few seconds, nodes compare their lists and pull where they differ.
     cluster.run(for: .seconds(5))
     let returned = cluster.membershipLog.changes.first {
-      $0.time >= morning && $0.from == nil && $0.to == .alive && !$0.wasRunning
+      $0.time >= resumedAt && $0.from == nil && $0.to == .alive && !$0.wasRunning
     }
     if cluster.violation == nil, let returned {
       let detail = "lists \(returned.address) again, because a paused node remembered it"
@@ -70,5 +69,5 @@ enum TombstoneCheck {
   }
 
   /// From a process's end, or stop, until the last node lists it as dead.
-  private static let dying: Duration = .seconds(10)
+  private static let detectionTime: Duration = .seconds(10)
 }

@@ -1,4 +1,4 @@
-// One run: a cluster comes up, meets a schedule of faults, and must come together after them.
+// One run: a cluster comes up, goes through a schedule of faults, and must converge after them.
 
 package import UnumCore
 
@@ -18,7 +18,7 @@ package struct Trial: Sendable {
   package var roles: Roles?
   /// How long the cluster has to come up before the first fault.
   package var grace = Duration.seconds(3)
-  /// The keys that the hosts encryption with, until they rotate.
+  /// The keys that the hosts encrypt with, until they rotate.
   package var keys: KeyRing<SimulatedKey>?
   /// How many of the first hosts have no seeds; the seeds of the others name them.
   package var seedless = 0
@@ -47,7 +47,7 @@ package struct Trial: Sendable {
   package struct Summary: Sendable {
     /// The rule that was broken; nil when all held.
     package var violation: Violation?
-    /// How long the cluster took to come together after the faults.
+    /// How long the cluster took to converge after the faults.
     package var settling: Duration?
     package var trace: Trace
     package var membershipLog: MembershipLog
@@ -88,8 +88,8 @@ package struct Trial: Sendable {
       time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))
   }
 
-  /// Waits until the cluster has come together and the last echo of the faults is over.
-  /// - Returns: how long it took to come together.
+  /// Waits until the cluster has converged and the late effects of the faults are over.
+  /// - Returns: how long it took to converge.
   private func settle(_ cluster: inout Cluster, after schedule: Schedule) -> Duration? {
     // A datagram that the network held up is a fault until it arrives: it may bring the greatest stamp, even if every
     // holder of that stamp has gone.
@@ -100,7 +100,7 @@ package struct Trial: Sendable {
     // All may have agreed for a moment while the last news of the faults was still on its way to them, or before a
     // process that had just left started again.
     cluster.settle(within: bound)
-    if settings.tombstoneLifetime < Trial.soon {
+    if settings.tombstoneLifetime < Trial.shortTombstoneLifetime {
       TombstoneCheck.run(on: &cluster, returning: 0..<staying, within: bound, seed: seed)
     }
     return settling
@@ -126,7 +126,7 @@ extension Trial {
   }
 
   /// If the tombstone lifetime is shorter than this, a trial waits for it.
-  private static let soon: Duration = .seconds(60)
+  private static let shortTombstoneLifetime: Duration = .seconds(60)
 
   /// The first three know each other, and the others know one of them: that is how people write seeds. And some people
   /// start the first nodes without any.
@@ -149,7 +149,7 @@ extension Trial {
 }
 
 extension Settings {
-  /// How long a cluster may take to come together after all faults have ended. It is the sum of everything that can
+  /// How long a cluster may take to converge after all faults have ended. It is the sum of everything that can
   /// delay it, one after the other: the longest pause between pulls or refutations, twenty entries of the address book
   /// in the wrong order, and two rounds of probes at the worst local health. In 300 runs with every kind of fault the
   /// median was 0.4 s and the longest 16 s. A smaller bound would report rare bad luck as a bug.

@@ -1,4 +1,4 @@
-// After the faults, voters must serve again, unless too many of their disks are gone. Then the history is judged.
+// After the faults, voters must serve again, unless too many of their disks are gone. Then the history is checked.
 
 internal import UnumCore
 
@@ -19,9 +19,10 @@ package struct VotingTally: Equatable, Sendable {
 
   init(of cluster: borrowing Cluster, hasMajority: Bool) {
     guard let voting = cluster.invariants.voting else { return }
-    (takeovers, reconfigurations) = (voting.ledger.takeovers, voting.ledger.reconfigurations)
+    takeovers = voting.ledger.takeovers
+    reconfigurations = voting.ledger.reconfigurations
     lost = hasMajority ? 0 : 1
-    // The others stand for commits.
+    // Entries with a negative start stand for commits, not for clients' operations.
     for entry in voting.history.entries where entry.start > 0 {
       switch entry.outcome {
       case .done: done += 1
@@ -43,7 +44,7 @@ package struct VotingTally: Equatable, Sendable {
   }
 }
 
-/// The rules of voters in a cluster that has come together.
+/// The rules of voters in a cluster that has converged.
 enum VotingCheck {
   /// Whether these hosts, or all that run, are a quorum of the newest state that they have. After a disk was restored,
   /// that state may be below what nodes show, and then they must not decide.

@@ -41,7 +41,9 @@ package struct WriteStream: Sendable {
     var stream = WriteStream()
     let running = cluster.running
     guard let first = running.first, writes > 0, rate > 0 else { return stream }
-    let (start, generation, sent) = (cluster.time, cluster.stamp(of: first).generation, cluster.sent)
+    let start = cluster.time
+    let generation = cluster.stamp(of: first).generation
+    let sent = cluster.sent
     let told = cluster.reportedLosses
     cluster.publications = []
     var made: [(stamp: Stamp, time: Instant)] = []
@@ -80,12 +82,18 @@ package struct WriteStream: Sendable {
       var next = 0
       for write in order {
         while next < own.count, own[next].stamp < made[write].stamp { next += 1 }
-        guard next < own.count, let before = last[write] else { last[write] = nil; continue }
+        guard next < own.count, let before = last[write] else {
+          last[write] = nil
+          continue
+        }
         last[write] = max(before, own[next].time)
       }
     }
     for (write, time) in zip(made, last) {
-      guard let time else { unfinished += 1; continue }
+      guard let time else {
+        unfinished += 1
+        continue
+      }
       convergence.add(max(time - write.time, .zero).inSeconds * 1000)
     }
   }

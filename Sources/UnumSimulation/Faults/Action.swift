@@ -101,9 +101,9 @@ package enum Action: Equatable, Sendable {
   /// The host's next process has an empty disk and this host's name, which may be its own again; for a host that is
   /// down.
   case rename(Int, as: Int)
-  /// This waits for the voters from now on; nil calls it off.
+  /// Arms a power cut that a later vote triggers; nil disarms it.
   case ambush(Ambush?)
-  /// The adversary sends the host a message about agreement, as this voter might.
+  /// The adversary sends the host a consensus message, as this voter might.
   case forgeVote(Int, as: Int)
 }
 
@@ -121,7 +121,7 @@ package enum Expectation: Equatable, Sendable {
 package struct Ambush: Equatable, Sendable {
   /// How many votes it lets pass.
   var votes: Int
-  /// How long after the write it strikes, which may be before the sync or after it.
+  /// How long after the write it happens, which may be before the sync or after it.
   var delay: Duration
   var outage: Duration
   /// Whether all voters lose their power, or only this one.

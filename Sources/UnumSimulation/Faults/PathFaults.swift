@@ -1,8 +1,8 @@
 // Which hosts reach each other: cuts, lossy and flapping links, paths that lose large datagrams, and gateways in
 // between.
 //
-// A gateway is more a configuration than a fault, so half of the mappings stay when the faults end: a cluster must come
-// together with them, too.
+// A gateway is more a configuration than a fault, so half of the mappings stay when the faults end: a cluster must
+// converge with them, too.
 
 internal import UnumCore
 
@@ -45,7 +45,7 @@ enum PathFaults {
 
   /// Everywhere, or between some hosts and the others.
   private static func smallPaths(_ episodes: inout Episodes) -> [Impairment] {
-    // Every path lets through the size that a node falls back to, plus its encryption.
+    // Every path lets through the size that a node falls back to, plus the encryption overhead.
     let least = Wire.safePlainSize + Wire.encryptionOverhead
     let size = least + episodes.generator.below(1201 - least)
     let (some, others) = split(&episodes)

@@ -22,7 +22,7 @@ package struct Schedule: Sendable {
   ///   - start: when the first fault may begin.
   ///   - duration: until all have ended.
   ///   - drawsRates: whether the seed also says how often each kind comes: from half as often as usual to four times.
-  ///     Seeds from before there were rates do without.
+  ///     Otherwise each kind has its usual rate.
   ///   - roles: who votes; nil without voters.
   ///   - isWantedInTheEnd: whether this host must run after all faults. Others may stay away for ever.
   package init(
@@ -43,7 +43,7 @@ package struct Schedule: Sendable {
     for host in 0..<hosts {
       // Draw before asking `isWantedInTheEnd`, so that we draw for every host but the first.
       let stays = host > 0 && generator.chance(0.1) && !isWantedInTheEnd(host)
-      mend(host, staysAway: stays)
+      repair(host, staysAway: stays)
     }
   }
 
@@ -95,9 +95,9 @@ package struct Schedule: Sendable {
     }
   }
 
-  /// In the end we mend whatever is still wrong with a host. We bring nearly all hosts up again, so that trials have
+  /// In the end we repair whatever is still wrong with a host. We bring nearly all hosts up again, so that trials have
   /// both hosts that stay away and hosts that return.
-  private mutating func mend(_ host: Int, staysAway: Bool) {
+  private mutating func repair(_ host: Int, staysAway: Bool) {
     planned.append((end, .slow(host, .zero)))
     planned.append((end, .resume(host)))
     guard !staysAway else { return }

@@ -1,4 +1,5 @@
-// What happens only to clusters with voters: their clients, lost and restored disks, stolen names, and faults in quick succession.
+// What happens only to clusters with voters: their clients, lost and restored disks, duplicate names, and faults in
+// quick succession.
 //
 // A round takes a millisecond and a takeover some tens, while the other kinds of fault come seconds apart. Left to
 // chance they would nearly always meet idle voters. So clients come just before faults, power cuts wait for a vote, and
@@ -18,15 +19,15 @@ enum VoterFaults {
     case .powerCut:
       // The first votes are those of the bootstrap.
       if episodes.generator.chance(0.7) {
-        episodes.addAmbush(roles, wiping: 0.6, from: Instant(microseconds: 0), to: episodes.end)
+        episodes.addPowerCut(roles, wiping: 0.6, from: Instant(microseconds: 0), to: episodes.end)
       }
       episodes.plan(every: 3, lasting: 1) { episodes, begin, end in
-        episodes.addAmbush(roles, from: begin, to: end)
+        episodes.addPowerCut(roles, from: begin, to: end)
         episodes.addBurst(around: begin)
       }
     case .wipedDisk:
       episodes.plan(every: 6, lasting: 1) { $0.addWipe(of: $0.generator.pick(roles.voters), from: $1, to: $2) }
-    case .duplicateName: episodes.plan(every: 5, lasting: 4) { $0.addTwin(roles, from: $1, to: $2) }
+    case .duplicateName: episodes.plan(every: 5, lasting: 4) { $0.addDuplicateName(roles, from: $1, to: $2) }
     case .forgedVotes:
       episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
         episodes.addBurst(around: begin)
@@ -67,7 +68,7 @@ extension Episodes {
 
   // MARK: Faults
 
-  fileprivate mutating func addAmbush(_ roles: Roles, wiping: Double = 0.1, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addPowerCut(_ roles: Roles, wiping: Double = 0.1, from begin: Instant, to end: Instant) {
     let ambush = Ambush(
       votes: generator.below(3 * roles.voters.count), delay: .microseconds(generator.below(1500)),
       outage: .microseconds(generator.below(generator.pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
@@ -119,9 +120,10 @@ extension Episodes {
 
   /// A host that does not vote runs under a voter's name for a while. Often the voter is cut off meanwhile, with
   /// operations on their way, so that it loses its seat without hearing of it.
-  fileprivate mutating func addTwin(_ roles: Roles, from begin: Instant, to end: Instant) {
+  fileprivate mutating func addDuplicateName(_ roles: Roles, from begin: Instant, to end: Instant) {
     guard !roles.followers.isEmpty, roles.voters.count > 1 else { return }
-    let (host, voter) = (generator.pick(roles.followers), generator.pick(Array(roles.voters.dropFirst())))
+    let host = generator.pick(roles.followers)
+    let voter = generator.pick(Array(roles.voters.dropFirst()))
     addRestart(of: host, after: .rename(host, as: voter), at: begin)
     addRestart(of: host, after: .rename(host, as: host), at: end)
     guard generator.chance(0.6) else { return }
@@ -137,14 +139,15 @@ extension Episodes {
     add(.end(id), at: end)
   }
 
-  /// Clients that never rest, a network that repeats and overtakes, and one short fault after another.
+  /// Constant client load, a network that duplicates and reorders, and one short fault after another.
   fileprivate mutating func addTurmoil(_ roles: Roles, from begin: Instant, to end: Instant) {
     var conditions = Conditions.none
     conditions.loss = generator.pick([0, 0.05, 0.3])
     conditions.duplication = generator.pick([0, 0.1, 0.3])
     conditions.reordering = generator.pick([0, 0.05, 0.3])
     conditions.reorderDelay = .milliseconds(generator.pick([5, 50, 500]))
-    let (id, pace) = (nextID(), Duration.milliseconds(generator.pick([60, 200, 600])))
+    let id = nextID()
+    let pace = Duration.milliseconds(generator.pick([60, 200, 600]))
     add(.worsen(id, conditions), at: begin)
     add(.end(id), at: end)
     var next = begin
@@ -154,12 +157,12 @@ extension Episodes {
     }
     next = time(within: pace, of: begin)
     while next < end {
-      addBlow(roles, from: next, to: min(time(within: pace, of: next), end))
+      addShortFault(roles, from: next, to: min(time(within: pace, of: next), end))
       next = time(within: pace, of: next)
     }
   }
 
-  private mutating func addBlow(_ roles: Roles, from begin: Instant, to end: Instant) {
+  private mutating func addShortFault(_ roles: Roles, from begin: Instant, to end: Instant) {
     let voter = generator.pick(roles.voters)
     let others = (0..<hosts).filter { $0 != voter }
     switch generator.below(10) {
@@ -170,8 +173,8 @@ extension Episodes {
       add(.pause(voter), at: begin)
       add(.resume(voter), at: end)
     case 5: addWipe(of: voter, from: begin, to: end)
-    case 6: addTwin(roles, from: begin, to: end)
-    case 7: addAmbush(roles, from: begin, to: end)
+    case 6: addDuplicateName(roles, from: begin, to: end)
+    case 7: addPowerCut(roles, from: begin, to: end)
     default:
       add(.crash(voter), at: begin)
       add(.start(voter), at: generator.chance(0.5) ? begin : end)

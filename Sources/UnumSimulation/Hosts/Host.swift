@@ -20,7 +20,7 @@ package struct Host: Sendable {
   /// Counts the processes that ran here, so that nothing meant for one reaches the next.
   package internal(set) var process = 0
   package internal(set) var clock: HostClock
-  /// The hosts that each of its seeds' names stands for.
+  /// The hosts that each of its seeds' names resolves to.
   package internal(set) var seeds: [[Int]]
   /// The address that its next process advertises, if it is not its own.
   var advertised: Address?
@@ -54,7 +54,7 @@ package struct Host: Sendable {
   var speaksLaterVersion = false
   /// The keys that its process has, and that the next one starts with; nil if datagrams are not encrypted.
   package internal(set) var keys: KeyRing<SimulatedKey>?
-  /// The encryption of its process.
+  /// The encryption state of its process.
   var encryption: Encryption<SimulatedKey>?
   /// The process was asked to leave.
   package internal(set) var isLeaving = false

@@ -1,8 +1,8 @@
 // Processors that are too few or too slow for the processes on them.
 //
-// Without one, a node handles any number of datagrams in no time, and no storm can feed itself: an answer is never late
-// because of the questions before it. With one, a process that has something to do waits for a core, and its datagrams
-// wait in its socket. Rejected: a fixed delay for busy hosts alone (see `Host.lateness`), which does not grow with load.
+// Without one, a node handles any number of datagrams in no time, and overload cannot sustain itself: a response is
+// never late because of the requests before it. With one, a process that has something to do waits for a core, and its
+// datagrams wait in its socket. Unlike `Host.lateness`, this delay grows with load.
 
 internal import UnumCore
 
@@ -16,7 +16,9 @@ package struct Processor: Equatable, Sendable {
 
   /// The default times are those of real processes that share a small virtual machine.
   package init(cores: Int, perDatagram: Duration = .microseconds(15), perTurn: Duration = .microseconds(40)) {
-    (self.cores, self.perDatagram, self.perTurn) = (cores, perDatagram, perTurn)
+    self.cores = cores
+    self.perDatagram = perDatagram
+    self.perTurn = perTurn
   }
 
   /// How long a process may go on reading before the next one has its turn, as in Linux.
@@ -29,7 +31,10 @@ struct RunQueue {
   private var idleCores: Int
   private var waiting: ArraySlice<Int> = []
 
-  init(_ processor: Processor) { (self.processor, idleCores) = (processor, processor.cores) }
+  init(_ processor: Processor) {
+    self.processor = processor
+    idleCores = processor.cores
+  }
 
   /// - Returns: whether a core was idle, and now wakes up.
   mutating func add(_ host: Int) -> Bool {

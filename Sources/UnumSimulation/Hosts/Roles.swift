@@ -4,8 +4,8 @@ package import UnumCore
 
 /// The hosts of a cluster with voters.
 package struct Roles: Sendable {
-  /// The first of them never loses its disk, and no other host takes its name. Blank disks under all names would found
-  /// a new cluster, as they are meant to.
+  /// The first of them never loses its disk, and no other host takes its name. Blank disks under all names would
+  /// bootstrap a new cluster, as they are meant to.
   package let voters: [Int]
   package let followers: [Int]
   package var initial = Stamp.initial

@@ -58,7 +58,10 @@ struct SimulatedDisk: Sendable {
     switch (call, health) {
     case (.write, _) where isFull: return "No space left on device"
     case (.write(let bytes, let offset), _):
-      if file == nil { (file, isNamed) = ([], false) }
+      if file == nil {
+        file = []
+        isNamed = false
+      }
       written.append((offset, bytes))
     case (.sync, .sound):
       // In place: to copy the file for each sync would be a tenth of the work of a trial with voters.

@@ -1,5 +1,5 @@
-// The encrypts of simulated nodes. They are the real ones (`UnumCore/Encryption`), with a toy cipher that only fools simulated
-// nodes: trials are about who has which key when, and not about cryptography.
+// Encryption for simulated nodes. It is the real code (`UnumCore/Encryption`) with an insecure toy cipher: trials are
+// about who has which key when, and not about cryptography.
 
 package import UnumCore
 

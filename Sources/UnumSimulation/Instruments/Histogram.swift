@@ -1,8 +1,7 @@
 // How often values occur, in a few rows that fit a terminal.
 //
 // Rows of one round width run from the smallest value to the 95th percentile, and one more holds the rest: the few
-// stragglers of a lossy network would otherwise squeeze everything else into one row. Rejected: rows of growing width
-// (the shape, which is why people look at a histogram, would depend on the width).
+// stragglers of a lossy network would otherwise squeeze everything else into one row.
 
 /// Counts of values in rows.
 package struct Histogram: Equatable, Sendable {

@@ -1,11 +1,11 @@
 // A made-up later version of the wire format: what its nodes would send to nodes of ours.
 //
-// Clusters are upgraded node by node, so this version must live with the next, which does not exist yet. So we take a
-// datagram of ours and add whatever a later version may add: a higher highest version, flags, a kind, and extra bytes
-// after the body, after each record and after the last record. A node that ignores all of it behaves as if nobody had
-// been upgraded.
+// Clusters are upgraded node by node, so this version must interoperate with the next, which does not exist yet. So we
+// take a datagram of ours and add whatever a later version may add: a higher highest version, flags, a kind, and extra
+// bytes after the body, after each record and after the last record. A node that ignores all of it behaves as if nobody
+// had been upgraded.
 //
-// Rejected: a second encoder, which would have to follow every change of the first.
+// A second encoder would have to follow every change of the first.
 
 internal import UnumCore
 

@@ -1,8 +1,8 @@
 // The name server that all hosts ask: what it lists for a name, in which order, and whether that is true.
 //
-// A name stands for hosts, and the answer lists their addresses at the time of the query. The server chooses the order,
-// how many it leaves out, and which addresses it lists that nobody has. None of this may matter to nodes for long.
-// Rejected: a server for each host. If a host should hear something else, we put other hosts behind its seeds.
+// A name belongs to some hosts, and the answer lists their addresses at the time of the query. The server chooses the
+// order, how many it leaves out, and which addresses it lists that nobody has. None of this may matter to nodes for
+// long. To give one host a different answer, put other hosts behind its seeds.
 
 internal import UnumCore
 
@@ -17,7 +17,7 @@ struct NameServer {
 
   init(seed: UInt64) { generator = Generator(seed: seed, for: "name server") }
 
-  /// Whether every name stands for all hosts that it should, and for nobody else, at once.
+  /// Whether every name resolves without delay to exactly the right hosts.
   var isHonest: Bool { silent.isEmpty && lies.isEmpty && delays.isEmpty && naming == Naming() }
 
   /// How long an answer takes: usually as from a server in the same network.

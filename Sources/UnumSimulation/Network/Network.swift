@@ -97,10 +97,10 @@ struct Network {
     let copies = duplicationGenerator.chance(conditions.duplication) ? 2 : 1
     for _ in 0..<copies {
       let isLost = lossGenerator.chance(conditions.loss)
-      let isSwallowed = isInBurst(receiver, at: time)
+      let isLostInBurst = isInBurst(receiver, at: time)
       let after = delay()
       let damaged = damage(bytes)
-      guard let receiver, !isLost, !isSwallowed else { continue }
+      guard let receiver, !isLost, !isLostInBurst else { continue }
       if let sender {
         let share = share(lostFrom: sender, to: receiver) { bytes.count > $0.above }
         if share >= 1 || (share > 0 && lossGenerator.chance(share)) { continue }

@@ -1,4 +1,4 @@
-// After the faults, the cluster must come together: one stamp, one view of who is alive, nobody accused.
+// After the faults, the cluster must converge: one stamp, one view of who is alive, nobody accused.
 //
 // That the one stamp is the greatest that any running node held follows from two rules: stamps of a running process
 // only grow (`StampRules`), and all are equal here. We do not compare digests: they are sums over what we do compare.
@@ -14,9 +14,9 @@ struct NodeView {
   var status: StatusSnapshot
 }
 
-/// The rules of one agreeing cluster.
+/// The rules of a converged cluster.
 enum Agreement {
-  /// What still differs, the most serious first: a node that knows nobody agrees with nobody. It takes time in
+  /// What still differs, root causes first: an isolated node differs in everything else too. It takes time in
   /// proportion to the square of the hosts, so call it now and then, not at each step.
   ///
   /// - Returns: the first rule that does not hold yet, and the host on which it does not hold.

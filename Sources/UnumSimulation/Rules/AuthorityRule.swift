@@ -1,13 +1,13 @@
-// Nobody writes behind the cluster's back. A new process neither is authoritative for the value nor writes on top of it before
-// it has heard a process that is authoritative, or has waited for one in vain. By induction, the stamp that it starts from is
-// one that the cluster held. The wait counts from the moment when the process could ask: when its seeds were looked up.
-// And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has met no majority;
-// one that holds a value waits a minute for that majority.
-// The rule reads the headers of datagrams, on their way in and out.
+// No write is based on a stale initial value. A new process neither claims to be authoritative nor accepts a write
+// until it has heard from an authoritative process, or has timed out waiting for one. By induction, the stamp that it
+// starts from is one that the cluster held. The wait counts from the moment when the process could ask: when its seeds
+// were looked up. And in a cluster with a size, no wait is long enough for a process that holds generation 0 and has
+// met no majority; one that holds a value waits a minute for that majority. The rule reads the headers of datagrams, on
+// their way in and out.
 
 internal import UnumCore
 
-/// The rule about what one process may vouch for.
+/// The rule about when one process may be authoritative.
 struct AuthorityRule {
   private let settings: Settings
   /// When the wait is over.
@@ -18,8 +18,8 @@ struct AuthorityRule {
   private var unresolved: Set<Int>
   /// The members that the process has listed.
   private var heard: Set<Address> = []
-  /// Whether a datagram arrived from a process that is authoritative, or the wait is over. What the adversary says about itself
-  /// does not count.
+  /// Whether a datagram arrived from an authoritative process, or the wait is over. What the adversary says about
+  /// itself does not count.
   private var mayBeAuthoritative = false
 
   init(from started: Instant = Instant(microseconds: 0), _ settings: Settings = Settings()) {
@@ -32,7 +32,7 @@ struct AuthorityRule {
   /// Machines' clocks run up to a thousandth too fast.
   private static func early(_ time: Duration) -> Duration { time * 99 / 100 }
 
-  /// Looks at every datagram and every accepted write of a young process.
+  /// Checks every datagram and accepted write of a process until it may be authoritative.
   mutating func check(_ step: Step, _ findings: inout Findings) {
     guard !mayBeAuthoritative else { return }
     note(step)

@@ -1,7 +1,7 @@
 // Who accuses whom: an accusation names its accuser, and nobody may accuse in another's name. Each further accuser
 // makes a suspicion shorter, so an accusation with a wrong name would count as one that nobody made.
 //
-// To see an accusation we must decode the datagram, which costs ten times as much as a look at its header. So we decode
+// To see an accusation we must decode the datagram, which costs ten times as much as reading its header. So we decode
 // only datagrams of a process that suspects somebody. No other process sends accusations, except when it marks a member
 // dead, which it reports. If a process accuses without a suspicion, we find that when somebody passes it on. A
 // refutation needs no such rule: only its author can make one, which `incarnationsAreOwn` checks.
@@ -19,7 +19,7 @@ struct Accusation: Hashable {
 struct AuthorshipRule {
   private let cluster: UInt64
   private var suspects: Set<Address> = []
-  /// How many probes have failed since the last datagram arrived. The second one began and ended in silence.
+  /// How many probes have failed since the last datagram arrived. Nothing at all arrived during the second one.
   private var failuresInSilence = 0
 
   init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.clusterIdentity) }

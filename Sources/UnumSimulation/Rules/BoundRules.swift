@@ -4,13 +4,13 @@ internal import UnumCore
 
 /// The rules of the work of one process.
 struct BoundRules {
-  private var wakesInVain = 0
+  private var overdueWakeUps = 0
 
   mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
     if step.event == .timePassed {
-      wakesInVain = step.isOverdue ? wakesInVain + 1 : 0
-      if wakesInVain > BoundRules.mostWakesInVain {
-        findings.broken(.deadlineMovesOn, "still due after \(wakesInVain) wake-ups")
+      overdueWakeUps = step.isOverdue ? overdueWakeUps + 1 : 0
+      if overdueWakeUps > BoundRules.mostOverdueWakeUps {
+        findings.broken(.deadlineMovesOn, "still due after \(overdueWakeUps) wake-ups")
       }
     }
     let bound = BoundRules.effectsOfOneEvent + 4 * members + 2 * BoundRules.recordsReceived(in: step.event)
@@ -28,8 +28,8 @@ struct BoundRules {
     if case .received(let bytes, _) = event { bytes.count / 19 } else { 0 }
   }
 
-  /// If parts of a node are due together, they may take turns; a loop would go on for ever.
-  private static let mostWakesInVain = 16
+  /// Timers that are due together may need a wake-up each; more than this many means a busy loop.
+  private static let mostOverdueWakeUps = 16
   /// A node reports a change and pushes it to a few members, or a write to all. Beyond that, work is in proportion to
   /// members (suspects to ping, or tombstones to forget) or to the input (each record of a page is at most one change,
   /// and takes 19 bytes). After a flood and a stall many verifications are due at once, and one event continues 32 of

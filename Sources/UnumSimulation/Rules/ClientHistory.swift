@@ -1,4 +1,4 @@
-// What clients asked of the voters and what they heard, and whether one order of all operations explains it.
+// The history of clients' operations, and a check that it is linearizable: that one order explains all answers.
 //
 // In general that takes a search through all orders. Here one sweep is exact, because each write raises the generation
 // by one, so answers say where in the order they belong. What remains is to find, for each generation that no answer
@@ -90,7 +90,7 @@ private struct HistorySweep {
   /// The highest generation in any answer so far.
   private var floor: UInt64
   /// Open writes that have started and explain no generation yet: those that fit only one, and how many fit any.
-  private var choosy: [AgreedOperation] = []
+  private var constrained: [AgreedOperation] = []
   private var spareAdds = 0
   private var spareSets = 0
   private let initial: Stamp
@@ -144,7 +144,7 @@ private struct HistorySweep {
     switch operation.change {
     case .add(1) where operation.condition == nil: spareAdds += 1
     case .set(let value) where operation.condition == nil && !seenSets.contains(value): spareSets += 1
-    case .add(1), .set: choosy.append(operation)
+    case .add(1), .set: constrained.append(operation)
     case .add, nil: break
     }
   }
@@ -171,8 +171,8 @@ private struct HistorySweep {
   /// Uses up an open write for this generation: the one that is of least use later.
   private mutating func explain(_ generation: UInt64) -> Bool {
     let value = values[generation]
-    if let index = choosy.firstIndex(where: { fits($0, generation) }) {
-      choosy.remove(at: index)
+    if let index = constrained.firstIndex(where: { fits($0, generation) }) {
+      constrained.remove(at: index)
     } else if value == nil, spareSets > 0 {
       spareSets -= 1
     } else if value?.isMultiple(of: ClientHistory.spacing) != true, spareAdds > 0 {

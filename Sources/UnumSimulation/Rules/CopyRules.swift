@@ -12,10 +12,9 @@ internal import UnumCore
 /// The rules of what one process shows of the others' copies.
 struct CopyRules {
   private let cluster: UInt64
-  /// Whether the process advertises another's address. It may say what it likes about itself only if the address is its
-  /// own.
+  /// Whether the process advertises another's address. Its claims about itself then do not count.
   private let isImpostor: Bool
-  /// The process's number in `Lives`, and its incarnation.
+  /// The process's number in `StampsByProcess`, and its incarnation.
   private let life: Int
   private var incarnation: UInt64 = 0
   private var changed = Instant(microseconds: 0)
@@ -40,7 +39,7 @@ struct CopyRules {
     lives.note(own.address, own.incarnation, life)
   }
 
-  /// Takes in what this step changed, and checks what the node shows then.
+  /// Records what this step changed, and checks what the node shows then.
   mutating func check(_ step: Step, _ node: Node, _ lives: inout Lives, _ findings: inout Findings) {
     noteLife(of: node, &lives)
     for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
@@ -73,7 +72,7 @@ struct CopyRules {
     checkClass(shown, holding: step.stamp, &findings)
   }
 
-  /// Checks everything that the node shows to people.
+  /// Checks everything in the node's status.
   func check(_ view: StatusSnapshot, _ findings: inout Findings) {
     for member in view.members where !member.isSelf {
       let shown = ShownCopy(

@@ -1,18 +1,19 @@
-// What a process sends: no datagram is too long or goes nowhere, and no unverified peer triggers more bytes than it sent, to
-// whatever address.
+// What a process sends: no datagram is too long or goes to an unroutable address, and no unverified peer triggers more
+// bytes than it sent, to whatever address.
 
 internal import UnumCore
 
 /// The rules of the datagrams of one process.
 struct DatagramRules {
-  /// The bytes that unverified peers sent in the last ten seconds and that no datagram to an unverified peer has used up, oldest
-  /// first.
+  /// The bytes that unverified peers sent in the last ten seconds and that no datagram to an unverified peer has used
+  /// up, oldest first.
   private var credit: [(bytes: Int, at: Duration)] = []
   /// How long the process has run. Time spent paused does not count, because afterwards the process still pings
   /// addresses that were claimed before.
   private var ran = Duration.zero
   private var last = Instant(microseconds: 0)
-  /// How long a datagram may pay for another. The pings of an address that somebody claims end within three seconds.
+  /// How long a datagram counts as credit for others. The pings of an address that somebody claims end within three
+  /// seconds.
   private static let memory = Duration.seconds(10)
 
   mutating func check(_ step: Step, _ findings: inout Findings) {
@@ -48,7 +49,8 @@ struct DatagramRules {
   /// Pays for a datagram out of the credit from earlier ones.
   /// - Returns: the bytes that the credit did not cover.
   private mutating func pay(_ cost: Int) -> Int {
-    var (cost, used) = (cost, 0)
+    var cost = cost
+    var used = 0
     for index in credit.indices where cost > 0 {
       let part = min(cost, credit[index].bytes)
       cost -= part
@@ -59,8 +61,8 @@ struct DatagramRules {
     return cost
   }
 
-  /// Whether a datagram to an unverified peer answers what it sent just now. A ping or a notice that is due at the same time
-  /// was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
+  /// Whether a datagram to an unverified peer answers what it sent just now. A ping or a notice that is due at the same
+  /// time was paid for by an earlier datagram, and a join goes to whatever process is at a seed's address.
   private static func isAnswer(_ kind: Message.Kind?) -> Bool {
     switch kind {
     case .ping, .join, .notice: false

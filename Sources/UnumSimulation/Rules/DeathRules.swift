@@ -1,4 +1,5 @@
-// Who is a member and who is dead: only addresses that a process had are members, and nobody is marked dead by hearsay.
+// Who is a member and who is dead: only addresses that a process had are members, and no node marks one dead on a
+// rumour alone.
 
 internal import UnumCore
 
@@ -24,10 +25,11 @@ struct DeathRules {
 
   init(_ settings: Settings = Settings()) {
     cluster = Hash.of(settings.clusterIdentity)
-    (pingsBeforeDeath, smallCluster) = (settings.pingsBeforeDeath, settings.smallCluster)
+    pingsBeforeDeath = settings.pingsBeforeDeath
+    smallCluster = settings.smallCluster
   }
 
-  /// SWIM's suspicion and our "no death by hearsay", from outside: pings are counted on their way out.
+  /// Checks that each death follows a suspicion and enough unanswered pings, which it counts as they are sent.
   ///
   /// - Parameter slots: how many addresses any process ever had.
   mutating func check(_ step: Step, slots: Int, _ findings: inout Findings) {
@@ -35,8 +37,8 @@ struct DeathRules {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }
     if !suspects.isEmpty, case .received(let bytes, _) = step.event { noteAnswer(bytes, at: step.time) }
-    defer { if !suspects.isEmpty, slots > smallCluster { noteVerdicts(in: step.event) } }
-    if !suspects.isEmpty, slots > smallCluster { noteVerdicts(in: step.event) }
+    defer { if !suspects.isEmpty, slots > smallCluster { noteDeclaredDeaths(in: step.event) } }
+    if !suspects.isEmpty, slots > smallCluster { noteDeclaredDeaths(in: step.event) }
     for effect in step.effects {
       switch effect {
       case .send(let bytes, let address):
@@ -72,9 +74,9 @@ struct DeathRules {
     }
   }
 
-  /// In a large cluster one ping is enough, once another member has declared the death. The datagram that says so may end
-  /// a suspicion or begin one, so we look before and after the step's effects.
-  private mutating func noteVerdicts(in event: Event) {
+  /// In a large cluster one ping is enough, once another member has declared the death. The datagram that says so may
+  /// end a suspicion or begin one, so we look before and after the step's effects.
+  private mutating func noteDeclaredDeaths(in event: Event) {
     guard case .received(let bytes, _) = event, let message = try? Wire.decode(bytes, cluster: cluster)
     else { return }
     for record in message.rumours where record.state == .dead {

@@ -1,4 +1,4 @@
-// A node with a disk promises that a write which it answered survives. So nobody may see the write before the disk has
+// On a node with a disk, an acknowledged write is durable. So nobody may see the write before the disk has
 // it.
 
 internal import UnumCore

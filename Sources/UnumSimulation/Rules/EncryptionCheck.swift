@@ -1,8 +1,8 @@
-// Whether a node learnt something from a datagram that its encryption rejected.
+// Whether a node learnt something from a datagram that failed to decrypt or was otherwise rejected.
 
 internal import UnumCore
 
-/// What only others can tell a node: compared before and after an event.
+/// The state that only datagrams can change, compared before and after an event.
 struct EncryptionCheck {
   private let stamp: Stamp
   private let members: Int

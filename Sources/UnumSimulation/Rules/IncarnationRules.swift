@@ -1,5 +1,5 @@
-// What a node believes: it lists no member at an incarnation that nobody gave it, and an active member's own word
-// counts.
+// What a node believes: it lists no member at an incarnation that nobody gave it, and it accepts an active member's
+// newer record about itself.
 //
 // A check costs only one search in the member list, so it can run after every step. The truth, known here and to no
 // node, is which incarnation each process really gave itself, and what liars claimed.
@@ -17,7 +17,7 @@ struct IncarnationRules {
   }
 
   func check(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
-    checkOwnWord(step, node, &findings)
+    checkOwnRecord(step, node, &findings)
     checkHeld(step, node, incarnations, &findings)
   }
 
@@ -25,8 +25,8 @@ struct IncarnationRules {
   private func checkHeld(_ step: Step, _ node: Node, _ incarnations: Incarnations, _ findings: inout Findings) {
     guard case .received = step.event else { return }
     let count = node.memberCount
-    let first = count <= IncarnationRules.few ? 0 : Int(truncatingIfNeeded: step.time.microseconds) % count
-    for index in first..<min(count, first + IncarnationRules.few) {
+    let first = count <= IncarnationRules.checkedPerStep ? 0 : Int(truncatingIfNeeded: step.time.microseconds) % count
+    for index in first..<min(count, first + IncarnationRules.checkedPerStep) {
       let held = node.claim(at: index)
       guard held.incarnation > incarnations.highest(of: held.address), held.address != node.identity.address else {
         continue
@@ -36,9 +36,9 @@ struct IncarnationRules {
   }
 
   /// Most trials have no more members than this; checking eight costs a tenth of a step.
-  private static let few = 8
+  private static let checkedPerStep = 8
 
-  // MARK: A member's own word
+  // MARK: A member's own record
 
   /// What the node thinks of the sender of this datagram before the step, if the sender is an active member and the
   /// datagram comes from a newer incarnation of it. Only the header is read, so that nearly all datagrams cost nothing.
@@ -50,21 +50,21 @@ struct IncarnationRules {
     return held
   }
 
-  /// An active member spoke for itself, with its own newer record and its cookie: then it is alive.
-  private func checkOwnWord(_ step: Step, _ node: Node, _ findings: inout Findings) {
+  /// If an active member sent its own newer record with a valid cookie, the node must list it as alive.
+  private func checkOwnRecord(_ step: Step, _ node: Node, _ findings: inout Findings) {
     guard let before = step.heldBefore, before.address != node.identity.address,
       case .received(let bytes, _) = step.event, let message = try? Wire.decode(bytes, cluster: cluster),
-      let word = message.rumours.first(where: { $0.address == before.address }), word.state == .alive,
-      word.incarnation == message.sender.incarnation
+      let record = message.rumours.first(where: { $0.address == before.address }), record.state == .alive,
+      record.incarnation == message.sender.incarnation
     else { return }
     let after = node.claim(about: before.address)
-    // A node that slept for longer than the tombstone lifetime forgets everybody as it wakes up, and then hears a
-    // unverified peer.
+    // A node that slept for longer than the tombstone lifetime forgets everybody as it wakes up, and then treats the
+    // sender as an unverified peer.
     if after == nil, slept(step) { return }
-    if let after, after.incarnation > word.incarnation { return }
-    if let after, after.incarnation == word.incarnation, after.state == .alive { return }
+    if let after, after.incarnation > record.incarnation { return }
+    if let after, after.incarnation == record.incarnation, after.state == .alive { return }
     findings.broken(
-      .ownWordCounts, "\(before.address) said \(word.incarnation), but is held \(after.map { "\($0)" } ?? "unknown")")
+      .ownWordCounts, "\(before.address) said \(record.incarnation), but is held \(after.map { "\($0)" } ?? "unknown")")
   }
 
   /// Whether the node noticed that it had not run for longer than it remembers the dead.

@@ -1,11 +1,11 @@
 // What must hold after each step of every node, whatever the network does. The rules look from outside, at what goes
-// into a node and what comes out of it, so that a bug in the node cannot hide.
+// into a node and what comes out of it, so that they do not depend on the node being right.
 //
 // Each rule, or group of rules about one thing, is a type with its own state. It knows no other rule. Here they get
-// what they need: the step, the node, and the truths that several of them share (`WriteHistory`, `Incarnations`,
-// `Accusation`, `Lives`).
+// what they need: the step, the node, and the ground truth that several of them share (`WriteHistory`, `Incarnations`,
+// `Accusation`, `StampsByProcess`).
 //
-// Whether a cluster comes together after the faults is another question: see `Agreement`.
+// Whether a cluster converges after the faults is checked by `ConvergenceRules`.
 
 internal import UnumCore
 
@@ -14,8 +14,7 @@ struct Invariants {
   /// The rules of one process.
   private struct Process {
     var settings = Settings()
-    /// Whether the process advertises another's address. It may say what it likes about itself only if the address is
-    /// its own.
+    /// Whether the process advertises another's address. Its claims about itself then do not count.
     var isImpostor = false
     /// The identity of its disk, if it votes.
     var votingDisk: UInt64?
@@ -23,7 +22,7 @@ struct Invariants {
     var countedVoters: Int?
     var answers = AnswerRules()
     var stamps: StampRules
-    var vouching = AuthorityRule()
+    var authority = AuthorityRule()
     var datagrams = DatagramRules()
     var reached = ReachedRule()
     var traffic = TrafficRule()
@@ -57,12 +56,12 @@ struct Invariants {
     reach.addHost()
   }
 
-  /// A new process begins with nothing.
+  /// Resets the host's rules for a new process.
   mutating func started(_ host: Int, _ node: Node, _ settings: Settings, isImpostor: Bool, at time: Instant) {
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
       countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
-      vouching: AuthorityRule(from: time, settings),
+      authority: AuthorityRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       authorship: AuthorshipRule(settings),
@@ -100,7 +99,7 @@ struct Invariants {
     return violation(findings, host, at: time)
   }
 
-  /// The host's process knows these members from its first moment.
+  /// The host's process knows these members from the start.
   mutating func acquaint(_ host: Int, with members: [Address]) { processes[host].reached.acquaint(with: members) }
 
   /// Notes an outside action that may have blocked or cleared a path.
@@ -140,17 +139,19 @@ struct Invariants {
 
   /// The first rule that this step breaks.
   mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: Surroundings) -> Violation? {
-    let (host, members) = (step.host, now.hosts.count)
+    let host = step.host
+    let members = now.hosts.count
     var findings = Findings(ignoring: ignored)
     noteOwnIncarnation(of: node, host)
-    let (held, released) = (published(host), processes[host].settings.released)
+    let held = published(host)
+    let released = processes[host].settings.released
     voting?.check(step, shown: held, disk: processes[host].votingDisk, &findings)
     // What a voter shows is on a majority of disks, which need not include its own.
     if processes[host].votingDisk == nil { disks[host].check(step, &findings) }
     processes[host].answers.check(step, held: held, &history, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
     receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)
-    processes[host].vouching.check(step, &findings)
+    processes[host].authority.check(step, &findings)
     processes[host].datagrams.check(step, &findings)
     processes[host].reached.check(step, &findings)
     processes[host].traffic.check(step, members: members, &findings)
@@ -172,7 +173,7 @@ struct Invariants {
     return violation(findings, 0, at: time)
   }
 
-  /// The rules about what a node shows to people.
+  /// The rules about a node's status.
   func check(_ view: StatusSnapshot, of host: Int, at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
     processes[host].copies.check(view, &findings)
@@ -188,7 +189,7 @@ struct Invariants {
     findings.first.map { Violation(rule: $0.rule, host: host, time: time, detail: $0.detail) }
   }
 
-  /// A node may say what it likes about itself, unless its address is another's.
+  /// A node chooses its own incarnation, unless its address is another's.
   private mutating func noteOwnIncarnation(of node: Node, _ host: Int) {
     guard !processes[host].isImpostor, let own = node.claim(about: node.identity.address) else { return }
     if own.incarnation > incarnations.highest(of: own.address) { incarnations.note(own.incarnation, of: own.address) }

@@ -1,7 +1,8 @@
-// What the voters have decided: the truth with which we compare what nodes show and answer.
+// What the voters have decided: the ground truth with which we compare what nodes show and answer.
 //
-// It asks no node. A state is committed when the disks of a majority of its own seats have synced it in one ballot, or
-// all of them if it is the bootstrap. That may be long before any node knows, and it stays true when a disk is wiped.
+// It looks only at disks. A state is committed when the disks of a majority of its own seats have synced it in one
+// ballot, or all of them if it is the bootstrap. That may be long before any node knows, and it stays true when a disk
+// is wiped.
 
 internal import UnumCore
 
@@ -37,7 +38,10 @@ struct Ledger {
   private(set) var takeovers = 0
   private(set) var reconfigurations = 0
 
-  init(initial: Stamp) { (stamps, stamp) = ([initial], initial) }
+  init(initial: Stamp) {
+    stamps = [initial]
+    stamp = initial
+  }
 
   func isCommitted(_ stamp: Stamp) -> Bool { stamps.contains(stamp) }
 
@@ -81,7 +85,8 @@ struct Ledger {
 
   /// A slow disk may complete a quorum long after a later ballot has built on that state.
   private mutating func commit(_ state: AgreedState, in ballot: Ballot, _ findings: inout Findings) {
-    let (old, oldBallot) = (last ?? state, lastBallot ?? ballot)
+    let old = last ?? state
+    let oldBallot = lastBallot ?? ballot
     let isLater = state.round > old.round
     let fits =
       isLater ? state.stamp >= old.stamp && ballot >= oldBallot : state.stamp <= old.stamp && ballot <= oldBallot
@@ -97,8 +102,8 @@ struct Ledger {
     lastBallot = ballot
   }
 
-  /// Any quorum of a state must meet any quorum of the next. Schedules that break this and also lose a write are too
-  /// rare to wait for, so we check the cause.
+  /// Any quorum of a state must intersect any quorum of the next. Schedules that break this and also lose a write are
+  /// too rare to wait for, so we check the cause.
   private mutating func checkSeats(of state: AgreedState, in id: ProposalID, _ findings: inout Findings) {
     seatings[state.round, default: []].insert(state.holders)
     guard state.round > 1 else { return }

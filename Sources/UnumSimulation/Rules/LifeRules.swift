@@ -1,8 +1,8 @@
-// The life of a process has an order: it becomes ready once, and leaves when it is asked to.
+// The lifecycle of a process is ordered: it becomes ready once, and leaves when it is asked to.
 
 internal import UnumCore
 
-/// The rules of the life of one process.
+/// The rules of the lifecycle of one process.
 struct LifeRules {
   private var isReady = false
   private var isAskedToLeave = false

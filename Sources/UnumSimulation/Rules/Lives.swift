@@ -1,4 +1,4 @@
-// What each process really held: the truth with which we compare what nodes show about each other's copies.
+// What each process really held: the ground truth with which we compare what nodes show about each other's copies.
 
 internal import UnumCore
 
@@ -48,8 +48,8 @@ struct Lives {
 
   /// Whether the process of this incarnation ever held this stamp; nil if no process had the incarnation, if a liar had
   /// it too, or if a liar claimed this stamp for it. Two processes may share an incarnation: one whose clock was turned
-  /// back outbids what others remember of its predecessor, which may have reached that number elsewhere. Nobody can
-  /// tell the two apart.
+  /// back picks a number above what others remember of its predecessor, which may have reached that number elsewhere.
+  /// Nobody can tell the two apart.
   func held(_ address: Address, _ incarnation: UInt64, _ stamp: Stamp) -> Bool? {
     let key = Key(address: address, incarnation: incarnation)
     guard !ofLiars.contains(key), let lives = ofClaims[key], stamp != .initial || !misquoted.contains(key) else {

@@ -1,8 +1,8 @@
-// How much a host is asked: no more in a large cluster than in a small one, whatever the others think of it.
+// How many requests a host gets: no more in a large cluster than in a small one, whatever the others think of it.
 //
-// Requests are counted where they are sent, because a host that is buried does not read them. What else a host gets are
-// answers that it asked for, and pushes, which each sender limits and spreads evenly (`TrafficRule`). A newcomer's requests
-// do not count: seeds admit newcomers at a rate of their own.
+// Requests are counted where they are sent, because an overloaded host does not read them. What else a host gets are
+// answers that it asked for, and pushes, which each sender limits and spreads evenly (`TrafficRule`). A newcomer's
+// requests do not count: seeds admit newcomers at a rate of their own.
 
 internal import UnumCore
 
@@ -16,7 +16,10 @@ struct LoadRule {
   mutating func started(_ host: Int, at time: Instant) { starts[host] = time }
 
   mutating func check(_ step: Step, _ findings: inout Findings) {
-    if step.time - since >= .seconds(1) { (since, requests) = (step.time, [:]) }
+    if step.time - since >= .seconds(1) {
+      since = step.time
+      requests = [:]
+    }
     for case .send(let bytes, let address) in step.effects where Peek(bytes)?.kind?.isRequest == true {
       guard let slot = Host.slot(of: address), let start = starts[step.host], step.time - start > LoadRule.joining
       else { continue }

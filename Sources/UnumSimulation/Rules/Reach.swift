@@ -2,7 +2,7 @@
 
 internal import UnumCore
 
-/// What one process must have told the others, and which members it must have told.
+/// The stamps that one process adopted, and since when it has listed each member.
 struct Reach {
   /// A stamp that the process adopted.
   struct Held {

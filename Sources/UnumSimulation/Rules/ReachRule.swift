@@ -6,11 +6,10 @@
 // stamp to the other or, if it lists more members than it pushes to, to its neighbours in the ring, which pushed it to
 // theirs. Also, a starting process asked its seed, provided that the seed was running and reachable and its name
 // resolved correctly. But if a node adopted a stamp during faults, its pushes may be lost, and only the next probe
-// finds the stamp, which may take a minute at the worst local health. We cannot hold writes to that; another rule says
-// that all nodes agree in the end.
+// finds the stamp, which may take a minute at the worst local health. The rule exempts that case; another rule checks
+// that all nodes converge in the end.
 //
-// Rejected: demanding the same of every write, ready or not (the sides of a partition write behind each other's backs,
-// and report it later).
+// The rule cannot apply to every write: the sides of a partition write concurrently, and report the loss later.
 
 internal import UnumCore
 
@@ -56,7 +55,8 @@ struct ReachRule {
     let latest = now.time - ReachRule.spreading
     let clear = paths.since(host, other)
     guard clear <= latest else { return nil }
-    let (ours, theirs) = (reaches[host], reaches[other])
+    let ours = reaches[host]
+    let theirs = reaches[other]
     guard let held = theirs.held(at: latest), base < held.stamp.generation else { return nil }
     // A process asks its seeds when it starts.
     let isSeed = now.hosts[host].seeds.contains { $0.contains(other) }
@@ -104,6 +104,6 @@ struct ReachRule {
   }
 
   /// How long a stamp takes to reach all members within reach: ten hops, each with the delay of a quiet network and
-  /// overtaken once.
+  /// reordered once.
   private static let spreading: Duration = .milliseconds(400)
 }

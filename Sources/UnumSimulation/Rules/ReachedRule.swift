@@ -1,4 +1,4 @@
-// Reached before used: an address that has never answered a process gets hardly anything from it, no matter who
+// No reflection: an address that has never answered a process gets hardly anything from it, no matter who
 // mentions the address. So a liar cannot make a cluster send to a third party.
 
 internal import UnumCore
@@ -13,13 +13,17 @@ struct ReachedRule {
   /// The process began with a list of these members.
   mutating func acquaint(with members: [Address]) { answered.formUnion(members) }
 
-  /// A datagram came from this address, or one named this host as its sender, so what we sent there was well spent.
+  /// A datagram came from this address, or one named this host as its sender, so what we sent there no longer counts.
   private mutating func answers(_ address: Address) {
     if answered.insert(address).inserted { all -= sent.removeValue(forKey: address) ?? 0 }
   }
 
   mutating func check(_ step: Step, _ findings: inout Findings) {
-    if step.time - since >= .seconds(1) { (since, sent, all) = (step.time, [:], 0) }
+    if step.time - since >= .seconds(1) {
+      since = step.time
+      sent = [:]
+      all = 0
+    }
     if case .received(let bytes, let source) = step.event {
       answers(source)
       if let sender = Peek(bytes)?.sender, !Adversary.isUnverifiedPeer(sender) { answers(sender) }

@@ -70,7 +70,7 @@ struct ReceiptRule: Sendable {
     guard receipt.copies > holders.count || receipt.onDisk > stored else { return }
     findings.broken(
       .receiptsAreTrue,
-      "tells of \(receipt.copies) copies of \(receipt.stamp), \(receipt.onDisk) on disks: \(holders.count) held it, \(stored) stored it"
-    )
+      "tells of \(receipt.copies) copies of \(receipt.stamp), \(receipt.onDisk) on disks: "
+        + "\(holders.count) held it, \(stored) stored it")
   }
 }

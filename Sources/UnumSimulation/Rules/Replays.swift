@@ -1,4 +1,4 @@
-// Whether a node depends on nothing but its events.
+// Checks that a node is deterministic: it depends on nothing but its events.
 //
 // Everything that repeats a run relies on that: a trial's seed, and `/trace`, which shows what a node in production
 // did. If a node read a clock by itself, or depended on the order of a hash table, no other rule would notice.

@@ -10,7 +10,7 @@ struct StampRules {
   private var accepted: Set<Stamp> = []
   private(set) var overwritten: Set<Stamp> = []
   /// What the writes that wait for the disk were made on top of, by generation.
-  private var grounds: [UInt64: Stamp] = [:]
+  private var bases: [UInt64: Stamp] = [:]
   /// Generations whose write was made in one step with the one before, and on top of it.
   private var chained: Set<UInt64> = []
   /// What the next write is made on top of.
@@ -19,11 +19,14 @@ struct StampRules {
   private var ownWrite: Stamp?
 
   /// - Parameter stamp: what the process begins with.
-  init(_ stamp: Stamp = .initial) { (published, latest) = (stamp, stamp) }
+  init(_ stamp: Stamp = .initial) {
+    published = stamp
+    latest = stamp
+  }
 
   /// - Parameter released: the setting from which the node derives its ceiling.
   mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
-    noteGround(step)
+    noteBase(step)
     var before = published
     for effect in step.effects {
       switch effect {
@@ -48,8 +51,8 @@ struct StampRules {
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
-        history.wrote(stamp, onTopOf: grounds[stamp.generation] ?? before)
-        if chained.contains(stamp.generation + 1) { grounds[stamp.generation + 1] = stamp }
+        history.wrote(stamp, onTopOf: bases[stamp.generation] ?? before)
+        if chained.contains(stamp.generation + 1) { bases[stamp.generation + 1] = stamp }
       default: break
       }
     }
@@ -58,13 +61,13 @@ struct StampRules {
 
   /// Notes what a write that nobody sees yet was made on top of. If a step has several, they are made on top of each
   /// other.
-  private mutating func noteGround(_ step: Step) {
+  private mutating func noteBase(_ step: Step) {
     defer { latest = step.latest }
     guard step.latest != step.stamp, step.latest != latest else { return }
-    let ground = max(latest, step.stamp)
-    grounds[ground.generation + 1] = ground
-    if ground.generation + 2 <= step.latest.generation {
-      chained.formUnion(ground.generation + 2...step.latest.generation)
+    let base = max(latest, step.stamp)
+    bases[base.generation + 1] = base
+    if base.generation + 2 <= step.latest.generation {
+      chained.formUnion(base.generation + 2...step.latest.generation)
     }
   }
 

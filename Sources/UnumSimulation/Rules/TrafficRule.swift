@@ -9,7 +9,7 @@ struct TrafficRule {
   private var sent = 0
   /// Received datagrams that call for an answer.
   private var requests = 0
-  /// Datagrams about agreement, and the events that may cause some.
+  /// Consensus datagrams, and the events that may cause some.
   private var agreeing = (sent: 0, causes: 0)
   /// When a client last began to wait for copies, which it does for less than a second.
   private var awaited: Instant?
@@ -17,7 +17,12 @@ struct TrafficRule {
   init(_ settings: Settings = Settings()) { self.settings = settings }
 
   mutating func check(_ step: Step, members: Int, _ findings: inout Findings) {
-    if step.time - since >= .seconds(1) { (since, sent, requests, agreeing) = (step.time, 0, 0, (0, 0)) }
+    if step.time - since >= .seconds(1) {
+      since = step.time
+      sent = 0
+      requests = 0
+      agreeing = (0, 0)
+    }
     if case .received(let bytes, let source) = step.event, let datagram = Peek(bytes),
       datagram.kind?.isRequest == true || Host.slot(of: source) == nil
     {
@@ -26,14 +31,14 @@ struct TrafficRule {
     if case .copiesWanted = step.event { awaited = step.time }
     for effect in step.effects { if case .send = effect { sent += 1 } }
     if settings.voters != nil { checkAgreement(step, &findings) }
-    // A ping-req allows a ping, a nack and an answer; a newcomer's join allows an ack and three pings; and whatever a
+    // A ping-req allows a ping, a nack and an answer; a newcomer's join allows an ack and three pings; and whatever an
     // unverified peer sends, we may ask who it is.
     let forCopies = awaited.map { step.time - $0 < .seconds(2) } ?? false ? TrafficRule.forCopies : 0
     guard sent - agreeing.sent > limit(members: members) + 4 * requests + forCopies else { return }
     findings.broken(.trafficIsBounded, "\(sent) datagrams in a second, \(requests) requests")
   }
 
-  /// Rounds come as fast as clients ask, so agreement has a limit of its own.
+  /// Rounds come as fast as clients ask, so consensus has a limit of its own.
   private mutating func checkAgreement(_ step: Step, _ findings: inout Findings) {
     switch step.event {
     case .operationRequested, .setRequested, .stored: agreeing.causes += 1
@@ -45,7 +50,7 @@ struct TrafficRule {
     findings.broken(.trafficIsBounded, "\(agreeing.sent) datagrams about agreement in a second")
   }
 
-  /// A commit and the next proposal, to five voters and a namesake.
+  /// A commit and the next proposal, to five voters and a node with a duplicate name.
   private static let forRound = 12
   /// Some fifty tries a second, to each of them.
   private static let forResends = 300
@@ -58,7 +63,7 @@ struct TrafficRule {
 
   /// The sum of everything that limits a node: pushes and single answers, each with its burst; verifying pings that
   /// answer no request; the addresses of seeds, for which a node has a second of its own after its start; one probe per
-  /// period with all its retries; pings of every other member as a suspect; and goodbyes, joins and pulls, which add a
+  /// period with all its retries; pings of every other member as a suspect; and leaves, joins and pulls, which add a
   /// few dozen.
   private func limit(members: Int) -> Int {
     func times(_ interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }

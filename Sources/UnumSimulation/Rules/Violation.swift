@@ -1,8 +1,7 @@
 // The rules that a cluster must keep, and the report of a broken one.
 //
-// Each rule says one thing, so that its name in a report is half of the diagnosis, and so that we can plant a bug for
-// each that no other rule finds (`PlantedBugTests`). Rejected: one rule "the cluster agrees", which every bug in the
-// protocol breaks sooner or later, and which does not say where to look.
+// Each rule says one thing, so that its name in a report says where to look, and so that we can plant a bug for each
+// that no other rule finds (`PlantedBugTests`).
 
 package import UnumCore
 
@@ -28,8 +27,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
-    /// No process is authoritative for its stamp, or accepts a write, before it has heard a process that is authoritative, or has waited
-    /// long enough for one. So nobody writes behind the back of members that can be reached.
+    /// No process claims to be authoritative, or accepts a write, until it has heard from an authoritative process or
+    /// has waited long enough for one. So a new process does not ignore the value of reachable members.
     case authorityIsEarned
     /// A node that accepts a client's write knows every stamp that a member within reach has held for longer than
     /// spreading takes. One that has restarted without seeds may not: the others have to find it first.
@@ -45,7 +44,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case trafficIsBounded
     /// All members together ask no host more than a fixed number of times a second, however many they are.
     case loadIsBounded
-    /// Deadlines move on: after a node has run its timers nothing is due, except for a few parts that take turns.
+    /// Deadlines move on: after a node has run its timers nothing is due, after a few wake-ups at most.
     case deadlineMovesOn
     /// No event has too many effects.
     case effectsAreBounded
@@ -57,7 +56,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case accusationsAreOwn
     /// A node that no datagram reaches accuses nobody.
     case deafAccuseNobody
-    /// A node that hears an active member's own newer word lists it as alive: no lie about a member survives its
+    /// A node that hears an active member's own newer record lists it as alive: no lie about a member survives its
     /// refutation.
     case ownWordCounts
     /// No node marks a member dead unless it suspected it, and its own pings went unanswered often enough. In a large
@@ -66,14 +65,14 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// What a node shows about a member's copy is true: the member's process held that stamp, and a member that is
     /// shown as behind was heard since ours changed.
     case copiesAreShownTruly
-    /// No client hears of more copies of its write than there are, in memory or on disks; a rival is no copy. And none
-    /// hears that its write is overwritten when it is not.
+    /// No client hears of more copies of its write than there are, in memory or on disks; a concurrent write is not a
+    /// copy. And none hears that its write is overwritten when it is not.
     case receiptsAreTrue
     /// If a majority is confirmed, more than half of all hosts held the write. So two sides of a partition never both
     /// confirm one.
     case majorityIsTrue
-    /// A datagram that an encryption rejects changes no value and adds no member. A node that requires encrypts accepts nothing
-    /// without one.
+    /// A datagram that decryption rejects changes no value and adds no member. A node that requires encryption accepts
+    /// no unencrypted datagram.
     case encryptionHolds
     /// No node says twice that it is ready, or leaves without being asked.
     case lifeIsOrdered
@@ -89,7 +88,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// Nothing follows the bootstrap before all voters have it. Then a round vacates or fills one seat at most, on top
     /// of a commit of its own ballot; and it vacates a seat only if a quorum has stored that commit without it.
     case seatsChangeSafely
-    /// An unverified peer's message about agreement changes nothing, and gets no vote in answer.
+    /// An unverified peer's consensus message changes nothing, and gets no vote in answer.
     case unverifiedPeersHaveNoVote
     /// Each operation is answered within its timeout, not counting the time in which its process was stopped.
     case answeredInTime
@@ -100,7 +99,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// A write gets a higher generation than its node showed when the client asked, and a read no lower stamp. This
     /// holds even after a disk was restored from a copy.
     case neverBelowShown
-    /// A voter that knows of a write, or has just started in a bootstrapped cluster, is not ready before its disk has had a seat.
+    /// A voter that knows of a write, or has just started in a bootstrapped cluster, is not ready before its disk has
+    /// had a seat.
     case readyOnlyWithSeat
 
     // After the faults, within a bound.
@@ -124,7 +124,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// All nodes list each active member at its current incarnation.
     case newestLife
 
-    // And then, in quiet.
+    // After that, on a quiet network.
 
     /// Nodes forget a departed member in time, and a node that slept does not bring it back.
     case deadAreForgotten
@@ -133,8 +133,8 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case stormsEnd
     /// Any node accepts a write, and the write stays.
     case writable
-    /// If a quorum of the newest state's seats can talk, operations succeed on every node that reaches them, and all show
-    /// the last commit.
+    /// If a quorum of the newest state's seats can talk, operations succeed on every node that reaches them, and all
+    /// show the last commit.
     case agreementResumes
     /// While nobody writes, a read makes no disk sync.
     case readsNeedNoSync

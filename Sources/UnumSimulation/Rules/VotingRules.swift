@@ -1,4 +1,4 @@
-// The promises of a cluster with voters: nobody sees what was not committed, clients are answered in time, and one
+// The guarantees of a cluster with voters: nobody sees what was not committed, clients are answered in time, and one
 // order explains all their answers.
 //
 // Each commit enters the clients' history as a read that ends at that moment. So a write that no client ever saw needs
@@ -34,7 +34,8 @@ struct VotingRules {
 
   init(initial: Stamp, hosts: Int, _ settings: Settings) {
     self.settings = settings
-    (processes, cluster) = (Array(repeating: 0, count: hosts), Hash.of(settings.clusterIdentity))
+    processes = Array(repeating: 0, count: hosts)
+    cluster = Hash.of(settings.clusterIdentity)
     ledger = Ledger(initial: initial)
     history = ClientHistory(initial: initial)
     waiting = Array(repeating: [], count: hosts)
@@ -42,7 +43,8 @@ struct VotingRules {
 
   /// A process starts. The clients of the one before never get an answer.
   mutating func started(_ host: Int, with stamp: Stamp, at time: Instant, _ findings: inout Findings) {
-    (waiting[host], processes[host]) = ([], tick())
+    waiting[host] = []
+    processes[host] = tick()
     starts[host] = time
     ready.remove(host)
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
@@ -88,8 +90,8 @@ struct VotingRules {
     findings.broken(.onlyCommittedIsShown, "shows \(stamp), and the disks have decided \(ledger.stamp)")
   }
 
-  /// A voter that has never had a seat may be ready only if it has waited in vain for a sign of the bootstrap. We look
-  /// when its timers run, which a node may put off while more datagrams wait.
+  /// A voter that has never had a seat may be ready only if it has timed out waiting for a sign of the bootstrap. We
+  /// check when its timers run, which a node may put off while more datagrams wait.
   private mutating func checkUnready(_ step: Step, _ findings: inout Findings) {
     for case .readiness(let state) in step.effects {
       if case .ready = state { ready.insert(step.host) } else { ready.remove(step.host) }
@@ -111,7 +113,7 @@ struct VotingRules {
     }
   }
 
-  /// A process is not to blame for the time in which it did not run.
+  /// Time in which a process did not run does not count against its deadlines.
   private mutating func checkTime(_ step: Step, _ findings: inout Findings) {
     guard !waiting[step.host].isEmpty else { return }
     for case .report(.stalled(let stall)) in step.effects {

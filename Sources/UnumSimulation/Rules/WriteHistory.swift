@@ -1,10 +1,10 @@
-// What really happened to each write: the truth with which we compare a node's account of lost writes.
+// What really happened to each write: the ground truth with which we compare a node's account of lost writes.
 //
 // A node sees hashes of the last few stamps. The simulation sees everything: a node writes on top of what it held. So
 // the history of the value is a tree, and a write is lost when it is not on the path from the first stamp to the last.
 //
-// In two cases even the truth does not say whether a write was kept. If somebody outside brought a stamp, nobody knows
-// what it was written on top of. And if two nodes wrote the same value in the same generation on top of different
+// In two cases even the simulation cannot say whether a write was kept. If somebody outside brought a stamp, nobody
+// knows what it was written on top of. And if two nodes wrote the same value in the same generation on top of different
 // stamps, both of those led to the same stamp. So there are writes that were kept for certain, writes that were lost
 // for certain, and others.
 
@@ -50,7 +50,8 @@ struct WriteHistory {
   /// The path to a stamp, back to this generation.
   func way(to stamp: Stamp, from generation: UInt64 = 0) -> Way {
     var way = Way(stamps: [stamp.generation: [stamp]], begin: generation)
-    var (earlier, current): (UInt64, Set<Stamp>) = (stamp.generation, [stamp])
+    var earlier = stamp.generation
+    var current: Set<Stamp> = [stamp]
     while earlier > generation {
       // A stamp of unknown origin ends the path.
       guard current.allSatisfy({ !brought.contains($0) && parents[$0] != nil }) else {

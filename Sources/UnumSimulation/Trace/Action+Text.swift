@@ -1,5 +1,4 @@
-// What is done to a cluster, in words: one short sentence for each action. Rejected: Swift's own descriptions of the
-// values, which name every type and hide what happened.
+// What is done to a cluster, in words: one short sentence for each action, for traces.
 
 internal import UnumCore
 
@@ -33,7 +32,8 @@ extension Action {
     case .slow(let host, .zero): "n\(host) is not busy"
     case .slow(let host, let duration): "n\(host) is busy: up to \(duration.inWords) late"
     case .share(let id, let processor, let hosts):
-      "\(id.inWords): \(hosts.map { "n\($0)" }.joined(separator: ", ")) take \(processor.perDatagram.inWords) a datagram"
+      "\(id.inWords): \(hosts.map { "n\($0)" }.joined(separator: ", ")) "
+        + "take \(processor.perDatagram.inWords) a datagram"
     case .refuseHTTP(let host, let isRefusing): "n\(host)'s HTTP port \(isRefusing ? "refuses" : "listens")"
     case .breakDisk(let host): "n\(host)'s disk fails"
     case .fillDisk(let host, let isFull): "n\(host)'s disk \(isFull ? "is full" : "has room again")"

@@ -1,4 +1,4 @@
-// Which effects a trace shows to people who want to know what happened.
+// Which effects a trace shows by default.
 
 internal import UnumCore
 
@@ -13,7 +13,7 @@ extension Effect {
     }
   }
 
-  /// Whether people who ask what happened want to read it. They do not want repeats, or what another line also says.
+  /// Whether a short trace shows it. Routine effects are left out, and so is what another line also says.
   func matters(after step: Step) -> Bool {
     switch self {
     // A name that does not resolve is reported when that begins.

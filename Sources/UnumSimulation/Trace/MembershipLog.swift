@@ -25,7 +25,7 @@ package struct MembershipLog: Sendable {
   /// Members marked dead whose process had ended.
   package private(set) var trueDeaths = 0
 
-  /// Takes in one change. The change says whether the member was running, because passing in the cluster, which
+  /// Records one change. The change says whether the member was running, because passing in the cluster, which
   /// contains this log, would copy all changes so far for each new one.
   mutating func note(_ change: Change) {
     changes.append(change)

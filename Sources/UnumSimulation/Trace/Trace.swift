@@ -1,4 +1,4 @@
-// What a run leaves behind: a hash of everything that happened, which two runs of one seed must share, and, on request,
+// The record of a run: a hash of everything that happened, which two runs of one seed must share, and, on request,
 // lines for people. To read a failed run, run it again; that way no run pays for lines that nobody reads.
 
 package import UnumCore

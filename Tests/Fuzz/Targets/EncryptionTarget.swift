@@ -13,8 +13,8 @@ enum EncryptionTarget {
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     let rest = Array(bytes.dropFirst())
     switch (bytes.first ?? 0) % 4 {
-    case 0: try openChanged(rest)
-    case 1: try openInvented(rest)
+    case 0: try decryptChanged(rest)
+    case 1: try decryptInvented(rest)
     case 2: try encryptAnything(rest)
     default: try checkAuthorization(rest)
     }
@@ -28,21 +28,23 @@ enum EncryptionTarget {
   }
 
   /// Each pair of bytes changes one byte of a datagram. It passes only if nothing is left changed.
-  private static func openChanged(_ changes: [UInt8]) throws(BrokenRule) {
-    var (sender, receiver) = (try node(1), try node(2))
+  private static func decryptChanged(_ changes: [UInt8]) throws(BrokenRule) {
+    var sender = try node(1)
+    var receiver = try node(2)
     let plain = Wire.framed(Array(repeating: 1, count: 90))
     guard let encrypted = sender.encrypt(plain, salt: 3) else { throw BrokenRule("a datagram cannot be encrypted") }
     var changed = encrypted
     for place in stride(from: 0, to: changes.count - 1, by: 2) {
       changed[Int(changes[place]) % changed.count] ^= changes[place + 1]
     }
-    let opened = try? receiver.open(changed, isFromHere: false, at: Instant(microseconds: 0))
-    try expect(opened == (changed == encrypted ? plain : nil), "a changed encryption holds")
+    let decrypted = try? receiver.open(changed, isFromHere: false, at: Instant(microseconds: 0))
+    try expect(decrypted == (changed == encrypted ? plain : nil), "a changed datagram was accepted")
   }
 
-  /// An unverified peer's bytes, behind all that an unverified peer can see.
-  private static func openInvented(_ bytes: [UInt8]) throws(BrokenRule) {
-    var (sender, receiver) = (try node(1), try node(2))
+  /// An attacker's bytes, appended to a prefix of the clear header.
+  private static func decryptInvented(_ bytes: [UInt8]) throws(BrokenRule) {
+    var sender = try node(1)
+    var receiver = try node(2)
     let seen = sender.encrypt(Wire.framed(Array(repeating: 1, count: 90)), salt: 3) ?? []
     let prefix = seen.prefix(Int(bytes.first ?? 0) % EncryptedDatagram.bodyOffset)
     for datagram in [bytes, prefix + bytes] where datagram != seen {
@@ -54,7 +56,8 @@ enum EncryptionTarget {
 
   /// Whatever a node sends comes back. Only a header that stands alone has no checksum.
   private static func encryptAnything(_ body: [UInt8]) throws(BrokenRule) {
-    var (sender, receiver) = (try node(1), try node(2))
+    var sender = try node(1)
+    var receiver = try node(2)
     let plain = Wire.framed(body.prefix(Wire.maximumPlainSize - Wire.headerSize - Wire.checksumSize))
     // Shorter ones are headers, without a checksum.
     guard plain.count > Wire.foreignAnswerSize + Wire.checksumSize else { return }

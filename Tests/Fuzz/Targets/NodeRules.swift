@@ -122,8 +122,8 @@ struct NodeRules {
     }
   }
 
-  /// An unverified peer that knows no nonce of ours gets no more bytes than it sent, at the address from which it sent them.
-  /// (The verifying ping goes to where it claims to be, and is paid for by what is left.)
+  /// An unverified peer that knows no nonce of ours gets no more bytes than it sent, at the address from which it sent
+  /// them. (The verifying ping goes to where it claims to be, and is paid for by what is left.)
   private func checkAnswersToUnverifiedPeers(_ event: Event, _ before: Before, _ effects: [Effect]) throws(BrokenRule) {
     guard case .received(let bytes, let source) = event, !before.isFromMember,
       let message = try? Wire.decode(bytes, cluster: FuzzInput.cluster), !nonces.contains(message.nonce)

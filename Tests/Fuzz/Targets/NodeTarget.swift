@@ -1,5 +1,5 @@
-// A whole node, and a history that the fuzzer writes: datagrams of members and of unverified peers, answers to real requests
-// of the node, clients, clocks that jump. After each event, the rules of a node are checked from outside.
+// A whole node, and a history that the fuzzer writes: datagrams of members and of unverified peers, answers to real
+// requests of the node, clients, clocks that jump. After each event, the rules of a node are checked from outside.
 //
 // Checksums and the cluster's hash are correct, and answers carry the nonces of requests, or no input would ever get
 // in. The simulation checks a cluster of honest nodes on a bad network; this is one node among liars.

@@ -1,8 +1,9 @@
-// A node in a cluster with voters, and a history that the fuzzer writes: what voters, other members and unverified peers say,
-// what clients ask, and when the disk answers.
+// A node in a cluster with voters, and a history that the fuzzer writes: what voters, other members and unverified
+// peers say, what clients ask, and when the disk answers.
 //
-// Voters that lie can break agreement, so nothing here says that they agree; the simulation checks that. These rules are
-// those that one node keeps whatever it hears. It knows its members from the start, because `node` covers how they meet.
+// Voters that lie can break agreement, so nothing here says that they agree; the simulation checks that. These rules
+// are those that one node keeps whatever it hears. It knows its members from the start, because `node` covers how they
+// meet.
 
 @testable import UnumCore
 

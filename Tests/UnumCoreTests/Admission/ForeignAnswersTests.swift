@@ -1,4 +1,4 @@
-// How a node answers datagrams that it cannot understand: with its ten-byte header, within the unverified peers' rate limit.
+// How a node answers datagrams that it cannot understand: with its ten-byte header, within a rate limit.
 
 import Testing
 

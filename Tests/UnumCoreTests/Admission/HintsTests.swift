@@ -7,8 +7,8 @@ import Testing
 @Suite struct HintsTests {
   private static func isGhost(_ address: Address) -> Bool { address.low & 0xFFFFFF >= 1000 }
 
-  /// A member once made ten thousand ghosts with two hundred datagrams. They were pushed to, posted to and asked for help,
-  /// and a write took nine seconds.
+  /// A member once made ten thousand ghosts with two hundred datagrams. They were pushed to, posted to and asked for
+  /// help, and a write took nine seconds.
   @Test func `nobody lists a liar's ten thousand ghosts, and they get a few hundred pings`() {
     var stage = Stage.settled(3)
     var effects: [Effect] = []
@@ -27,7 +27,8 @@ import Testing
     #expect(Set(written) == Set((1...3).map { Peer($0).address }))
   }
 
-  /// A process that ended 20 ms after its start was known to a single member of twenty, which noticed up to thirty seconds later.
+  /// A process that ended 20 ms after its start was known to a single member of twenty, which noticed up to thirty
+  /// seconds later.
   @Test func `a member that does not answer a relayed ping is probed next`() {
     for isSilent in [false, true] {
       var stage = Stage.settled(30)
@@ -38,8 +39,9 @@ import Testing
     }
   }
 
-  /// The kernel keeps a datagram to an address of the node's own network where nobody is for three seconds, and has room for 277.
-  /// When ghosts took all of it, one write in thirty was lost on its way to members, and took up to 1.9 s.
+  /// The kernel keeps a datagram to an address of the node's own network where nobody is for three seconds, and has
+  /// room for 277. When ghosts took all of it, one write in thirty was lost on its way to members, and took up to 1.9
+  /// s.
   @Test func `pings to a liar's ghosts leave room for other datagrams`() {
     var stage = Stage.settled(3)
     var pings: [Int64] = []
@@ -134,7 +136,7 @@ import Testing
     }
   }
 
-  /// Its sender answers our nonce, and so is no unverified peer; for each outdated record of ourselves we owe it ours.
+  /// Its sender answers our nonce, and so is verified; for each outdated record of ourselves we owe it ours.
   @Test func `the longest possible datagram draws no answer that is too long`() throws {
     var stage = Stage()
     let asked = stage.receive(
@@ -164,7 +166,7 @@ import Testing
     #expect(stage.pass(.seconds(2)).sent(.notice, to: source).count == 1)
   }
 
-  /// It knows nobody, and to it our short datagrams are an unverified peer's. A long ping pays for its requests.
+  /// It knows nobody, so it treats us as an unverified peer. A long ping pays for its requests.
   @Test func `a member that restarted with its clock set back learns about us from a long ping`() {
     var stage = Stage.settled(3)
     stage.answering.removeAll { $0 == Peer(1) }

@@ -167,7 +167,8 @@ import Testing
     stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
     #expect(stage.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
     let peer = try #require(Self.presumed(stage).first)
-    (stage.answering, stage.elsewhere) = (stage.answering.filter { $0 != peer }, [peer])
+    stage.answering = stage.answering.filter { $0 != peer }
+    stage.elsewhere = [peer]
     stage.pass(.seconds(100))
     #expect(stage.node.context.isUnreached(peer.address))
   }
@@ -213,7 +214,7 @@ import Testing
       effects += stage.pass(.seconds(3))
     }
     let context = stage.node.context
-    #expect(stage.node.detector.sentinels.monitored == ConnectionMonitor.choose(context))
+    #expect(stage.node.detector.monitor.monitored == ConnectionMonitor.choose(context))
     #expect(context.ringNeighbour(1) == others.last?.address && !context.isPresumed(others[399].address))
     #expect(others.count { context.isPresumed($0.address) } > 360)
     // Nothing was posted to a member before its answer.

@@ -1,4 +1,4 @@
-// How a node rations its attention to unverified peers, and challenges newcomers during a flood.
+// How a node rate-limits unverified peers, and challenges newcomers during a flood.
 
 import Testing
 
@@ -64,7 +64,8 @@ import Testing
 
   @Test func `only full-length joins are challenged, and only so many a second`() {
     var stage = flooded { $0.challengeRate = 1000 }
-    let (long, short) = (Peer(1), Peer(2))
+    let long = Peer(1)
+    let short = Peer(2)
     for body in [
       Message.Body.gossip, .join,
       .pull(after: nil, buckets: .init(repeating: 1, count: 128)),
@@ -206,7 +207,8 @@ import Testing
     for number in 0..<100 { _ = sendJoin(&stage, from: Peer(20_000 + number)) }
     // The pause is shorter than a stall, so all second pings are due.
     stage.time += 350_000
-    var (pings, events) = (0, 0)
+    var pings = 0
+    var events = 0
     while stage.node.nextDeadline <= stage.now.monotonic, events < 20 {
       let sent = stage.handle(.timePassed).sent(.ping)
       #expect(sent.count <= 40)
@@ -229,7 +231,8 @@ import Testing
 
   @Test func `a challenge needs its own nonce, from its own address, within seconds`() throws {
     var admission = SourceRateLimiter(key: SecretKey(low: 1, high: 2), at: start, Settings())
-    let (address, port) = (Peer(1).address, Peer(1).address.with(port: 7947))
+    let address = Peer(1).address
+    let port = Peer(1).address.with(port: 7947)
     let challenge = admission.challenge(address, from: address, at: start)
     let nonce = try #require(challenge)
     #expect(admission.isChallenge(nonce, to: address, at: start + .seconds(4)))

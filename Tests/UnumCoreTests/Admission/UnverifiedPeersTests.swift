@@ -67,8 +67,10 @@ import Testing
       settled.receive(from: gone, rumours: [gone.record(.left)])
       settled.pass(.seconds(2))
       for name in 1...Wire.maximumName {
-        var (stage, unverifiedPeer) = (settled, Peer(claimed))
-        (unverifiedPeer.name, unverifiedPeer.cookie) = (String(repeating: "s", count: name), 1)
+        var stage = settled
+        var unverifiedPeer = Peer(claimed)
+        unverifiedPeer.name = String(repeating: "s", count: name)
+        unverifiedPeer.cookie = 1
         var effects = stage.receive(
           .join, from: unverifiedPeer, source: Peer(source).address, nonce: 5, rumours: [unverifiedPeer.record()],
           wantsIntroduction: true, padded: Wire.introductionSize)
@@ -131,9 +133,12 @@ import Testing
 
   /// An address, our own, what our socket can send to, and whether the node pings it when a member mentions it.
   private static let told: [(Address, Address, Settings.Reach, Bool)] = {
-    let (lan, loopback) = (Address(ipv4: 0x0A00_0009, port: 7946), Address(ipv4: 0x7F00_0001, port: 7946))
-    let (ipv6, loopback6) = (Address(high: 0xFD00 << 48, low: 9, port: 7946), Address(high: 0, low: 1, port: 7946))
-    let (own, ownLoopback) = (Peer(0).address, Address(ipv4: 0x7F00_0001, port: 9000))
+    let lan = Address(ipv4: 0x0A00_0009, port: 7946)
+    let loopback = Address(ipv4: 0x7F00_0001, port: 7946)
+    let ipv6 = Address(high: 0xFD00 << 48, low: 9, port: 7946)
+    let loopback6 = Address(high: 0, low: 1, port: 7946)
+    let own = Peer(0).address
+    let ownLoopback = Address(ipv4: 0x7F00_0001, port: 9000)
     return [
       (lan, own, .both, true), (lan, own, .ipv4, true), (lan, own, .ipv6, false), (lan, ownLoopback, .ipv4, true),
       (loopback, own, .both, false), (loopback6, own, .both, false), (loopback, ownLoopback, .ipv4, true),

@@ -42,7 +42,8 @@ import Testing
     }
     effects += stage.pass(.seconds(3))
     #expect(stage.status.members.count == 1)
-    // The node asks at the claimed address as often as the claim pays for, and then tells the address where it came from.
+    // The node asks at the claimed address as often as the claim pays for, and then tells the address where it came
+    // from.
     #expect(effects.sent(.ping, to: liar.address).count == 2)
     let notices = Self.notices(effects)
     #expect(notices.map(\.to) == [source])
@@ -52,7 +53,8 @@ import Testing
   @Test(arguments: [(10, 190), (450, 0)])
   func `a better reason to verify an address waits for a ping that is under way, but ends a rest`(after: Int, wait: Int)
   {
-    var (verifications, outbox) = (Verifications(), Outbox())
+    var verifications = Verifications()
+    var outbox = Outbox()
     verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), Context.withPeers(2))
     for time in 0...after { _ = verifications.advance(Context.withPeers(2, at: .milliseconds(time)), into: &outbox) }
     verifications.verify(Peer(9).address, because: .known, Context.withPeers(2, at: .milliseconds(after)))
@@ -60,7 +62,8 @@ import Testing
   }
 
   @Test func `a question about a member ends with the answer to our ping, and not with an earlier one`() {
-    var (verifications, outbox) = (Verifications(), Outbox())
+    var verifications = Verifications()
+    var outbox = Outbox()
     let context = Context.withPeers(2)
     verifications.verify(Peer(1).address, because: .known, context)
     _ = verifications.answered(by: Peer(1).message(.ack).sender, context, into: &outbox)
@@ -199,11 +202,13 @@ import Testing
 
   /// Our record and the accusation could use up all the bytes that its join pays for.
   @Test func `a member that restarts is pinged at its first join, however long the names are`() {
-    var (stage, peer) = (Stage(name: String(repeating: "s", count: Wire.maximumName)), Peer(1))
+    var stage = Stage(name: String(repeating: "s", count: Wire.maximumName))
+    var peer = Peer(1)
     peer.name = String(repeating: "p", count: Wire.maximumName)
     stage.join([peer], answering: false)
     #expect(stage.pass(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
-    (peer.incarnation, peer.cookie) = (peer.incarnation + 1, 1)
+    peer.incarnation = peer.incarnation + 1
+    peer.cookie = 1
     let effects = stage.receive(
       .join, from: peer, nonce: 5, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
     #expect(effects.sent(.ping, to: peer.address).count == 1)
@@ -296,7 +301,8 @@ import Testing
       context.members.answered(
         at: index, after: .milliseconds(roundTrip), at: Instant(microseconds: Int64(second) * 1_000_000))
     }
-    var (verifications, pings) = (Verifications(), [Int]())
+    var verifications = Verifications()
+    var pings = [Int]()
     verifications.verify(Peer(9).address, because: .told(by: Peer(1).address), context)
     for millisecond in 0..<1_500 {
       context.now.monotonic = Instant(microseconds: Int64(millisecond) * 1_000)

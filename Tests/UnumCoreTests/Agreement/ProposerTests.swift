@@ -1,5 +1,5 @@
-// Rounds, bootstrap and reconfiguration, message by message. Random trials seldom find these schedules: most of them stand for
-// one of the mistakes in `Tests/Models/README.md`.
+// Rounds, bootstrap and reconfiguration, message by message. Random trials seldom find these schedules: most of them
+// stand for one of the mistakes in `Tests/Models/README.md`.
 
 import Testing
 

@@ -21,7 +21,8 @@ import Testing
     }
     #expect(turns == [2, 4, 8, 16, 32, 64, 128, 192, 256, 320])
     // Once a connection has lasted for a minute, the next one comes at once again.
-    let (back, end) = (Context.withPeers(5, at: .seconds(384)), Context.withPeers(5, at: .seconds(444)))
+    let back = Context.withPeers(5, at: .seconds(384))
+    let end = Context.withPeers(5, at: .seconds(444))
     let last = sentinels.next(at: back.time)
     sentinels.lostConnection(to: restless, end)
     let next = sentinels.next(at: end.time)

@@ -77,7 +77,8 @@ import Testing
 
   @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
     var context = Stage().joined([Peer(1), Peer(2), Peer(3)]).node.context
-    var (relays, outbox) = (Relays(), Outbox())
+    var relays = Relays()
+    var outbox = Outbox()
     func ask(_ asker: Int, for target: Int) -> DropReason? {
       relays.accept(
         Peer(target).address, for: Peer(asker).address, deadline: 350, nonce: 1, &context, into: &outbox)

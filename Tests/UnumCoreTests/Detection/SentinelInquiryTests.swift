@@ -1,4 +1,5 @@
-// What `ConnectionMonitor` decides after a connection ends, without a node. `SentinelTests` has the same part in a node.
+// What `ConnectionMonitor` decides after a connection ends, without a node. `SentinelTests` has the same part in a
+// node.
 
 import Testing
 
@@ -37,7 +38,9 @@ import Testing
   }
 
   @Test func `the last ping to a far member has time for its round trip, and the others do not wait`() throws {
-    var (sentinels, context, outbox) = (ConnectionMonitor.monitoring(), Context.withPeers(5, at: .seconds(1)), Outbox())
+    var sentinels = ConnectionMonitor.monitoring()
+    var context = Context.withPeers(5, at: .seconds(1))
+    var outbox = Outbox()
     let member = try #require(sentinels.monitored.first)
     let index = try #require(context.members.index(of: member))
     context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }

@@ -13,7 +13,7 @@ import Testing
     }
   }
 
-  private static func monitored(by stage: Stage) -> [Address] { stage.node.detector.sentinels.monitored }
+  private static func monitored(by stage: Stage) -> [Address] { stage.node.detector.monitor.monitored }
 
   /// The number of the first peer that the node monitors.
   private static func victim(of stage: Stage) throws -> Peer {
@@ -44,7 +44,8 @@ import Testing
   }
 
   @Test func `a member that goes changes the choice of its own monitors only`() {
-    let (before, after) = (Context.withPeers(49), Context.withPeers(48))
+    let before = Context.withPeers(49)
+    let after = Context.withPeers(48)
     var changed = 0
     for own in 0..<49 {
       func choice(_ context: Context) -> [Address] {
@@ -53,7 +54,8 @@ import Testing
             identity: Identity(address: Peer(own).address, name: "", httpPort: 0), settings: context.settings,
             now: context.now, members: context.members))
       }
-      let (old, new) = (choice(before), choice(after))
+      let old = choice(before)
+      let new = choice(after)
       if old != new { changed += 1 }
       #expect(old.contains(Peer(49).address) == (old != new))
     }
@@ -275,7 +277,10 @@ import Testing
   }
 
   @Test func `a liar with evidence against everybody gets ten connections a second out of a node`() {
-    var stage = Stage { ($0.sentinels, $0.smallCluster) = (3, 101) }
+    var stage = Stage {
+      $0.sentinels = 3
+      $0.smallCluster = 101
+    }
     let peers = (1...100).map { Peer($0) }
     stage.join(peers)
     stage.pass(.seconds(2))

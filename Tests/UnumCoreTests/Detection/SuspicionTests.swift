@@ -29,8 +29,8 @@ import Testing
     #expect(Self.milliseconds(Self.suspicion(accusers: 1), wanted: 0) == 500)
   }
 
-  /// Kernels hold datagrams back until they know the way to a machine. Nodes that took this for its distance once took four seconds
-  /// longer than others to declare its death.
+  /// Kernels hold datagrams back until they know the way to a machine. Nodes that took this for its distance once took
+  /// four seconds longer than others to declare its death.
   @Test func `answers that were held up do not delay a death`() throws {
     var context = Context.withPeers(9)
     func answer(_ number: Int, after wait: Duration, at second: Double) throws -> Double {
@@ -272,7 +272,8 @@ import Testing
 
   @Test func `each of eight confirmations shortens a suspicion logarithmically`() {
     var settings = Settings()
-    (settings.suspicionMaximum, settings.suspicionMinimum) = (.seconds(10), .seconds(1))
+    settings.suspicionMaximum = .seconds(10)
+    settings.suspicionMinimum = .seconds(1)
     var suspicion = Suspicion(
       of: Peer(1).address, incarnation: 1, accuser: Peer(2).address, isConfirmed: false, unanswered: 0,
       timeoutMultiplier: 1, firstPing: .zero, at: start)

@@ -8,7 +8,8 @@ import Testing
   @Test func `our own failed probe of a suspect is one more accuser, and each suspicion is counted once`() {
     var stage = Stage.settled(3) {
       // Our pings of the suspect come too late to accuse.
-      ($0.suspectPingInterval, $0.suspicionMaximum) = (.seconds(30), .seconds(60))
+      $0.suspectPingInterval = .seconds(30)
+      $0.suspicionMaximum = .seconds(60)
     }
     stage.answering = []
     #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })

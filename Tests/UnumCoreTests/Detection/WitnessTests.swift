@@ -9,7 +9,10 @@ import Testing
 
   /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not answer it.
   private static func bystander(seed: UInt64 = 1) -> Stage {
-    var stage = Stage.crowded(200, seed: seed) { ($0.witnesses, $0.notifyInterval) = (0, .seconds(1000)) }
+    var stage = Stage.crowded(200, seed: seed) {
+      $0.witnesses = 0
+      $0.notifyInterval = .seconds(1000)
+    }
     stage.node.detector.probe.stop()
     stage.answering.removeAll { $0 == suspect }
     return stage

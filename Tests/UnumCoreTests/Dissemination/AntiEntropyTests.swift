@@ -321,8 +321,8 @@ import Testing
     #expect(effects.sent(.page).map(\.to) == [Peer(77).address])
   }
 
-  /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for the encryption.
-  @Test func `a pull of the maximum size is answered with a page that leaves room for the encryption`() {
+  /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for encryption.
+  @Test func `a pull of the maximum size is answered with a page that leaves room for encryption`() {
     var stage = Stage.settled(60)
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.

@@ -1,4 +1,5 @@
-// In a small cluster without loss, a node sends its own writes to all members itself, and these pass them on only later.
+// In a small cluster without loss, a node sends its own writes to all members itself, and these pass them on only
+// later.
 
 import Testing
 
@@ -134,7 +135,8 @@ import Testing
     #expect(Self.write(6, to: &stage).count == 8)
     stage.pass(.milliseconds(1))
     var peer = Self.others[2]
-    (peer.isLossy, peer.stamp) = (true, stage.status.stamp)
+    peer.isLossy = true
+    peer.stamp = stage.status.stamp
     stage.receive(from: peer)
     #expect(Self.write(7, to: &stage).map(\.message.body) == Array(repeating: .directMail, count: 8))
   }

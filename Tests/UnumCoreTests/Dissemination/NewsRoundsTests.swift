@@ -18,7 +18,8 @@ import Testing
 
   @Test func `changes that keep coming cost twenty datagrams a second, and none waits for long`() {
     var stage = Self.stage(10)
-    var (pushes, lastNews) = (0, 0)
+    var pushes = 0
+    var lastNews = 0
     for number in 1...1000 {
       let record = Self.restart(2, times: UInt64(number))
       stage.answering[1].incarnation = record.incarnation

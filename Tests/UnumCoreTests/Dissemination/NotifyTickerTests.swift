@@ -23,7 +23,9 @@ import Testing
   @Test func `a member whose port refused is not posted to when its turn to be monitored comes`() {
     let context = Stage.settled(4).node.context
     for (hasRefused, seed) in [false, true].flatMap({ hasRefused in (1...9).map { (hasRefused, UInt64($0)) } }) {
-      var (ticker, outbox, generator) = (NotifyTicker(at: context.time), Outbox(), Generator(seed: seed))
+      var ticker = NotifyTicker(at: context.time)
+      var outbox = Outbox()
+      var generator = Generator(seed: seed)
       if hasRefused { _ = ticker.refused(by: Peer(1).address, context) }
       ticker.advance(.initial, .unknown, monitored: Peer(1).address, context, using: &generator, into: &outbox)
       let posted = outbox.effects.compactMap { effect -> Address? in

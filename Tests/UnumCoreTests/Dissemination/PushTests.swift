@@ -5,8 +5,8 @@ import Testing
 @Suite struct PushTests {
   private static let others = (1...8).map { Peer($0) }
 
-  /// A node with eight active members and nothing left to push. One of them has just pinged it, so it does not ask whether
-  /// others can reach its address.
+  /// A node with eight active members and nothing left to push. One of them has just pinged it, so it does not ask
+  /// whether others can reach its address.
   private static func stage(_ change: (inout Settings) -> Void = { _ in }) -> Stage {
     var stage = Stage {
       $0.notifyInterval = .seconds(1000)
@@ -42,7 +42,10 @@ import Testing
   @Test func `each first round goes to both neighbours in address order, and to random others`() {
     var others: Set<Address> = []
     for seed in 1...20 as ClosedRange<UInt64> {
-      var stage = Stage(seed: seed) { ($0.notifyInterval, $0.smallCluster) = (.seconds(1000), 0) }
+      var stage = Stage(seed: seed) {
+        $0.notifyInterval = .seconds(1000)
+        $0.smallCluster = 0
+      }
       stage.join(Self.others)
       stage.pass(.seconds(2))
       let first = stage.handle(.setRequested(7, RequestID(1))).sent(.gossip).map(\.to)
@@ -96,7 +99,8 @@ import Testing
 
   @Test func `a member that sends the write twice saves only one push`() {
     var stage = Self.stage()
-    let (one, other) = (Self.holding(5, 1...1)[0], Self.holding(5, 2...2)[0])
+    let one = Self.holding(5, 1...1)[0]
+    let other = Self.holding(5, 2...2)[0]
     #expect(Self.handleTogether([one, other, other, one], on: &stage).sent(.gossip).count == 3)
   }
 

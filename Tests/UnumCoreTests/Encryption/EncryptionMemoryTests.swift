@@ -1,4 +1,4 @@
-// What an encryption remembers, with a toy in place of the cipher. The agent's tests have the real one.
+// What `Encryption` remembers, with a toy in place of the cipher. The agent's tests have the real one.
 
 import Testing
 
@@ -35,7 +35,7 @@ import Testing
     try #require(KeyRing(numbers.map { ToyKey(id: id($0)) }))
   }
 
-  private static func encrypt(_ boot: UInt64, _ ring: KeyRing<ToyKey>) -> Encryption<ToyKey> {
+  private static func makeEncryption(_ boot: UInt64, _ ring: KeyRing<ToyKey>) -> Encryption<ToyKey> {
     Encryption(ring, cluster: Stage.cluster, boot: BootID(high: boot, low: 0), senders: 4)
   }
 
@@ -54,15 +54,15 @@ import Testing
   }
 
   @Test func `a node reads its own datagrams only if they never left its machine`() throws {
-    var node = Self.encrypt(1, try Self.ring(1))
+    var node = Self.makeEncryption(1, try Self.ring(1))
     let own = try Self.datagram(of: &node)
     let (away, here) = (Self.refusal(of: own, by: &node), Self.refusal(of: own, by: &node, isFromHere: true))
     #expect(away == .replayed && here == nil)
   }
 
   @Test func `a node encrypts with its new key from the change on`() throws {
-    var sender = Self.encrypt(1, try Self.ring(1, 2))
-    var receiver = Self.encrypt(2, try Self.ring(1, 2))
+    var sender = Self.makeEncryption(1, try Self.ring(1, 2))
+    var receiver = Self.makeEncryption(2, try Self.ring(1, 2))
     sender.use(try Self.ring(2, 1))
     let refusal = Self.refusal(of: try Self.datagram(of: &sender), by: &receiver)
     #expect(refusal == nil && receiver.keysInUse.others.map(\.id) == [Self.id(2)])
@@ -70,7 +70,7 @@ import Testing
 
   @Test func `once a process has answered, what it sent before is refused`() throws {
     for hasAnswered in [false, true] {
-      var (sender, receiver) = (Self.encrypt(1, try Self.ring(1)), Self.encrypt(2, try Self.ring(1)))
+      var (sender, receiver) = (Self.makeEncryption(1, try Self.ring(1)), Self.makeEncryption(2, try Self.ring(1)))
       let (first, second) = (try Self.datagram(of: &sender), try Self.datagram(of: &sender))
       #expect(Self.refusal(of: second, by: &receiver) == nil)
       if hasAnswered { receiver.prove(second, at: Instant(microseconds: 0)) }
@@ -87,9 +87,9 @@ import Testing
   }
 
   @Test func `a node remembers no more senders than it has room for`() throws {
-    var receiver = Self.encrypt(100, try Self.ring(1))
+    var receiver = Self.makeEncryption(100, try Self.ring(1))
     for boot in 1...20 as ClosedRange<UInt64> {
-      var sender = Self.encrypt(boot, try Self.ring(1))
+      var sender = Self.makeEncryption(boot, try Self.ring(1))
       let refusal = Self.refusal(of: try Self.datagram(of: &sender), by: &receiver)
       #expect(refusal == nil && (1...4).contains(receiver.keysInUse.others.count))
     }

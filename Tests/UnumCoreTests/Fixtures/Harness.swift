@@ -208,7 +208,7 @@ struct Harness {
   }
 
   private mutating func deliver(_ datagram: Datagram) {
-    let sender = hosts.first { $0.node.identity.address == datagram.from }?.name ?? "unverifiedPeer"
+    let sender = hosts.first { $0.node.identity.address == datagram.from }?.name ?? "unknown"
     guard let target = hosts.firstIndex(where: { $0.node.identity.address == datagram.to }),
       hosts[target].isRunning, !cuts.contains([sender, hosts[target].name])
     else { return }

@@ -17,10 +17,10 @@ struct Peer: Equatable {
   var isAuthoritative = true
   var isHeldBack = false
   var isLossy = false
-  /// What marks its datagrams to the node on the stage.
+  /// What marks its datagrams to the node under test.
   var cookie: UInt64
 
-  /// Peer number 1 is at 10.0.0.1, and so on. Number 0 is the node on the stage.
+  /// Peer number 1 is at 10.0.0.1, and so on. Number 0 is the node under test.
   init(_ number: Int) {
     address = Address(ipv4: 0x0A00_0000 | UInt32(number), port: 7946)
     name = "p\(number)"

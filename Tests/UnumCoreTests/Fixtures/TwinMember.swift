@@ -36,7 +36,8 @@ struct TwinMember: Equatable {
   struct Reply: Equatable {
     /// The sayer must hear what we hold: "an accusation older than what we hold is answered with what we hold". The
     /// words do not say whether a suspicion is older than the death of the same incarnation. It need not be answered:
-    /// news of the death is on its way to everybody as it is, and each suspicion of a real death would cost a packet more.
+    /// news of the death is on its way to everybody as it is, and each suspicion of a real death would cost a packet
+    /// more.
     var tellsWhatIsHeld = false
     /// The member itself must be asked: "not believed but asked", and "a verifying ping".
     var asks = false
@@ -49,13 +50,14 @@ struct TwinMember: Equatable {
       // "Nothing else is merged."
       return Reply()
     case .itself:
-      // "With the right cookie a datagram is M's own word wherever it comes from": a sender that never answered has none, and
-      // draws nothing with a short datagram.
+      // "With the right cookie a datagram is M's own word wherever it comes from": a sender that never answered has
+      // none, and draws nothing with a short datagram.
       guard held != nil else { return Reply() }
       take(claim)
       return Reply()
     case .member:
-      // Not in the words: others may repeat what the member said itself, or a node whose clock is behind would accept nothing.
+      // Not in the words: others may repeat what the member said itself, or a node whose clock is behind would accept
+      // nothing.
       if claim.incarnation > limit, claim.incarnation > held?.incarnation ?? 0 { return Reply(asks: true) }
       // "What a member tells of an unknown address is a hint." A member that is gone here counts as unknown.
       guard let held else { return Reply(asks: claim.isActive) }

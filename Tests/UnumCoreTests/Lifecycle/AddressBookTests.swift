@@ -7,7 +7,8 @@ import Testing
   private func at(_ seconds: Int64) -> Instant { Instant(microseconds: seconds * 1_000_000) }
 
   @Test func `the book holds 64 entries, seeds first, and evicts the single loss that is oldest`() {
-    var (generator, book) = (Generator(seed: 1), AddressBook(seeds: 4, at: at(0)))
+    var generator = Generator(seed: 1)
+    var book = AddressBook(seeds: 4, at: at(0))
     for number in 1...100 {
       book.add(Peer(number).address, at: at(Int64(number) * 100), Self.settings, using: &generator)
     }
@@ -23,7 +24,9 @@ import Testing
   }
 
   @Test func `each entry gets its turn, and members lost an hour ago get a tenth as many`() {
-    var (generator, drawn, seeds) = (Generator(seed: 1), [Address: Int](), 0)
+    var generator = Generator(seed: 1)
+    var drawn = [Address: Int]()
+    var seeds = 0
     var book = AddressBook(seeds: 1, at: at(0))
     book.add(Peer(1).address, at: at(0), Self.settings, using: &generator)
     book.add(Peer(2).address, at: at(7_200), Self.settings, using: &generator)
@@ -203,7 +206,8 @@ import Testing
     }
     let now = Now(monotonic: at(0), wall: 1_000)
     for first in members.indices {
-      var (book, generator) = (AddressBook(seeds: 0, at: at(0)), Generator(seed: 1))
+      var book = AddressBook(seeds: 0, at: at(0))
+      var generator = Generator(seed: 1)
       let turned = Array(members[first...] + members[..<first])
       for list in [turned, turned.reversed()] {
         book.restore(list, except: Peer(0).address, at: now, Self.settings, using: &generator)

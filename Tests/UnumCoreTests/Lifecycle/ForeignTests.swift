@@ -1,7 +1,7 @@
 // Nodes that cannot understand each other: other versions of the protocol, other clusters.
 //
-// Nobody may become ready with 42 because the nodes that hold the value speak another version, and two nodes that cannot
-// understand each other must not exchange headers for ever.
+// Nobody may become ready with 42 because the nodes that hold the value speak another version, and two nodes that
+// cannot understand each other must not exchange headers for ever.
 
 import Testing
 
@@ -56,7 +56,7 @@ import Testing
         .notReady(.heldBack(IncompatiblePeer(why, Self.seed.address)))
       ])
     let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
-    #expect(ack.map(\.message.sender.isAuthoritative) == [false], "it is authoritative for nothing")
+    #expect(ack.map(\.message.sender.isAuthoritative) == [false], "its stamp is not authoritative")
   }
 
   @Test func `a node becomes ready only when a peer that it understands is authoritative for a stamp`() {

@@ -74,7 +74,8 @@ import Testing
       book.lose(1...sizes[0], within: 10)
       book.seconds += 1000
       book.lose(1001...1000 + sizes[1], within: 10)
-      let (first, second) = (book.held(1...sizes[0]), book.held(1001...1000 + sizes[1]))
+      let first = book.held(1...sizes[0])
+      let second = book.held(1001...1000 + sizes[1])
       #expect(first + second == 64)
       #expect(abs(first - 64 * sizes[0] / 120) <= 2, "\(first) and \(second)")
     }

@@ -18,7 +18,8 @@ import Testing
   {
     var notices: [(at: Int, nonce: UInt64)] = []
     var line: [(at: Int, effect: Effect)] = []
-    var (millisecond, end) = (0, Int(duration.microseconds / 1000))
+    var millisecond = 0
+    var end = Int(duration.microseconds / 1000)
     while millisecond < end {
       let quiet = min(stage.quietMilliseconds, (notices.first?.at ?? end) - millisecond, end - millisecond)
       millisecond += quiet
@@ -77,7 +78,8 @@ import Testing
     var stage = Self.stage()
     _ = Self.refused(&stage, for: .seconds(4))
     #expect(stage.status.addressProblem == .unreachable)
-    // An unverified peer's ping does not, nor a ping meant for another node, nor one in the member's name without its cookie.
+    // An unverified peer's ping does not, nor a ping meant for another node, nor one in the member's name without its
+    // cookie.
     stage.receive(.ping(target: Peer(0).address), from: Peer(9), nonce: 1)
     stage.receive(.ping(target: Peer(5).address), from: Peer(1), nonce: 1)
     var impostor = Peer(1)
@@ -145,7 +147,8 @@ import Testing
   func `one liar among the members that list us is ignored, however often it sends a notice`(why: RefusedAddress) {
     var stage = Self.stage()
     stage.join([Peer(2)])
-    var (refusals, unready) = (0, 0)
+    var refusals = 0
+    var unready = 0
     for _ in 1...60_000 {
       for sent in stage.pass(.milliseconds(1)).sent(.join, to: Peer(1).address) {
         stage.receive(.notice(why), from: Peer(1), nonce: sent.message.nonce)
@@ -195,7 +198,8 @@ import Testing
   }
 
   @Test func `an address problem that returns is reported at once, however long it lasted before`() {
-    var (reachability, outbox) = (Reachability(at: Instant(microseconds: 0)), Outbox())
+    var reachability = Reachability(at: Instant(microseconds: 0))
+    var outbox = Outbox()
     func isTold(at second: Int64) -> Bool {
       let now = Instant(microseconds: second * 1_000_000)
       return reachability.noticed(.unreachable, by: Peer(1).address, among: 1, at: now)

@@ -41,7 +41,7 @@ import Testing
 
   /// Others may know it from before its start, and bring the cluster's value; until then a joiner must not start from
   /// (0, 42).
-  @Test func `a node without seeds is authoritative for its value after 1.5 s, or once it hears a node that does`() {
+  @Test func `a node without seeds is authoritative for its value after 1.5 s, or once it hears a node that is`() {
     var stage = Self.stage(seeds: 0)
     let early = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
     #expect(early.map(\.message.sender.isAuthoritative) == [false])
@@ -135,7 +135,10 @@ import Testing
 
   @Test(arguments: [[], ["seed"]])
   func `a node that holds generation 0 waits until it has met a majority`(seeds: [String]) {
-    var stage = Self.lookedUp { ($0.size, $0.seeds) = (5, seeds) }
+    var stage = Self.lookedUp {
+      $0.size = 5
+      $0.seeds = seeds
+    }
     #expect(stage.node.readinessState == .starting)
     #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
     let waited = stage.pass(.seconds(60))
@@ -167,7 +170,10 @@ import Testing
 
   @Test(arguments: [[], ["seed"]])
   func `a node with a value and a size waits for a majority, for a minute at most`(seeds: [String]) {
-    var stage = Self.lookedUp(restored: Self.stored) { ($0.size, $0.seeds) = (3, seeds) }
+    var stage = Self.lookedUp(restored: Self.stored) {
+      $0.size = 3
+      $0.seeds = seeds
+    }
     #expect(stage.pass(.seconds(10)).reports.contains(.withoutMajority(met: 1, needed: 2)))
     #expect(stage.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
     var joined = stage
@@ -191,8 +197,15 @@ import Testing
   @Test func `a node needs no majority without a size, with --alone, or in a cluster of one`() {
     let stages = [
       Self.lookedUp(restored: Self.stored), Self.lookedUp(restored: Self.stored) { $0.size = 1 },
-      Self.lookedUp(restored: Self.stored) { ($0.size, $0.startsAlone) = (3, true) },
-      Self.lookedUp { ($0.size, $0.startsAlone) = (3, true) }, Self.lookedUp { $0.size = 1 },
+      Self.lookedUp(restored: Self.stored) {
+        $0.size = 3
+        $0.startsAlone = true
+      },
+      Self.lookedUp {
+        $0.size = 3
+        $0.startsAlone = true
+      },
+      Self.lookedUp { $0.size = 1 },
     ]
     for var stage in stages { Self.expectReady(&stage, .alone, after: 3_000) }
     var notified = Self.lookedUp { $0.size = 3 }

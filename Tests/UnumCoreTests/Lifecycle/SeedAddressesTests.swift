@@ -9,7 +9,8 @@ import Testing
   private func addresses(_ numbers: ClosedRange<Int>) -> [Address] { numbers.map { Peer($0).address } }
 
   @Test func `every address is tried once before any is tried again, in shuffled order`() {
-    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
     seed.learnt(addresses(1...40), at: at(0), using: &generator)
     let rounds = (0..<3).map { _ in (0..<10).flatMap { _ in seed.next(4, using: &generator) { _ in true } } }
     for round in rounds { #expect(round.sorted() == addresses(1...40)) }
@@ -20,7 +21,8 @@ import Testing
   }
 
   @Test func `an address that is learnt during a round is tried in that round`() {
-    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
     seed.learnt(addresses(1...20), at: at(0), using: &generator)
     let before = seed.next(10, using: &generator) { _ in true }
     seed.learnt(addresses(15...30), at: at(1), using: &generator)
@@ -29,7 +31,8 @@ import Testing
   }
 
   @Test func `an address that a name no longer resolves to is tried for another hour`() {
-    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
     seed.learnt(addresses(1...3), at: at(0), using: &generator)
     seed.learnt(addresses(4...5), at: at(100), using: &generator)
     #expect(seed.allListed { $0 > Peer(3).address } && !seed.allListed { $0 > Peer(4).address })
@@ -44,7 +47,8 @@ import Testing
   }
 
   @Test func `ever-changing answers from a name server displace only each other, and the list is bounded`() {
-    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
     seed.learnt(addresses(1...40), at: at(0), using: &generator)
     for round in 1...30 {
       seed.learnt(addresses(round * 1000...round * 1000 + 500), at: at(Int64(round)), using: &generator)
@@ -55,7 +59,8 @@ import Testing
   }
 
   @Test func `all of a name's thousands of addresses are tried in the end`() {
-    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
     let all = addresses(1...1500)
     var tried: Set<Address> = []
     for second in 0..<1200 {
@@ -154,7 +159,8 @@ import Testing
   }
 
   @Test func `a name with very many addresses yields some now, and others at the next look-up`() {
-    var (generator, seed) = (Generator(seed: 1), SeedAddresses())
+    var generator = Generator(seed: 1)
+    var seed = SeedAddresses()
     let addresses = (1...2_000).map { Peer($0).address }
     seed.learnt(addresses, at: start, using: &generator)
     #expect(seed.count == SeedAddresses.perLookUp)

@@ -1,5 +1,5 @@
-// Which members are drawn for pushes, as helpers, and wherever "some active members" are needed: always as many as there
-// are, whatever else the list holds, and each with the same chance.
+// Which members are drawn for pushes, as helpers, and wherever "some active members" are needed: always as many as
+// there are, whatever else the list holds, and each with the same chance.
 
 import Testing
 
@@ -29,7 +29,8 @@ import Testing
     stage.answering = peers.filter(\.lives)
     #expect(stage.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
     #expect(stage.node.context.members.activeCount == 21 && stage.node.context.members.count == 221)
-    var (pushed, helpers) = ([Int](), [Int]())
+    var pushed = [Int]()
+    var helpers = [Int]()
     for value in 0..<40 {
       let effects = stage.handle(.setRequested(Int64(value), RequestID(UInt64(value))))
       pushed.append(Set(effects.sent.map(\.to)).count)

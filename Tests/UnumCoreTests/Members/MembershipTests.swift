@@ -90,7 +90,7 @@ import Testing
     #expect(most < 1.2)
   }
 
-  @Test func `members are found whatever order they came in, and unverified peers are not`() {
+  @Test func `members are found whatever order they came in, and other addresses are not`() {
     var generator = Generator(seed: 2)
     var numbers = Array(1...200)
     generator.shuffle(&numbers)
@@ -172,7 +172,8 @@ import Testing
   }
 
   @Test func `a member's copy stays current, and is behind only if we heard it since our stamp changed`() {
-    let (ours, older) = (Stamp(generation: 3, value: 1), Stamp(generation: 2, value: 1))
+    let ours = Stamp(generation: 3, value: 1)
+    let older = Stamp(generation: 2, value: 1)
     func convergence(_ held: Stamp?, heardAt time: Int64, _ state: Record.State = .alive) -> Convergence? {
       var member = MemberEntry(record: Peer(1).record(state), since: Instant(microseconds: 0))
       member.spoke(at: Instant(microseconds: time), durability: .inMemory)

@@ -18,7 +18,8 @@ import Testing
 
   private static func retention(capacity: Int = 100, lifetime: Duration = .seconds(3600)) -> Retention {
     var settings = Settings()
-    (settings.maximumMembers, settings.tombstoneLifetime) = (capacity, lifetime)
+    settings.maximumMembers = capacity
+    settings.tombstoneLifetime = lifetime
     return Retention(ourselves: Peer(0).address, settings, ceiling: ceiling)
   }
 

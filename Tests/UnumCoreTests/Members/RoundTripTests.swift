@@ -93,7 +93,8 @@ import Testing
     let unverifiedPeer = MemberEntry(record: Peer(9).record(), since: start)
     #expect(stage.node.context.timeoutMultiplier(for: unverifiedPeer) > 2)
     // The node also waits longer for a page from a slow member.
-    var (antiEntropy, outbox) = (AntiEntropy(at: start, stage.node.settings), Outbox())
+    var antiEntropy = AntiEntropy(at: start, stage.node.settings)
+    var outbox = Outbox()
     antiEntropy.met(Peer(1).address, stage.node.context, into: &outbox)
     let wait = antiEntropy.pull.map { $0.due - stage.node.context.time } ?? .zero
     #expect(wait > .milliseconds(400), "\(wait)")

@@ -15,7 +15,10 @@ private struct Said {
 
 @Suite struct TwinMemberTests {
   /// The member that claims are about, one that makes them, one that only exists, and somebody who is not a member.
-  private static let (subject, sayer, third, unverifiedPeer) = (Peer(1), Peer(2), Peer(3), Peer(9))
+  private static let subject = Peer(1)
+  private static let sayer = Peer(2)
+  private static let third = Peer(3)
+  private static let unverifiedPeer = Peer(9)
   private static let first = Int(subject.incarnation)
   private static let limit = Int(Stage.wall) + TwinValue.day
 
@@ -104,7 +107,8 @@ private struct Said {
         continue
       }
       for other in said {
-        var (stage, twin) = (stage, twin)
+        var stage = stage
+        var twin = twin
         if let difference = Self.difference(other, &stage, &twin, isFirst: false) {
           Issue.record("after \(one): \(difference)")
         }
@@ -151,12 +155,14 @@ private struct Said {
     var (start, _) = Self.stage(holding: nil)
     start.pass(.seconds(1))
     for one in said {
-      var (stage, twin) = (start, TwinSelf(incarnation: own))
+      var stage = start
+      var twin = TwinSelf(incarnation: own)
       _ = Self.say(one, of: Peer(0), to: &stage)
       twin.merge(one.claim, from: one.sayer)
       #expect(stage.own.incarnation == UInt64(twin.incarnation), "\(one)")
       for other in said {
-        var (stage, twin) = (stage, twin)
+        var stage = stage
+        var twin = twin
         _ = Self.say(other, of: Peer(0), to: &stage)
         twin.merge(other.claim, from: other.sayer)
         // "At most once a period, doubling": a second outbidding may be a period or two away.
@@ -174,7 +180,8 @@ private struct Said {
     let own = Int(start.own.incarnation)
     #expect(start.own.state == .left)
     for said in Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member]) {
-      var (stage, twin) = (start, TwinSelf(incarnation: own))
+      var stage = start
+      var twin = TwinSelf(incarnation: own)
       let effects = Self.say(said, of: Peer(0), to: &stage)
       twin.merge(said.claim, from: said.sayer, isLeaving: true)
       #expect(stage.own.incarnation == UInt64(twin.incarnation), "\(said)")

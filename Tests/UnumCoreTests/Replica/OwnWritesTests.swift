@@ -1,5 +1,5 @@
-// What a node says became of its own writes: single stories, and many thousand families of registers whose whole truth the
-// test keeps.
+// What a node says became of its own writes: single stories, and many thousand families of registers whose whole truth
+// the test keeps.
 
 import Testing
 

@@ -1,4 +1,4 @@
-// Clients' writes that wait for the disk, or for the node to vouch for its stamp.
+// Clients' writes that wait for the disk, or for the node to become authoritative.
 
 import Testing
 

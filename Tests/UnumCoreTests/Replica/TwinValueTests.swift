@@ -1,7 +1,7 @@
 // Compares the real node with its dumb twin (`TwinValue`) in all small cases: every short history of writes, stamps
 // heard and notifies, and every two claims about a member, whatever was held before and whoever makes them.
 //
-// Events go in at the node's door, and the test compares what comes out. It does not expect case by case, because tens of
+// Events go into `Node.handle`, and the test compares what comes out. It does not expect case by case, because tens of
 // thousands of expectations would take minutes: it records the first difference with its history.
 
 import Testing

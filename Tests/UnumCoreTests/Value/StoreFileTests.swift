@@ -1,5 +1,5 @@
-// A store after every accident: torn writes, lost bits, lost ends. Whatever a crash leaves, the node finds the last stamp that was
-// synced or the one that was on its way; or it refuses, and never guesses.
+// A store after every accident: torn writes, lost bits, lost ends. Whatever a crash leaves, the node finds the last
+// stamp that was synced or the one that was on its way; or it refuses, and never guesses.
 //
 // `UNUM_IMAGES=2000000 swift test --filter StoreFileTests` looks at that many images drawn at random.
 
@@ -99,7 +99,8 @@ import Testing
     return images >= 49_000 ? nil : "only \(images) images"
   }
 
-  /// A process was killed before the disk had its last record, and the power fails while the next one writes that record again.
+  /// A process was killed before the disk had its last record, and the power fails while the next one writes that
+  /// record again.
   @Test func `a power cut during a start takes no stamp that was synced`() async {
     #expect(await beside { cutAgain() } == nil)
   }

@@ -77,7 +77,7 @@ import Testing
   }
 
   /// The same bytes with the correct checksum.
-  private static func encrypted(_ bytes: [UInt8]) -> [UInt8] {
+  private static func withChecksum(_ bytes: [UInt8]) -> [UInt8] {
     let body = bytes.dropLast(4)
     let checksum = Checksum.crc32c(body)
     return body + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }
@@ -87,7 +87,7 @@ import Testing
   private static func forged(_ message: Message = small, _ change: (inout [UInt8]) -> Void) -> [UInt8] {
     var bytes = Wire.encode(message, cluster: cluster)
     change(&bytes)
-    return encrypted(bytes)
+    return withChecksum(bytes)
   }
 
   /// Expects this refusal for a message with changed bytes.
@@ -180,7 +180,7 @@ import Testing
       let bytes = Wire.encode(message, cluster: Self.cluster)
       for length in 14..<bytes.count {
         #expect(
-          Self.dropReason(Self.encrypted(Array(bytes[..<length]))) != nil, "\(message.body.kind) cut to \(length)")
+          Self.dropReason(Self.withChecksum(Array(bytes[..<length]))) != nil, "\(message.body.kind) cut to \(length)")
       }
     }
   }
@@ -265,7 +265,7 @@ import Testing
       var bytes = Array(Wire.encode(Self.small, cluster: Self.cluster)[..<11])
       bytes.append(UInt8(1 + generator.below(11)))
       bytes += [UInt8(generator.below(4)), 0, 0] + random + [0, 0, 0, 0]
-      if let message = try? Wire.decode(Self.encrypted(bytes), cluster: Self.cluster) {
+      if let message = try? Wire.decode(Self.withChecksum(bytes), cluster: Self.cluster) {
         #expect(try Wire.decode(Wire.encode(message, cluster: Self.cluster), cluster: Self.cluster) == message)
       }
     }
