@@ -63,7 +63,7 @@ extension UnumNode {
     /// The protocol's constants, which only tests change.
     package var tuning = Settings()
     /// The limit for announcing the leave: the node takes a second at most, and the other second is for a busy machine.
-    package var leaveTime: Duration = .seconds(2)
+    package var leaveTimeout: Duration = .seconds(2)
 
     /// The stamp until somebody writes.
     var initial: Stamp { Stamp(generation: initialGeneration, value: initialValue) }

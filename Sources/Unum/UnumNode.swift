@@ -33,7 +33,7 @@ public final class UnumNode: Service {
   /// The settings that it was made with.
   public let configuration: Configuration
   package let logger: Logger
-  let shown: Published
+  let published: StatePublisher
   private let loop: any EventLoop
   private let threads: NIOThreadPool
   private let phase = NIOLockedValueBox(Phase.new)
@@ -53,7 +53,7 @@ public final class UnumNode: Service {
   ) {
     self.configuration = configuration
     self.logger = logger
-    shown = Published(configuration.initial)
+    published = StatePublisher(configuration.initial)
     loop = eventLoopGroup.next()
     threads = threadPool
   }
@@ -76,11 +76,11 @@ public final class UnumNode: Service {
       return true
     }
     guard isFirst else { throw StartError(.machine, "this node has been run before", remedy: "make a new one") }
-    defer { shown.finish() }
+    defer { published.finish() }
     var opened: Agent?
     do {
       let agent = try await Agent.open(
-        try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, shown: shown)
+        try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, published: published)
       opened = agent
       phase.withLockedValue { $0 = .open(agent) }
       try await serve()
@@ -88,7 +88,7 @@ public final class UnumNode: Service {
     } catch {
       if self.agent == nil { phase.withLockedValue { $0 = .failed(error) } }
       await opened?.stop()
-      shown.change(.readiness) { $0.show(.leaving) }
+      published.change(.readiness) { $0.show(.leaving) }
       throw error
     }
   }
@@ -101,12 +101,12 @@ public final class UnumNode: Service {
     guard let agent = openAgent else { return }
     agent.begin(http: http, isOpen: isOpen)
     phase.withLockedValue { $0 = .running(agent) }
-    shown.change(.readiness)
-    shown.change(.members) { $0.memberChanges += 1 }
+    published.change(.readiness)
+    published.change(.members) { $0.memberChanges += 1 }
   }
 
   /// Reports the node as not ready, and keeps serving for this long.
-  package func turnUnready(for time: Duration) async { await openAgent?.turnUnready(for: time) }
+  package func beginDraining(for time: Duration) async { await openAgent?.beginDraining(for: time) }
 
   /// The agent, once it has begun.
   var agent: Agent? { phase.withLockedValue { if case .running(let agent) = $0 { agent } else { nil } } }
@@ -127,22 +127,22 @@ extension UnumNode {
   /// The value, and the generation in which it was written. It takes a few nanoseconds, and allocates nothing.
   ///
   /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
-  public var current: Stamp { shown.stamp }
+  public var current: Stamp { published.stamp }
 
   /// The present stamp, and then always the newest. A slow reader skips those in between.
   ///
   /// It ends with the node, and for a service as soon as that service is told to stop. A service group stops its
   /// services from last to first, so list those that read this after the node.
-  public var updates: Updates<Stamp> { Updates(of: .value, in: shown) { $0.stamp } }
+  public var updates: Updates<Stamp> { Updates(of: .value, in: published) { $0.stamp } }
 
   /// Whether the value can be trusted now.
-  public var state: NodeState { NodeState(shown.readiness) }
+  public var state: NodeState { NodeState(published.readiness) }
 
   /// Why the node is in its ``state``, as a clause for people: "it has met 1 of the 2 nodes that are a majority".
-  public var stateReason: String { shown.readiness.inWords }
+  public var stateReason: String { published.readiness.inWords }
 
   /// The present state, and then always the newest. It ends as ``updates`` does.
-  public var states: Updates<NodeState> { Updates(of: .readiness, in: shown) { NodeState($0.readiness) } }
+  public var states: Updates<NodeState> { Updates(of: .readiness, in: published) { NodeState($0.readiness) } }
 
   /// The members that this node knows, itself included, in the order of their addresses; none before its start. Dead
   /// and departed members stay listed for an hour.
@@ -182,7 +182,7 @@ extension UnumNode {
   /// Returns once the node is `ready` or `alone`. In a running cluster that takes milliseconds, and
   /// three seconds if no seed answers. With a size and without a value, it takes until a majority has met.
   /// - Throws: what ``run()`` throws, ``Stopped``, or `CancellationError`.
-  public func waitUntilReady() async throws { try await wait { agent != nil && shown.readiness.serving != nil } }
+  public func waitUntilReady() async throws { try await wait { agent != nil && published.readiness.serving != nil } }
 
   private func wait(until condition: () -> Bool) async throws {
     let changes = changes(of: .readiness)
@@ -211,13 +211,13 @@ extension UnumNode {
 extension UnumNode {
   package var hasBegun: Bool { agent != nil }
 
-  package var readiness: ReadinessState { shown.readiness }
+  package var readiness: DetailedNodeState { published.readiness }
 
   /// How the node became ready, also while it drains; nil if it does not serve clients.
-  package var serving: Readiness? { shown.serving }
+  package var serving: Connectivity? { published.serving }
 
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
-  package var knowsValue: Bool { shown.knowsValue }
+  package var knowsValue: Bool { published.knowsValue }
 
   /// Checks the notifies of members; nil for a node without keys.
   package var signatures: NotifySignatures? {
@@ -226,16 +226,16 @@ extension UnumNode {
   }
 
   /// The last lines of the log, oldest first, without the periodic ones.
-  package var recentLines: [LogLine] { shown.lines }
+  package var recentLines: [LogLine] { published.lines }
 
   /// How often the members have changed.
-  package var memberChanges: UInt64 { shown.memberChanges }
+  package var memberChanges: UInt64 { published.memberChanges }
 
   package func metrics(with status: StatusSnapshot) -> [Metric] {
     Metric.all(of: status, readiness) + (agent?.metrics() ?? [])
   }
 
-  package func changes(of topics: Topics) -> Changes { shown.changes(of: topics) }
+  package func changes(of topics: Topics) -> ChangeSubscription { published.changes(of: topics) }
 
   /// Starts a replay of the events within `last`, about one member or all.
   package func trace(last: Duration, about member: String?) throws(Trace.Unavailable) -> Trace {

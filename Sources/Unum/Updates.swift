@@ -1,34 +1,34 @@
 // The sequences through which applications follow a node. Each loop over one has its own place in it, and nothing is
-// queued for a slow one (see `Published`).
+// queued for a slow one (see `StatePublisher`).
 
 public import UnumCore
 
 /// The current element, and then the newest one after each change.
 public struct Updates<Element: Equatable & Sendable>: AsyncSequence, Sendable {
   private let topic: Topics
-  private let shown: Published
-  private let read: @Sendable (Published) -> Element
+  private let published: StatePublisher
+  private let read: @Sendable (StatePublisher) -> Element
 
-  init(of topic: Topics, in shown: Published, _ read: @escaping @Sendable (Published) -> Element) {
+  init(of topic: Topics, in published: StatePublisher, _ read: @escaping @Sendable (StatePublisher) -> Element) {
     self.topic = topic
-    self.shown = shown
+    self.published = published
     self.read = read
   }
 
   /// Begins with the current element.
-  public func makeAsyncIterator() -> Iterator { Iterator(sequence: self, changes: shown.changes(of: topic)) }
+  public func makeAsyncIterator() -> Iterator { Iterator(sequence: self, changes: published.changes(of: topic)) }
 
   /// One reader's place.
   public struct Iterator: AsyncIteratorProtocol {
     fileprivate let sequence: Updates
-    fileprivate let changes: Changes
+    fileprivate let changes: ChangeSubscription
     fileprivate var last: Element?
 
     /// The newest element, once it differs from the last; nil at a graceful shutdown, after the node's end, or if
     /// the task is cancelled.
     public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> Element? {
       while await changes.nextUntilShutdown() {
-        let now = sequence.read(sequence.shown)
+        let now = sequence.read(sequence.published)
         guard now != last else { continue }
         last = now
         return now
@@ -60,7 +60,7 @@ public struct MemberEvents: AsyncSequence, Sendable {
   /// One reader's place.
   public struct Iterator: AsyncIteratorProtocol {
     fileprivate let node: UnumNode
-    fileprivate let changes: Changes
+    fileprivate let changes: ChangeSubscription
     fileprivate var known: [Member] = []
     fileprivate var due: ArraySlice<MemberEvent> = []
 

@@ -50,13 +50,13 @@ public final class ClusterClient: ValueStore {
   /// What this client has seen; nil before its first value. Each read and write sends it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
-  let finder: NodeFinder
+  let finder: EndpointResolver
   let timeout: Duration
   let onCutOff: @Sendable (String) -> Void
   let preferred = NIOLockedValueBox<Preferred?>(nil)
   /// Where the connections and their timers run.
   public let loop: any EventLoop
-  private let connections: Connections
+  private let connections: ConnectionPool
   private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
   private let statedCluster: String?
   private let seen: NIOLockedValueBox<ClusterSession?>
@@ -94,8 +94,8 @@ public final class ClusterClient: ValueStore {
     self.timeout = timeout
     self.onCutOff = onCutOff
     loop = eventLoopGroup.any()
-    connections = Connections(httpConfiguration, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
-    finder = NodeFinder(given, connections: connections, on: loop)
+    connections = ConnectionPool(httpConfiguration, connectTime: Self.connectTime(within: timeout), on: eventLoopGroup)
+    finder = EndpointResolver(given, connections: connections, on: loop)
     credentials = NIOLockedValueBox((nil, nil))
     seen = NIOLockedValueBox(session)
     try replaceToken(with: token)
@@ -109,7 +109,7 @@ public final class ClusterClient: ValueStore {
     onCutOff = { _ in }
     loop = other.loop
     connections = other.connections
-    finder = NodeFinder([node], connections: connections, on: loop)
+    finder = EndpointResolver([node], connections: connections, on: loop)
     credentials = other.credentials
     seen = NIOLockedValueBox(nil)
   }
@@ -154,7 +154,7 @@ public final class ClusterClient: ValueStore {
   /// Reads the value from the best node that is ready.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
   public func read() async throws(StoreError) -> Stamp {
-    let (stamp, head): (Stamp, Head) = try await best { node throws(NodeFailure) in
+    let (stamp, head): (Stamp, NodeHeaders) = try await best { node throws(NodeFailure) in
       let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
       return ((try answer.decoded(), answer.head), answer.head.state)
@@ -229,7 +229,7 @@ public final class ClusterClient: ValueStore {
   func ask(_ node: Endpoint, _ request: ClientRequest, within time: Duration? = nil) async throws(NodeFailure)
     -> ClientResponse
   {
-    let collected = NIOLockedValueBox<(head: Head?, lines: [String])>((nil, []))
+    let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
     // The caller's task wakes once, when all has come.
     let (end, sink) = AsyncStream.makeStream(of: NodeFailure?.self)
     let cancel = start(node, request, within: time ?? timeout) { part in
@@ -253,7 +253,7 @@ public final class ClusterClient: ValueStore {
   /// The head of a node's answer, and its lines as they come. Dropping them closes the connection.
   func open(
     _ node: Endpoint, _ request: ClientRequest, within time: Duration
-  ) async throws(NodeFailure) -> (Head, AsyncThrowingStream<Exchange.Part, any Error>) {
+  ) async throws(NodeFailure) -> (NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>) {
     let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
     let cancel = start(node, request, within: time, take: { sink.yield($0) }, end: { sink.finish(throwing: $0) })
     sink.onTermination = { if case .cancelled = $0 { cancel() } }
@@ -286,7 +286,7 @@ public final class ClusterClient: ValueStore {
 /// A complete answer of a node, with status 200.
 struct ClientResponse {
   var node: Endpoint
-  var head: Head
+  var head: NodeHeaders
   var text: String
 
   func decoded<Value: Decodable>() throws(NodeFailure) -> Value {

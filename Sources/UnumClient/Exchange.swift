@@ -26,7 +26,7 @@ struct Endpoint: Sendable {
   /// The host, unless it is an IP literal or has been resolved.
   private(set) var hostToResolve: String?
   /// Which of the host's addresses this is, and the connections to it.
-  private(set) var pin: (ip: String, connections: Connections)?
+  private(set) var pin: (ip: String, connections: ConnectionPool)?
   private let base: URLComponents
   /// The same as text, without a slash at its end.
   private let baseText: String
@@ -53,7 +53,7 @@ struct Endpoint: Sendable {
   }
 
   /// One of the nodes that the host's name stands for.
-  func pinned(to ip: String, with connections: Connections) -> Endpoint {
+  func pinned(to ip: String, with connections: ConnectionPool) -> Endpoint {
     var node = self
     node.name = "\(given) (\(ip))"
     node.hostToResolve = nil
@@ -112,7 +112,7 @@ extension NodeState {
 }
 
 /// The response headers that only a node sends.
-struct Head: Sendable {
+struct NodeHeaders: Sendable {
   var state: NodeState
   var cluster: String?
   var tag: Stamp?
@@ -120,7 +120,7 @@ struct Head: Sendable {
   func session(at stamp: Stamp) -> ClusterSession? { cluster.map { ClusterSession(stamp: stamp, cluster: $0) } }
 }
 
-extension Head {
+extension NodeHeaders {
   init?(_ fields: HTTPHeaders) {
     guard let state = fields.first(name: "Unum-State").flatMap(NodeState.init(rawValue:)) else { return nil }
     let cluster = fields.first(name: "Unum-Cluster").flatMap { name in
@@ -133,7 +133,7 @@ extension Head {
 /// Passes on a node's answer with status 200. Everything else ends as a `NodeFailure`.
 final class Exchange: HTTPClientResponseDelegate {
   enum Part: Sendable {
-    case head(Head)
+    case head(NodeHeaders)
     case line(String)
   }
 
@@ -145,7 +145,7 @@ final class Exchange: HTTPClientResponseDelegate {
     var since = NIODeadline.now()
     var timer: Scheduled<Void>?
     /// The head of a node's error, whose body is then collected whole.
-    var refusal: (status: Int, head: Head)?
+    var refusal: (status: Int, head: NodeHeaders)?
     /// The bytes that are not passed on yet, and how many count against the limit.
     var rest: [UInt8] = []
     var size = 0
@@ -176,7 +176,7 @@ final class Exchange: HTTPClientResponseDelegate {
   }
 
   /// Sends the request, and returns a function that cancels it.
-  func start(token: String?, tls: TLSConfiguration?, with connections: Connections, on loop: any EventLoop)
+  func start(token: String?, tls: TLSConfiguration?, with connections: ConnectionPool, on loop: any EventLoop)
     -> @Sendable () -> Void
   {
     var fields: HTTPHeaders = ["Accept": request.accept]
@@ -240,7 +240,7 @@ final class Exchange: HTTPClientResponseDelegate {
       $0.isAnswered = true
     }
     let status = Int(answer.status.code)
-    guard let head = Head(answer.headers), status == 200 || status >= 400 else {
+    guard let head = NodeHeaders(answer.headers), status == 200 || status >= 400 else {
       return abort(task, NodeFailure(node, .notANode(status: status)))
     }
     guard status == 200 else { return state.withLockedValue { $0.refusal = (status, head) } }

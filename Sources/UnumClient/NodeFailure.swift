@@ -33,7 +33,7 @@ extension StoreError {
 
   /// What this failure means for a write; nil if the write certainly was not taken, and the next node may get it.
   init?(endingWrite failure: NodeFailure) {
-    guard failure.wasSent, failure.refusal?.isOnlyThisNodes != true else { return nil }
+    guard failure.wasSent, failure.refusal?.isRetryableElsewhere != true else { return nil }
     self = .refused(failure)
     let isClear =
       code.wasWritten == true ? receipt != nil : failure.refusal.map { $0.isFinal && $0.reason != nil } ?? false
@@ -67,11 +67,11 @@ public struct NodeProblem: Equatable, Sendable {
   let state: NodeState
 
   /// Whether nothing was done, for a reason that the next node may not have.
-  var isOnlyThisNodes: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
+  var isRetryableElsewhere: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
   /// Whether the request itself is wrong.
-  var isFinal: Bool { status < 500 && !isOnlyThisNodes }
+  var isFinal: Bool { status < 500 && !isRetryableElsewhere }
 
-  init(status: Int, body: String, head: Head) {
+  init(status: Int, body: String, head: NodeHeaders) {
     struct Details: Decodable {
       var reason: String?
       var detail: String

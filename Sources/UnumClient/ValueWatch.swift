@@ -98,7 +98,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
 /// The connections of one loop over a watch. They run on the client's event loop, and need no tasks.
 private final class WatchConnections: Sendable {
   private struct State {
-    var view: WatchView
+    var view: WatchStateMachine
     /// What ends each node's stream, by its name; nil once the watch is closed.
     var cancels: [String: @Sendable () -> Void]? = [:]
     var timers: [RepeatedTask] = []
@@ -118,7 +118,7 @@ private final class WatchConnections: Sendable {
   init(of client: ClusterClient, followsReset: Bool) {
     self.client = client
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-    let view = WatchView(cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
+    let view = WatchStateMachine(cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
     state = NIOLockedValueBox(State(view: view))
   }
 

@@ -103,7 +103,7 @@ public final class UnumRoutes: Sendable {
       return rules
     }
     guard new != old else { return }
-    watchers.dismissReaders()
+    watchers.cancelReaders()
     let opened = new.rights().subtracting(old.rights())
     guard !opened.isEmpty else { return }
     let action = opened.contains(.write) ? "write" : "read"
@@ -123,7 +123,7 @@ public final class UnumRoutes: Sendable {
     let request = RouteRequest(
       route, HTTPMethod(rawValue: request.method.rawValue), RequestTarget(request.uri.string),
       argumentCount: context.parameters.getCatchAll().count, fields: RequestFields(headers), body: body,
-      client: Client(address: address, inbound: InboundWatch(request)))
+      client: Client(address: address, inbound: DisconnectDetector(request)))
     return await response(to: request, from: body == nil ? refuse(request, .bodyTooLong) : handle(request))
   }
 }
@@ -159,7 +159,7 @@ extension UnumRoutes {
   /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
   func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
-    problem.sentence = node.configuration.renameSettings(problem.sentence)
+    problem.detail = node.configuration.renameSettings(problem.detail)
     let response = RouteResponse(problem, request.format)
     guard let stamp = problem.current ?? problem.receipt?.stamp else { return .ready(response) }
     return .ready(tagged(response, with: stamp))

@@ -30,8 +30,8 @@ struct TrialPlan: Equatable, Sendable {
   /// A line for each fault, each report of a node and each answer to a client in this trial.
   func trace(of number: Int) -> [String] {
     // Swift describes each value of a report with its module and type, which only make the line long.
-    let telling = Trace.Telling { report, _ in ["\(report)".replacing(/UnumCore\.(?:[A-Z]\w*\.)*/, with: "")] }
-    return trial(number).run(telling: telling).trace.lines
+    let tracing = Trace.Options { report, _ in ["\(report)".replacing(/UnumCore\.(?:[A-Z]\w*\.)*/, with: "")] }
+    return trial(number).run(tracing: tracing).trace.lines
   }
 
   /// The command that runs one of them again, with everything that its outcome depends on.

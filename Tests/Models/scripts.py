@@ -11,7 +11,7 @@ def nothing(sender, name, kind):
     return False
 
 
-class Stage(World):
+class ScriptedWorld(World):
     """A bootstrapped cluster, on a network that loses what the script says."""
 
     def __init__(self, bug):
@@ -58,169 +58,169 @@ class Stage(World):
         self.period = 50  # so that minutes pass quickly
 
 
-def read_from_prepare(stage):
-    a, b, c = stage.proposer_first()
-    stage.ask(a, "add")  # Only a stores it.
-    stage.play(lambda sender, name, kind: sender is a and name != a.name)
-    stage.lose = lambda sender, name, kind: kind == "accept" or sender is c
-    stage.ask(b, "read")  # b sees it in a's vote, but gets nobody to store it.
-    stage.play(stage.lose)
-    stage.voters.remove(a)
-    stage.ask(stage.restart(b, b.disk), "read")  # b and c go on without it.
-    stage.play()
+def read_from_prepare(world):
+    a, b, c = world.proposer_first()
+    world.ask(a, "add")  # Only a stores it.
+    world.play(lambda sender, name, kind: sender is a and name != a.name)
+    world.lose = lambda sender, name, kind: kind == "accept" or sender is c
+    world.ask(b, "read")  # b sees it in a's vote, but gets nobody to store it.
+    world.play(world.lose)
+    world.voters.remove(a)
+    world.ask(world.restart(b, b.disk), "read")  # b and c go on without it.
+    world.play()
 
 
-def retry_after_reconfiguration(stage):
-    a = next(voter for voter in stage.voters if not voter.ballot)
-    stage.patience = stage.brief_patience = 10_000  # Nobody takes over.
-    stage.lose = lambda sender, name, kind: kind in ("commit", "answer") and name == a.name
-    stage.ask(a, "add")  # It is applied, but a does not hear of that.
-    stage.play(stage.lose)
-    stage.start(a.name, blank(stage.unique()))  # Another disk claims a's seat, and goes away again.
-    stage.voters[-1].see(a.highest)
-    stage.ask(stage.voters[-1], "add")
-    stage.play(stage.lose)
-    stage.voters.pop()
-    stage.play()
+def retry_after_reconfiguration(world):
+    a = next(voter for voter in world.voters if not voter.ballot)
+    world.patience = world.brief_patience = 10_000  # Nobody takes over.
+    world.lose = lambda sender, name, kind: kind in ("commit", "answer") and name == a.name
+    world.ask(a, "add")  # It is applied, but a does not hear of that.
+    world.play(world.lose)
+    world.start(a.name, blank(world.unique()))  # Another disk claims a's seat, and goes away again.
+    world.voters[-1].see(a.highest)
+    world.ask(world.voters[-1], "add")
+    world.play(world.lose)
+    world.voters.pop()
+    world.play()
 
 
-def last_forwarding_token_only(stage):
-    voter, follower = stage.voters[0], stage.followers[0]
+def last_forwarding_token_only(world):
+    voter, follower = world.voters[0], world.followers[0]
     early = voter.forwarding_token()
-    stage.run(stage.now + stage.forwarding_token_life / 2)
+    world.run(world.now + world.forwarding_token_life / 2)
     batches = []
     for token in voter.forwarding_token(), early:  # The later token has overtaken the early one.
         follower.on_forwarding_token(voter.name, token)
-        stage.ask(follower, "add", timeout=100)
+        world.ask(follower, "add", timeout=100)
         batches.append(follower.forward)
-        stage.play(stage.lose)
-    stage.run(early.expires + 100)
+        world.play(world.lose)
+    world.run(early.expires + 100)
     voter.on_forward(follower.name, batches[0])  # A late copy, whose forwarding token is still valid.
-    stage.play(stage.lose)
+    world.play(world.lose)
 
 
-def newer_forwarding_token(stage):
-    follower = stage.followers[0]
-    stage.ask(follower, "add")
-    stage.play(lambda sender, name, kind: kind == "verdict", duration=1000)
-    voter, first = stage.voters[follower.forwarded_to], follower.forward
+def newer_forwarding_token(world):
+    follower = world.followers[0]
+    world.ask(follower, "add")
+    world.play(lambda sender, name, kind: kind == "verdict", duration=1000)
+    voter, first = world.voters[follower.forwarded_to], follower.forward
     follower.on_forwarding_token(voter.name, voter.forwarding_token())
     late = follower.forward
-    stage.run(first.token.expires + 100)
+    world.run(first.token.expires + 100)
     voter.on_forward(follower.name, late)
-    stage.play()
+    world.play()
 
 
-def answer_before_sync(stage):
-    a, b, c = stage.proposer_first()
-    stage.sync_times = {b.name: 1000}
-    stage.ask(a, "add")  # a stores it, and b begins to.
-    stage.play(lambda sender, name, kind: c.name in (sender.name, name))
-    stage.ask(a, "read")
-    stage.play(stage.lose)
-    stage.voters.remove(a)
-    stage.sync_times = {}
-    stage.ask(stage.restart(b, b.disk), "read")  # A power cut, and b and c go on without it.
-    stage.play()
+def answer_before_sync(world):
+    a, b, c = world.proposer_first()
+    world.sync_times = {b.name: 1000}
+    world.ask(a, "add")  # a stores it, and b begins to.
+    world.play(lambda sender, name, kind: c.name in (sender.name, name))
+    world.ask(a, "read")
+    world.play(world.lose)
+    world.voters.remove(a)
+    world.sync_times = {}
+    world.ask(world.restart(b, b.disk), "read")  # A power cut, and b and c go on without it.
+    world.play()
 
 
-def below_known(stage):
-    a, b, c = stage.proposer_first()
+def below_known(world):
+    a, b, c = world.proposer_first()
     backup = b.disk
-    stage.lose = lambda sender, name, kind: kind == "accept" and name == c.name
-    stage.adds(a, a, a)  # c shows these, but has not stored them.
-    stage.play(stage.lose)
-    stage.voters.remove(a)
-    b = stage.restart(b, backup)
-    stage.play()
-    stage.ask(b, "add")  # b begins a ballot.
-    stage.play()
-    stage.ask(c, "add")
-    stage.ask(c, "read")
-    stage.play(duration=3000)
-    a = stage.start(a.name, a.disk)
-    return stage.adds(a, b, c) and stage.stays_above_shown()
+    world.lose = lambda sender, name, kind: kind == "accept" and name == c.name
+    world.adds(a, a, a)  # c shows these, but has not stored them.
+    world.play(world.lose)
+    world.voters.remove(a)
+    b = world.restart(b, backup)
+    world.play()
+    world.ask(b, "add")  # b begins a ballot.
+    world.play()
+    world.ask(c, "add")
+    world.ask(c, "read")
+    world.play(duration=3000)
+    a = world.start(a.name, a.disk)
+    return world.adds(a, b, c) and world.stays_above_shown()
 
 
-def round_below_known(stage):
-    a, b, c = stage.proposer_first()
+def round_below_known(world):
+    a, b, c = world.proposer_first()
     backup = b.disk
     for _ in range(3):  # Rounds that leave the stamp as it is. c hears of them, but does not store them.
-        stage.ask(a, "add", condition=(9, 9))
-        stage.play(lambda sender, name, kind: kind == "accept" and name == c.name)
-    stage.voters.remove(a)
-    stage.restart(b, backup)
-    stage.play()
-    return stage.adds(c)
+        world.ask(a, "add", condition=(9, 9))
+        world.play(lambda sender, name, kind: kind == "accept" and name == c.name)
+    world.voters.remove(a)
+    world.restart(b, backup)
+    world.play()
+    return world.adds(c)
 
 
-def vacate_at_once(stage):
-    a, b, c = stage.proposer_first()
-    stage.voters.remove(c)
-    empty = stage.wipe(b)
-    stage.play()
-    b = stage.restart(empty, b.disk)
-    return stage.adds(a, b)
+def vacate_at_once(world):
+    a, b, c = world.proposer_first()
+    world.voters.remove(c)
+    empty = world.wipe(b)
+    world.play()
+    b = world.restart(empty, b.disk)
+    return world.adds(a, b)
 
 
-def forget_claim(stage):
-    return stage.until(stage.wipe(stage.voters[0]).is_ready)  # Rounds are quicker than the claim is sent again.
+def forget_claim(world):
+    return world.until(world.wipe(world.voters[0]).is_ready)  # Rounds are quicker than the claim is sent again.
 
 
-def ready_without_seat(stage):
-    stage.adds(*stage.voters)
-    stage.slow_down(100)
-    for voter in list(stage.voters):
-        stage.until(stage.wipe(voter).is_ready)
-    return stage.adds(*stage.voters)
+def ready_without_seat(world):
+    world.adds(*world.voters)
+    world.slow_down(100)
+    for voter in list(world.voters):
+        world.until(world.wipe(voter).is_ready)
+    return world.adds(*world.voters)
 
 
-def ready_before_commit(stage):
-    a, b, c = stage.proposer_first()
-    b = stage.wipe(b)
+def ready_before_commit(world):
+    a, b, c = world.proposer_first()
+    b = world.wipe(b)
     is_filling = lambda: a.proposal and a.proposal.seats[b.name].holder == b.disk.identity
-    stage.lose = lambda sender, name, kind: sender is a and kind == "accept" and is_filling() and name != b.name
-    stage.until(is_filling)  # Only b stores the round that gives it its seat.
-    stage.play(stage.lose, duration=1)
-    stage.ask(c, "add")  # c takes over, and goes on with a from the round before.
-    stage.play(lambda sender, name, kind: b.name in (sender.name, name) or sender is a and kind == "accept")
-    stage.lose = nothing
-    stage.until(b.is_ready)
-    stage.wipe(a)
-    return stage.adds(b, c)
+    world.lose = lambda sender, name, kind: sender is a and kind == "accept" and is_filling() and name != b.name
+    world.until(is_filling)  # Only b stores the round that gives it its seat.
+    world.play(world.lose, duration=1)
+    world.ask(c, "add")  # c takes over, and goes on with a from the round before.
+    world.play(lambda sender, name, kind: b.name in (sender.name, name) or sender is a and kind == "accept")
+    world.lose = nothing
+    world.until(b.is_ready)
+    world.wipe(a)
+    return world.adds(b, c)
 
 
-def fixed_cap(stage):
-    stage.slow_down(3000)
-    return stage.adds(*stage.voters, timeout=60_000)
+def fixed_cap(world):
+    world.slow_down(3000)
+    return world.adds(*world.voters, timeout=60_000)
 
 
-def failed_for_good(stage):
-    a, b, c = stage.proposer_first()
-    stage.voters.remove(c)
-    stage.slow_down(35_000)
-    stage.ask(a, "add")
-    stage.play()
-    stage.slow_down(0.1)
-    stage.play(duration=37_000)
-    return stage.adds(a, b)
+def failed_for_good(world):
+    a, b, c = world.proposer_first()
+    world.voters.remove(c)
+    world.slow_down(35_000)
+    world.ask(a, "add")
+    world.play()
+    world.slow_down(0.1)
+    world.play(duration=37_000)
+    return world.adds(a, b)
 
 
-def quorum_not_measured(stage):
-    a, b, c = stage.proposer_first()
-    stage.play(lambda sender, name, kind: sender.name != name and min(sender.name, name) >= 0, duration=5000)
-    ops = [stage.ask(process, "add") for process in (a, b, stage.followers[0])]
-    stage.play(stage.lose, duration=20)
+def quorum_not_measured(world):
+    a, b, c = world.proposer_first()
+    world.play(lambda sender, name, kind: sender.name != name and min(sender.name, name) >= 0, duration=5000)
+    ops = [world.ask(process, "add") for process in (a, b, world.followers[0])]
+    world.play(world.lose, duration=20)
     return all(op.status == 503 for op in ops)
 
 
-def ballots_need_quorum(stage):
-    return stage.adds(*stage.voters)  # It was never bootstrapped.
+def ballots_need_quorum(world):
+    return world.adds(*world.voters)  # It was never bootstrapped.
 
 
-def forget_while_awaited(stage):
-    stage.slow_down(5000)
-    return stage.adds(stage.followers[0], timeout=60_000)
+def forget_while_awaited(world):
+    world.slow_down(5000)
+    return world.adds(world.followers[0], timeout=60_000)
 
 
 # By mistake. Some scripts catch two.

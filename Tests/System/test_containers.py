@@ -131,7 +131,7 @@ def test_a_node_whose_address_leads_nowhere_says_so_soon_and_is_not_listed(empty
     await_members([8080], 1)
     name = container("-e ADVERTISE_ADDR=172.17.0.99 -e CLUSTER_ADDR=172.17.0.2 -p 8081:8080")
     until(lambda: "cannot reach this node at its advertised address" in ask(8081, "/readyz"))
-    assert parse_metrics(ask(8081, "/metrics"))["unum_advertised_address_refused"] == 1
+    assert parse_metrics(ask(8081, "/metrics"))["unum_advertised_address_unreachable"] == 1
     assert ask(8080, "/members").count(" alive ") == 1
     # By the engine's times, so that it does not matter when we look.
     pattern = r"(?ms)\A(\S+).*?^(\S+) [^\n]*cannot reach us at our advertised address"
@@ -182,7 +182,7 @@ def test_encrypted_containers_change_their_key_and_are_still_restarted_after_a_c
     (network,) = node["NetworkSettings"]["Networks"].values()
     with socket.socket(type=socket.SOCK_DGRAM) as outsider:
         outsider.sendto(b"a plain datagram", (network["IPAddress"], 7946))
-    until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_refused_total{reason="unencrypted"}'] == 1)
+    until(lambda: parse_metrics(ask(8080, "/metrics"))['unum_messages_dropped_total{reason="unencrypted"}'] == 1)
 
     old, new = (tmp_path / "keys/keys").read_text().strip(), run("docker run --rm unum keygen")
     for step, keys in enumerate([(old, new), (new, old), (new,)], 2):

@@ -239,7 +239,7 @@ def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
     metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {
         "unum_datagram_send_errors_total", "unum_certificate_start_timestamp_seconds", "unum_certificate_expiry_timestamp_seconds"}
     assert listed("Monitoring.md", "metric") == metrics
-    assert listed("Troubleshooting.md", "reason") == set(re.findall(r'^unum_refused_total\{reason="(\w+)"', page, re.M))
+    assert listed("Troubleshooting.md", "reason") == set(re.findall(r'^unum_messages_dropped_total\{reason="(\w+)"', page, re.M))
 
 
 def test_documents_alerts_and_the_dashboard_use_only_those_metrics():

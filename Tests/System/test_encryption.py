@@ -199,7 +199,7 @@ class Attacker:
 
     def refused(self, target):
         metrics = self.cluster.nodes[target].metrics()
-        return collections.Counter({reason: metrics[f'unum_refused_total{{reason="{reason}"}}'] for reason in self.REASONS})
+        return collections.Counter({reason: metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in self.REASONS})
 
     def states(self):
         fields = "name", "address", "status", "incarnation"

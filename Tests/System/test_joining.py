@@ -21,7 +21,7 @@ def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):
     await_refusal(lost, f"member {one.address} cannot reach this node")
     until(lambda: lost.log().count("cannot reach us at our advertised address; set --advertise (ADVERTISE_ADDR)") > 1, within=60)
     metrics = lost.metrics()
-    assert metrics["unum_advertised_address_refused"] == 1 and metrics["unum_advertised_address_refusals_total"] >= 2
+    assert metrics["unum_advertised_address_unreachable"] == 1 and metrics["unum_advertised_address_failures_total"] >= 2
     assert one.statuses() == {"n1": "alive"} and one.ask("GET /readyz").status == 200
 
 
@@ -42,7 +42,7 @@ def test_a_node_with_another_cluster_name_waits_even_if_its_seed_answers_from_an
     address = f"{host}:{seed.address.rpartition(':')[2]}"
     node = start("--join", address, "--cluster", "mistyped")
     await_refusal(node, f"seed {address} belongs to a cluster with another name (CLUSTER_NAME), other voters (VOTERS)")
-    assert node.metrics()["unum_held_back"] == 1 and f"error Not ready: seed {address} " in node.log() and len(seed.statuses()) == 1
+    assert node.metrics()["unum_seed_incompatible"] == 1 and f"error Not ready: seed {address} " in node.log() and len(seed.statuses()) == 1
 
 
 def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_tells_it_the_value(start):
@@ -99,7 +99,7 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].stamp() == f"{step}.{step}"
     for node in nodes:
         metrics = node.metrics()
-        assert not any(metrics[f'unum_refused_total{{reason="{reason}"}}'] for reason in ("encrypted", "unencrypted", "forged", "replayed"))
+        assert not any(metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in ("encrypted", "unencrypted", "forged", "replayed"))
         assert [count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)] == [2]
         assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
 

@@ -210,9 +210,9 @@ def histogram(name):
 
 # Dashboards know these names. The list may grow, and nothing in it changes but on purpose.
 SERIES = [
-    *"""value generation sets_total overwritten_writes_total unknown_writes_total given_up_total
-    clocks_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_refusals_total stalls_total
-    pulls_total local_health advertised_address_refused held_back ready datagram_receive_errors_total datagram_rebinds_total
+    *"""value generation sets_total overwritten_writes_total unknown_writes_total values_discarded_total
+    members_clock_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_failures_total stalls_total
+    member_syncs_total local_health advertised_address_unreachable seed_incompatible ready datagram_receive_errors_total datagram_rebinds_total
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
     http_connections_refused_total log_lines_dropped_total""".split(),
     *labelled("members", "status", "alive suspect dead left replaced"),
@@ -220,11 +220,11 @@ SERIES = [
     *labelled("datagram_bytes_total", "direction", "sent received"),
     *labelled("notifies_sent_total", "outcome", "delivered rejected refused failed dropped"),
     *labelled("replays_total", "outcome", "exact different"),
-    *labelled("refused_total", "reason", """oversized malformed corrupted version unsupported cluster encrypted address incarnation
+    *labelled("messages_dropped_total", "reason", """oversized malformed corrupted version unsupported cluster encrypted address incarnation
         stamp notify flood unsolicited not_member full unencrypted forged replayed"""),
     *(f'datagrams_total{{kind="{kind}",direction="{direction}"}}' for direction in ("sent", "received")
       for kind in "ping ack misdirected join ping_req indirect_ack nack gossip pull page notice direct_mail".split()),
-    *histogram("round_trip_seconds"), *histogram("write_spread_seconds"),
+    *histogram("round_trip_seconds"), *histogram("write_propagation_seconds"),
 ]
 
 

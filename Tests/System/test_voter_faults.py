@@ -211,7 +211,7 @@ def test_a_firewall_between_the_voters_alone_shows_at_every_node_although_nobody
 
     def all_show(failing):
         metrics = [node.metrics() for node in nodes]
-        return all((one["unum_agreement_failing"], one["unum_voters_active"] < 2) == (failing, failing) for one in metrics)
+        return all((one["unum_consensus_failing"], one["unum_voters_active"] < 2) == (failing, failing) for one in metrics)
 
     until(lambda: all_show(False))
     for node in nodes[:3]:

@@ -169,13 +169,13 @@ def test_members_and_metrics_say_who_votes_and_who_proposes(shared):
     def agree():
         proposer, members = shared.proposer(), shared["a"].ask("GET /members", JSON).json["members"]
         roles = {"a": "voter", "b": "voter", "c": "voter", "d": "follower", proposer: "proposer"}
-        proposing = [name for name, node in shared.items() if node.metrics()["unum_proposer"]]
+        proposing = [name for name, node in shared.items() if node.metrics()["unum_is_proposer"]]
         named = {agreement(node)["proposer"] for node in shared.values()}
         return {member["name"]: member["role"] for member in members} == roles and proposing == [*named] == [proposer]
 
     # On a busy machine the proposer may change between two questions.
     until(agree)
-    done = 'unum_agreed_operations_total{outcome="done"}'
+    done = 'unum_consensus_operations_total{outcome="done"}'
     for node in shared.values():
         before, _, after = node.metrics(), add(node, 0), node.metrics()
         assert (after[done] - before[done], after["unum_voters"], after["unum_voters_active"]) == (1, 3, 3)
@@ -377,7 +377,7 @@ def test_with_keys_a_node_without_the_key_cannot_take_the_seat_of_a_voter_that_i
     cluster = Cluster(start, tmp_path, keys=run([PROGRAM, "keygen"])).settle()
     cluster.kill("c")
     outsiders = [cluster.start("c", place=place, keys=keys) for place, keys in (("plain", None), ("other", run([PROGRAM, "keygen"])))]
-    refused = lambda: [count for name, count in cluster["a"].metrics().items() if name.startswith("unum_refused_total") and count]
+    refused = lambda: [count for name, count in cluster["a"].metrics().items() if name.startswith("unum_messages_dropped_total") and count]
     until(lambda: len(refused()) >= 2 and unable(cluster["a"]) == {"c": "away"})
     assert [add(node).status for node in outsiders] == [503, 503]
     assert add(cluster.settle("abd")["d"]).stamp == "1.43"
@@ -415,7 +415,7 @@ def test_datagrams_from_a_non_member_change_nothing_even_in_a_voters_name(shared
         host, port = node.address.split(":")
         with socket.socket(type=socket.SOCK_DGRAM) as outsider:
             outsider.connect((host, int(port)))
-            count = lambda reason: node.metrics()[f'unum_refused_total{{reason="{reason}"}}']
+            count = lambda reason: node.metrics()[f'unum_messages_dropped_total{{reason="{reason}"}}']
             malformed = count("malformed")
             for address in voter["address"], f"127.0.0.1:{outsider.getsockname()[1]}":
                 for body in bodies:

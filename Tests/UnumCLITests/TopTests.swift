@@ -15,8 +15,8 @@ struct TopTests {
     """
   }
 
-  private func picture(_ members: [String], more: String = "") throws -> ClusterPicture {
-    var picture = ClusterPicture(of: "node", at: .now)
+  private func picture(_ members: [String], more: String = "") throws -> TopView {
+    var picture = TopView(of: "node", at: .now)
     let rest =
       #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"overwritten_writes":1,"unknown_writes":2,"local_health":2"#
     let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)\(more)}"

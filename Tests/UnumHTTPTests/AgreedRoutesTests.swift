@@ -125,7 +125,7 @@ private struct TestServer {
     }
     #expect(try await one.ask("POST /add/1", json).has(503, #""reason":"not_bootstrapped""#))
     #expect(try await one.ask("GET /get").has(200, "42", tag: "0.42"))
-    #expect(try await one.ask("GET /metrics").has(200, "\nunum_agreement_failing 1\n"))
+    #expect(try await one.ask("GET /metrics").has(200, "\nunum_consensus_failing 1\n"))
     try await one.stop()
   }
 
@@ -161,8 +161,8 @@ private struct TestServer {
     }
     #expect(try await voter.ask("GET /", "Accept: text/html").has(200, "a (proposer)"))
     let page = try MetricsPage(await voter.ask("GET /metrics").body)
-    #expect(["unum_voters", "unum_voters_active", "unum_proposer"].allSatisfy { page.value($0) == 1 })
-    #expect(page.value("unum_agreed_operations_total", ["outcome": "condition_failed"]) == 1)
+    #expect(["unum_voters", "unum_voters_active", "unum_is_proposer"].allSatisfy { page.value($0) == 1 })
+    #expect(page.value("unum_consensus_operations_total", ["outcome": "condition_failed"]) == 1)
     #expect(page.value("unum_datagrams_total", ["kind": "agreement", "direction": "received"]) ?? 0 > 0)
     let trace = try voter.server.node.trace(last: .seconds(600), about: nil)
     let lines = Array(AnyIterator(trace.nextLines).joined())

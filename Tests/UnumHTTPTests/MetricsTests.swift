@@ -137,10 +137,10 @@ struct MetricsPage {
     #expect(page.value("unum_sets_total") == 7)
     #expect(page.value("unum_local_health") == 2)
     #expect(page.value("unum_ready") == 0)
-    #expect(page.value("unum_advertised_address_refused") == 1)
-    #expect(try self.page(Sample()).value("unum_advertised_address_refused") == 0)
+    #expect(page.value("unum_advertised_address_unreachable") == 1)
+    #expect(try self.page(Sample()).value("unum_advertised_address_unreachable") == 0)
     #expect(page.value("unum_datagrams_total", ["kind": "ping", "direction": "sent"]) == 0)
-    #expect(page.value("unum_refused_total", ["reason": "not_member"]) == 0)
+    #expect(page.value("unum_messages_dropped_total", ["reason": "not_member"]) == 0)
   }
 
   @Test func `labels survive whatever they hold, and series of one name are grouped`() throws {

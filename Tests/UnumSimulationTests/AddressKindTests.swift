@@ -5,8 +5,8 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.simulationThreads) struct AddressKindTests {
-  @Test(arguments: Mapping.allCases)
-  func `a node whose datagrams come from elsewhere is a member like any other`(mapping: Mapping) {
+  @Test(arguments: PortMapping.allCases)
+  func `a node whose datagrams come from elsewhere is a member like any other`(mapping: PortMapping) {
     var cluster = Cluster(seed: 3)
     for host in 0..<4 { cluster.addHost(seeds: host == 0 ? [] : [[0]]) }
     cluster.perform(.map(FaultID(1), 2, mapping))

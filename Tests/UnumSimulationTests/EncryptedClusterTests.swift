@@ -61,7 +61,7 @@ import UnumSimulation
         refused += Self.refused(cluster, as: .encrypted, .unencrypted, .forged, .replayed)
         cluster.perform(.leave(host))
         cluster.run(for: .seconds(2))
-        cluster.equip(host, with: try Self.ring(1, mode: mode))
+        cluster.setKeys(host, with: try Self.ring(1, mode: mode))
         cluster.perform(.start(host))
         cluster.run(for: .seconds(2))
         written += 1
@@ -74,7 +74,7 @@ import UnumSimulation
     // Unencrypted datagrams are now rejected.
     cluster.perform(.leave(0))
     cluster.run(for: .seconds(2))
-    cluster.equip(0, with: try Self.ring(1, mode: .accept))
+    cluster.setKeys(0, with: try Self.ring(1, mode: .accept))
     cluster.perform(.start(0))
     cluster.run(for: .seconds(2))
     #expect(Self.refused(cluster, as: .unencrypted) > 0)

@@ -9,7 +9,7 @@ import UnumSimulation
   private func cluster() -> Cluster {
     var configuration = ClusterConfiguration(seed: 1, hosts: 3)
     configuration.disks = [0]
-    var cluster = Cluster(configuration, telling: Trace.Telling { _, _ in [] })
+    var cluster = Cluster(configuration, tracing: Trace.Options { _, _ in [] })
     cluster.run(for: .seconds(4))
     cluster.perform(.fillDisk(0, true))
     return cluster

@@ -62,11 +62,11 @@ import UnumSimulation
   }
 
   @Test(arguments: [
-    Naming(strays: 40), Naming(strays: 200), Naming(order: .rotated, most: 1),
-    Naming(order: .rotated, most: 8, strays: 20),
-    Naming(order: .shuffled, most: 3, strays: 20), Naming(order: .shuffled, strays: 500),
+    NameServerBehaviour(strays: 40), NameServerBehaviour(strays: 200), NameServerBehaviour(order: .rotated, most: 1),
+    NameServerBehaviour(order: .rotated, most: 8, strays: 20),
+    NameServerBehaviour(order: .shuffled, most: 3, strays: 20), NameServerBehaviour(order: .shuffled, strays: 500),
   ])
-  func `twelve nodes find each other whatever else a name stands for, and in whatever order`(naming: Naming) {
+  func `twelve nodes find each other whatever else a name stands for, and in whatever order`(naming: NameServerBehaviour) {
     var cluster = Cluster(seed: 4)
     for _ in 0..<12 { cluster.addHost(seeds: [Array(0..<12)]) }
     cluster.perform(.name(naming))

@@ -5,13 +5,13 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.simulationThreads) struct TraceTests {
-  private static let telling = Trace.Telling { report, _ in
+  private static let tracing = Trace.Options { report, _ in
     if case .ready = report { ["its log"] } else { [] }
   }
 
   /// The text of an action, with three hosts, the last of which has not started.
   private func told(_ actions: Action..., isWhole: Bool = false) -> [String] {
-    var cluster = Cluster(seed: 1, telling: Trace.Telling(isWhole: isWhole, log: TraceTests.telling.log))
+    var cluster = Cluster(seed: 1, tracing: Trace.Options(isWhole: isWhole, log: TraceTests.tracing.log))
     for _ in 0..<3 { cluster.addHost() }
     cluster.perform(.start(0))
     cluster.perform(.start(1))
@@ -33,7 +33,7 @@ import UnumSimulation
       (.advertise(2, as: nil), "n2 will advertise its own address"),
       (.loseNames(FaultID(7)), "loss 7: no name resolves"), (.end(FaultID(990_001)), "fault 990001 ends"),
       (
-        .name(Naming(order: .rotated, most: 3, strays: 2)),
+        .name(NameServerBehaviour(order: .rotated, most: 3, strays: 2)),
         "the name server lists rotated, 3 at most, 2 addresses that nobody has"
       ),
       (
@@ -87,7 +87,7 @@ import UnumSimulation
   }
 
   @Test func `a write that waits is reported when it is answered`() {
-    var cluster = Cluster(seed: 1, telling: Trace.Telling { _, _ in [] })
+    var cluster = Cluster(seed: 1, tracing: Trace.Options { _, _ in [] })
     cluster.startHosts(3)
     cluster.perform(.set(1, 5))
     cluster.run(until: cluster.time + .seconds(9))
@@ -114,7 +114,7 @@ import UnumSimulation
   }
 
   @Test func `a node's log is in the trace, without what repeats`() {
-    var cluster = Cluster(seed: 1, telling: TraceTests.telling)
+    var cluster = Cluster(seed: 1, tracing: TraceTests.tracing)
     cluster.startHosts(3)
     cluster.run(until: cluster.time + .seconds(30))
     #expect(cluster.trace.lines.count { $0.hasSuffix(" its log") } == 3)
@@ -126,7 +126,7 @@ import UnumSimulation
     for words in ["n0 << request 1: set 5", "n0 << it is asked to leave", "n0 has left, "] {
       #expect(lines.contains { $0.hasPrefix(words) }, "\(words) in \(lines)")
     }
-    var cluster = Cluster(seed: 1, telling: Trace.Telling(isWhole: true) { _, _ in [] })
+    var cluster = Cluster(seed: 1, tracing: Trace.Options(isWhole: true) { _, _ in [] })
     cluster.startHosts(2)
     cluster.run(until: cluster.time + .seconds(3))
     let bytes = #/n[01] (<<|>>) \w+ of \d+ bytes (from|to) 10\.0\.0\.[12]:7946/#

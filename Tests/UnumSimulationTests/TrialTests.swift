@@ -20,7 +20,7 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   let outcome = trial.run()
   guard outcome.violation != nil || replayed != nil else { return }
   let isFull = ProcessInfo.processInfo.environment["DETAIL"] != nil
-  let told = trial.run(telling: Trace.Telling(isWhole: isFull, log: inWords))
+  let told = trial.run(tracing: Trace.Options(isWhole: isFull, log: inWords))
   let lines = replayed == nil ? told.trace.lines.suffix(40) : told.trace.lines[...]
   print(lines.joined(separator: "\n"))
   let what =

@@ -9,11 +9,11 @@ import Testing
   private let address = Address(ipv4: 0x0A00_0001, port: 7946)
 
   private func send(_ count: Int, by encryption: DatagramEncryption) -> [[UInt8]] {
-    encryption.encrypted(Array(repeating: (Encrypting.datagram(), address), count: count)).map(\.bytes)
+    encryption.encrypted(Array(repeating: (EncryptionFixtures.datagram(), address), count: count)).map(\.bytes)
   }
 
   @Test func `no nonce repeats, and salts change from batch to batch`() throws {
-    let encryption = DatagramEncryption(try Encrypting.ring(1), cluster: "unum")
+    let encryption = DatagramEncryption(try EncryptionFixtures.ring(1), cluster: "unum")
     let sent = (0..<4).flatMap { _ in send(3, by: encryption) }
     #expect(Set(sent.map { EncryptedDatagram.counter(in: $0) }).count == 12)
     // Two of them may be equal by chance.
@@ -21,10 +21,10 @@ import Testing
   }
 
   @Test func `a key that was removed decrypts nothing, not even from a sender that we know`() throws {
-    let sent = send(2, by: DatagramEncryption(try Encrypting.ring(1), cluster: "unum"))
-    let receiver = DatagramEncryption(try Encrypting.ring(2, 1), cluster: "unum")
-    #expect(receiver.opened(sent[0], from: address) == .success(Encrypting.datagram()))
-    receiver.change(try Encrypting.ring(2))
-    #expect(receiver.opened(sent[1], from: address) == .failure(DecodeError(.encrypted)))
+    let sent = send(2, by: DatagramEncryption(try EncryptionFixtures.ring(1), cluster: "unum"))
+    let receiver = DatagramEncryption(try EncryptionFixtures.ring(2, 1), cluster: "unum")
+    #expect(receiver.decrypted(sent[0], from: address) == .success(EncryptionFixtures.datagram()))
+    receiver.change(try EncryptionFixtures.ring(2))
+    #expect(receiver.decrypted(sent[1], from: address) == .failure(DecodeError(.encrypted)))
   }
 }

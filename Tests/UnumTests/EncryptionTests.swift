@@ -8,7 +8,7 @@ import Testing
 @testable import UnumCore
 
 /// Fixtures for the encryption tests.
-enum Encrypting {
+enum EncryptionFixtures {
   static func key(_ number: UInt8) throws -> ClusterKey {
     try #require(ClusterKey((0..<32).map { $0 &+ number }))
   }
@@ -36,14 +36,14 @@ final class EncryptedNode {
   }
 
   /// A datagram as it goes out.
-  func send(_ plain: [UInt8] = Encrypting.datagram(), salt: UInt32 = 1) throws -> [UInt8] {
+  func send(_ plain: [UInt8] = EncryptionFixtures.datagram(), salt: UInt32 = 1) throws -> [UInt8] {
     let encrypted = encryption.encrypt(plain, salt: salt)
     return try #require(encrypted)
   }
 
   /// What it reads.
   func read(_ bytes: [UInt8], isFromHere: Bool = false) -> Result<[UInt8], DecodeError> {
-    do throws(DecodeError) { return .success(try encryption.open(bytes, isFromHere: isFromHere, at: now)) } catch {
+    do throws(DecodeError) { return .success(try encryption.decrypt(bytes, isFromHere: isFromHere, at: now)) } catch {
       return .failure(error)
     }
   }
@@ -61,7 +61,7 @@ final class EncryptedNode {
     now = now + .seconds(1)
   }
 
-  /// The key with which the sender of `Encrypting.datagram` encrypted last.
+  /// The key with which the sender of `EncryptionFixtures.datagram` encrypted last.
   var keyOfSender: KeyID? {
     var members = [
       Member(
@@ -76,10 +76,10 @@ final class EncryptedNode {
 @Suite(.ownThreads) struct EncryptionTests {
   /// `Tests/System/test_encryption.py`, which has another library, decrypts the same bytes.
   @Test func `the format has not changed`() throws {
-    let node = EncryptedNode(try Encrypting.ring(1))
+    let node = EncryptedNode(try EncryptionFixtures.ring(1))
     let encrypted = try node.send(salt: 0x0102_0304)
     #expect(hexadecimal(encrypted) == Self.golden)
-    #expect(try Encrypting.key(1).id.description == "7d2ae988d4ed1157")
+    #expect(try EncryptionFixtures.key(1).id.description == "7d2ae988d4ed1157")
   }
 
   private static let golden =
@@ -94,11 +94,11 @@ final class EncryptedNode {
   /// Headers that answer foreign datagrams have no checksum; the longest datagram fills the space that encryption
   /// leaves.
   @Test func `an encrypted datagram is 48 bytes longer, and decrypts to exactly the original`() throws {
-    let header = [UInt8](Encrypting.datagram().prefix(10))
-    let answer = [UInt8](Encrypting.datagram().prefix(18))
-    let datagrams = [Encrypting.datagram(), Encrypting.datagram(paddedSize: Wire.maximumPlainSize)]
-    let sender = EncryptedNode(try Encrypting.ring(1))
-    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
+    let header = [UInt8](EncryptionFixtures.datagram().prefix(10))
+    let answer = [UInt8](EncryptionFixtures.datagram().prefix(18))
+    let datagrams = [EncryptionFixtures.datagram(), EncryptionFixtures.datagram(paddedSize: Wire.maximumPlainSize)]
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
     for plain in datagrams + [header, answer] {
       let encrypted = try sender.send(plain)
       #expect(try receiver.read(encrypted).get() == plain)
@@ -111,8 +111,8 @@ final class EncryptedNode {
   }
 
   @Test func `no bit of an encrypted datagram can be changed`() throws {
-    let sender = EncryptedNode(try Encrypting.ring(1))
-    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
     let encrypted = try sender.send()
     var reasons: Set<DropReason> = []
     for bit in 0..<encrypted.count * 8 {
@@ -126,8 +126,8 @@ final class EncryptedNode {
   }
 
   @Test func `a truncated or extended datagram is dropped`() throws {
-    let sender = EncryptedNode(try Encrypting.ring(1))
-    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
     let encrypted = try sender.send()
     for length in 0..<encrypted.count {
       #expect(receiver.dropReason(of: Array(encrypted[..<length])) != nil, "\(length) bytes")
@@ -138,8 +138,8 @@ final class EncryptedNode {
 
   /// `ENCRYPTION_TRIES=10000000 swift test -c release -Xswiftc -enable-testing --filter EncryptionTests` tries more.
   @Test func `random bytes never pass as an encrypted datagram`() throws {
-    let sender = EncryptedNode(try Encrypting.ring(1))
-    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
     let encrypted = try sender.send()
     #expect(receiver.dropReason(of: encrypted) == nil)
     var generator = Generator(seed: 1)
@@ -153,12 +153,12 @@ final class EncryptedNode {
       }
     }
     // None of them has cost the member its place.
-    let next = try sender.send(Encrypting.datagram(6))
+    let next = try sender.send(EncryptionFixtures.datagram(6))
     #expect(receiver.dropReason(of: next) == nil)
   }
 
   @Test func `the same datagram is never encrypted the same way twice`() throws {
-    let ring = try Encrypting.ring(1)
+    let ring = try EncryptionFixtures.ring(1)
     let one = EncryptedNode(ring)
     let other = EncryptedNode(ring, boot: 2)
     // A machine that was copied while the process ran has the same counter, but other randomness.
@@ -171,10 +171,10 @@ final class EncryptedNode {
 /// Recorded datagrams: when and where somebody may send them again.
 @Suite(.ownThreads) struct EncryptionReplayTests {
   @Test func `a datagram counts once`() throws {
-    let ring = try Encrypting.ring(1)
+    let ring = try EncryptionFixtures.ring(1)
     let sender = EncryptedNode(ring)
     let receiver = EncryptedNode(ring, boot: 2)
-    let recorded = try (0..<2000).map { try sender.send(Encrypting.datagram(Int64($0))) }
+    let recorded = try (0..<2000).map { try sender.send(EncryptionFixtures.datagram(Int64($0))) }
     #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == nil })
     #expect(recorded.allSatisfy { receiver.dropReason(of: $0) == .replayed })
   }
@@ -182,9 +182,9 @@ final class EncryptedNode {
   /// It does not matter who speaks first. Before the sender has answered, its member's datagrams are those of an
   /// unverified peer.
   @Test func `after a restart of the receiver, old datagrams are dropped once the sender has answered it`() throws {
-    let ring = try Encrypting.ring(1)
+    let ring = try EncryptionFixtures.ring(1)
     let sender = EncryptedNode(ring)
-    let recorded = try (0..<50).map { try sender.send(Encrypting.datagram(Int64($0))) }
+    let recorded = try (0..<50).map { try sender.send(EncryptionFixtures.datagram(Int64($0))) }
     let restarted = EncryptedNode(ring, boot: 3)
     #expect(restarted.dropReason(of: recorded[0]) == nil)
     let answer = try sender.send()
@@ -195,7 +195,7 @@ final class EncryptedNode {
   }
 
   @Test func `after a restart of the sender, its old ones are still known`() throws {
-    let ring = try Encrypting.ring(1)
+    let ring = try EncryptionFixtures.ring(1)
     let sender = EncryptedNode(ring)
     let receiver = EncryptedNode(ring, boot: 2)
     let recorded = try sender.send()
@@ -206,15 +206,15 @@ final class EncryptedNode {
   }
 
   @Test func `after a rotation, the old key decrypts nothing`() throws {
-    let sender = EncryptedNode(try Encrypting.ring(1))
-    let receiver = EncryptedNode(try Encrypting.ring(1), boot: 2)
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
     let recorded = try sender.send()
-    receiver.change(try Encrypting.ring(2))
+    receiver.change(try EncryptionFixtures.ring(2))
     #expect(receiver.dropReason(of: recorded) == .encrypted)
   }
 
   @Test func `our own datagrams come back from this machine only`() throws {
-    let node = EncryptedNode(try Encrypting.ring(1))
+    let node = EncryptedNode(try EncryptionFixtures.ring(1))
     let own = try node.send()
     #expect(node.dropReason(of: own) == .replayed)
     #expect(node.dropReason(of: own, isFromHere: true) == nil)
@@ -222,20 +222,20 @@ final class EncryptedNode {
 
   /// With the same key, so that a mistyped name is told apart from a wrong key.
   @Test func `a datagram of another cluster can be read, and is no member's`() throws {
-    let ring = try Encrypting.ring(1)
+    let ring = try EncryptionFixtures.ring(1)
     let sender = EncryptedNode(ring, cluster: "other")
     let receiver = EncryptedNode(ring, boot: 2)
-    let encrypted = try sender.send(Encrypting.datagram(cluster: "other"))
+    let encrypted = try sender.send(EncryptionFixtures.datagram(cluster: "other"))
     let plain = try receiver.read(encrypted).get()
     #expect(throws: DecodeError(.cluster)) { try Wire.decode(plain, cluster: Hash.of("unum")) }
     // Nobody can give it to the other cluster, as the name takes part in the key.
     var renamed = encrypted
-    renamed.replaceSubrange(2..<10, with: Encrypting.datagram()[2..<10])
+    renamed.replaceSubrange(2..<10, with: EncryptionFixtures.datagram()[2..<10])
     #expect(receiver.dropReason(of: renamed) == .forged)
   }
 
   @Test func `the table of senders is bounded, and silent ones are evicted`() throws {
-    let ring = try Encrypting.ring(1)
+    let ring = try EncryptionFixtures.ring(1)
     let receiver = EncryptedNode(ring, boot: 1, senders: 10)
     let faithful = EncryptedNode(ring, boot: 2)
     let first = try faithful.send()
@@ -262,8 +262,8 @@ final class EncryptedNode {
 
   @Test func `each step of a rotation understands the next, and not the one after that`() throws {
     let steps = [
-      try Encrypting.ring(1, mode: .accept), try Encrypting.ring(1, mode: .prefer), try Encrypting.ring(1),
-      try Encrypting.ring(1, 2), try Encrypting.ring(2, 1), try Encrypting.ring(2),
+      try EncryptionFixtures.ring(1, mode: .accept), try EncryptionFixtures.ring(1, mode: .prefer), try EncryptionFixtures.ring(1),
+      try EncryptionFixtures.ring(1, 2), try EncryptionFixtures.ring(2, 1), try EncryptionFixtures.ring(2),
     ]
     for (step, next) in zip(steps, steps.dropFirst()) { #expect(try isUnderstood(step, next)) }
     #expect(try !isUnderstood(steps[0], steps[2]))
@@ -271,34 +271,34 @@ final class EncryptedNode {
   }
 
   @Test func `a process goes on counting with its next key`() throws {
-    let sender = EncryptedNode(try Encrypting.ring(1))
-    let receiver = EncryptedNode(try Encrypting.ring(1, 2), boot: 2)
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1, 2), boot: 2)
     let before = try sender.send()
     let late = try sender.send()
     #expect(receiver.dropReason(of: before) == nil)
-    sender.change(try Encrypting.ring(2, 1))
+    sender.change(try EncryptionFixtures.ring(2, 1))
     #expect(try receiver.dropReason(of: sender.send()) == nil)
     #expect(receiver.dropReason(of: late) == nil)
     #expect([before, late].allSatisfy { receiver.dropReason(of: $0) == .replayed })
-    #expect(try receiver.keyOfSender == Encrypting.key(1).id, "the late one came last")
+    #expect(try receiver.keyOfSender == EncryptionFixtures.key(1).id, "the late one came last")
   }
 
   @Test func `a sender that goes back to plain datagrams has no key`() throws {
-    let sender = EncryptedNode(try Encrypting.ring(1, mode: .prefer))
-    let receiver = EncryptedNode(try Encrypting.ring(1, mode: .prefer), boot: 2)
+    let sender = EncryptedNode(try EncryptionFixtures.ring(1, mode: .prefer))
+    let receiver = EncryptedNode(try EncryptionFixtures.ring(1, mode: .prefer), boot: 2)
     #expect(try receiver.dropReason(of: sender.send()) == nil)
-    #expect(try receiver.keyOfSender == Encrypting.key(1).id)
-    let plain = Encrypting.datagram()
+    #expect(try receiver.keyOfSender == EncryptionFixtures.key(1).id)
+    let plain = EncryptionFixtures.datagram()
     #expect(receiver.dropReason(of: plain) == nil)
-    #expect(try receiver.keyOfSender == Encrypting.key(1).id, "somebody else may have sent it")
+    #expect(try receiver.keyOfSender == EncryptionFixtures.key(1).id, "somebody else may have sent it")
     receiver.prove(plain)
     #expect(receiver.keyOfSender == nil)
   }
 
   @Test func `plain datagrams are taken until encryption is required`() throws {
     for mode in EncryptionMode.allCases {
-      let node = EncryptedNode(try Encrypting.ring(1, mode: mode))
-      #expect(node.dropReason(of: Encrypting.datagram()) == (mode == .require ? .unencrypted : nil))
+      let node = EncryptedNode(try EncryptionFixtures.ring(1, mode: mode))
+      #expect(node.dropReason(of: EncryptionFixtures.datagram()) == (mode == .require ? .unencrypted : nil))
       #expect(EncryptedDatagram.isEncrypted(try node.send()) == (mode != .accept))
     }
   }

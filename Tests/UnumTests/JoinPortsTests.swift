@@ -11,8 +11,8 @@ import UnumCore
 @Suite(.ownThreads) struct JoinPortsTests {
   private typealias Received = Collected<(bytes: [UInt8], from: Address)>
 
-  private func open() async throws -> (Datagrams, Received) {
-    let datagrams = try await Datagrams.bind(to: Loopback.address, loop: Loopback.group.next())
+  private func open() async throws -> (UDPTransport, Received) {
+    let datagrams = try await UDPTransport.bind(to: Loopback.address, loop: Loopback.group.next())
     let received = Received()
     datagrams.open { bytes, sender, _ in received.add((bytes, sender)) }
     return (datagrams, received)
@@ -20,7 +20,7 @@ import UnumCore
 
   /// Whether the port can be bound again.
   private func isFree(_ address: Address) async -> Bool {
-    await (try? Datagrams.bind(to: address, loop: Loopback.group.next()))?.close() != nil
+    await (try? UDPTransport.bind(to: address, loop: Loopback.group.next()))?.close() != nil
   }
 
   @Test func `the first join to a seed and every third leave from the node's port, the others from new ones`()
@@ -39,7 +39,7 @@ import UnumCore
     let (usual, answers) = try await open()
     let (seed, received) = try await open()
     let ports = JoinPorts(beside: usual, lifetime: .hours(1))
-    let batches = UInt8(JoinPorts.mostOpen + 1)
+    let batches = UInt8(JoinPorts.maximumOpen + 1)
     // One after the other: if the machine stalls, a read that is full is dropped as stale.
     for number in 0..<batches {
       usual.loop.execute { ports.send([([number], seed.localAddress), ([number], seed.localAddress)]) }

@@ -61,9 +61,9 @@ import UnumText
   private static let lineage = Lineage(recent: 1, older: 2)
 
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
-    let ours = NotifySignatures(try Encrypting.ring(1), cluster: "unum")
+    let ours = NotifySignatures(try EncryptionFixtures.ring(1), cluster: "unum")
     let text = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
-    let rotated = NotifySignatures(try Encrypting.ring(2, 1), cluster: "unum")
+    let rotated = NotifySignatures(try EncryptionFixtures.ring(2, 1), cluster: "unum")
     #expect(ours.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     #expect(rotated.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     let others = [
@@ -75,8 +75,8 @@ import UnumText
       #expect(!ours.accept(strange, for: Self.stamp, Self.lineage, by: "n1"))
     }
     for other in [
-      NotifySignatures(try Encrypting.ring(1), cluster: "other"),
-      NotifySignatures(try Encrypting.ring(2), cluster: "unum"),
+      NotifySignatures(try EncryptionFixtures.ring(1), cluster: "other"),
+      NotifySignatures(try EncryptionFixtures.ring(2), cluster: "unum"),
     ] {
       #expect(!other.accept(text, for: Self.stamp, Self.lineage, by: "n1"))
     }

@@ -193,7 +193,7 @@ import UnumCore
   }
 
   @Test func `a line that stands for many events says how many`() {
-    let entry = LogLimits.Entry.report(
+    let entry = LogRateLimiter.Entry.report(
       .valueChanged(from: .initial, to: Stamp(generation: 9, value: 5), notifier: "n2"))
     #expect(
       LogTextTests.lines.lines(for: entry, others: 2312).map(\.withoutMetadata) == [

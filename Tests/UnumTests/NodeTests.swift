@@ -185,7 +185,7 @@ import UnumCore
   /// The port can be bound again, though another test may have taken it for a while.
   private func expectFree(_ address: Address) async throws {
     try await eventually("the port is free again") {
-      guard let again = try? await Datagrams.bind(to: address, loop: Loopback.group.next()) else { return false }
+      guard let again = try? await UDPTransport.bind(to: address, loop: Loopback.group.next()) else { return false }
       await again.close()
       return true
     }
@@ -198,7 +198,7 @@ import UnumCore
     }
     for await state in one.node.states where state != .starting {
       #expect(state == .unready && one.node.stateReason.contains("has met 1 of the 2 nodes"))
-      let readiness = ReadinessState.withoutMajority(met: 1, needed: 2)
+      let readiness = DetailedNodeState.withoutMajority(met: 1, needed: 2)
       await #expect(throws: StoreError.notReady(readiness)) { try await one.node.set(1) }
       await #expect(throws: StoreError.notRead(readiness)) { try await one.node.read() }
       break

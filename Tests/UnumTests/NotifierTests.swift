@@ -18,7 +18,7 @@ import UnumFiles
     loop: any EventLoop = Loopback.group.next()
   ) -> (Notifier, Collected<Event>) {
     let events = Collected<Event>()
-    var times = NotifyTimes()
+    var times = NotifyTimeouts()
     times.connect = .seconds(60)
     times.answer = answer
     times.idle = .seconds(60)
@@ -194,7 +194,7 @@ import UnumFiles
     try await gone.close()
     let server = try await RawHTTPServer(answer: NotifierTests.empty)
     let loop = Loopback.group.next()
-    var times = NotifyTimes()
+    var times = NotifyTimeouts()
     times.connect = .seconds(60)
     times.answer = .seconds(60)
     let answer = try await NotifyConnection.open([gone.address, server.address], on: loop, times: times)

@@ -45,7 +45,7 @@ struct TestNode {
     configuration.tuning.joinTimeout = .seconds(60)
     // Without seeds, writes wait this long for somebody who knows more.
     configuration.tuning.firstStampTimeout = .milliseconds(100)
-    configuration.leaveTime = .seconds(60)
+    configuration.leaveTimeout = .seconds(60)
     return configuration
   }
 

@@ -26,7 +26,7 @@ groups:
             It takes no writes; reads and gossip continue. Repair the disk. After an error, restart the node too; a disk
             that only hangs is used again as soon as it answers.
       - alert: UnumAddressRefused
-        expr: unum_advertised_address_refused == 1
+        expr: unum_advertised_address_unreachable == 1
         for: 1m
         annotations:
           summary: "Members cannot reach {{ $labels.instance }} at its advertised address"
@@ -50,7 +50,7 @@ groups:
           summary: "{{ $labels.instance }} reaches no majority of voters that can vote"
           description: "It refuses writes, but answers /get. Its /members says why each voter cannot vote."
       - alert: UnumAgreementFailing
-        expr: unum_agreement_failing == 1 and unum_voters_active > unum_voters / 2
+        expr: unum_consensus_failing == 1 and unum_voters_active > unum_voters / 2
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} reaches a majority of the voters, but cannot write"
@@ -86,7 +86,7 @@ groups:
             Datagrams get lost, or machines are too busy. unum_local_health tells which nodes doubt
             themselves.
       - alert: UnumDatagramsRefused
-        expr: sum by (instance, reason) (rate(unum_refused_total[5m])) > 1
+        expr: sum by (instance, reason) (rate(unum_messages_dropped_total[5m])) > 1
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} datagrams a second: {{ $labels.reason }}"
@@ -98,7 +98,7 @@ groups:
           summary: "{{ $labels.instance }} has nearly all of its HTTP connections open"
           description: "Soon it closes the oldest silent ones to make room. Look for a client that leaks connections."
       - alert: UnumDiskSlow
-        expr: rate(unum_disk_sync_seconds_sum[5m]) / rate(unum_disk_sync_seconds_count[5m]) > 0.05
+        expr: rate(unum_disk_fsync_seconds_sum[5m]) / rate(unum_disk_fsync_seconds_count[5m]) > 0.05
         for: 5m
         annotations:
           summary: "Each write on {{ $labels.instance }} waits {{ $value | humanizeDuration }} for the disk"
@@ -114,7 +114,7 @@ groups:
           summary: "The certificate of {{ $labels.instance }} expires soon, or has expired"
           description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
       - alert: UnumClocksDiffer
-        expr: unum_clocks_ahead > 0
+        expr: unum_members_clock_ahead > 0
         annotations:
           summary: "The clocks of {{ $value }} members are days ahead of that of {{ $labels.instance }}"
           description: >-

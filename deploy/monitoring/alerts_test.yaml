@@ -44,7 +44,7 @@ tests:
       - {eval_time: 8m, alertname: UnumDiskFailed, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_advertised_address_refused{instance="a"}', values: '1x4 0x10'}
+      - {series: 'unum_advertised_address_unreachable{instance="a"}', values: '1x4 0x10'}
     alert_rule_test:
       - eval_time: 3m
         alertname: UnumAddressRefused
@@ -113,7 +113,7 @@ tests:
       - {eval_time: 25m, alertname: UnumSuspicions, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_refused_total{instance="a",reason="flood"}', values: '0+600x15 9000x20'}
+      - {series: 'unum_messages_dropped_total{instance="a",reason="flood"}', values: '0+600x15 9000x20'}
     alert_rule_test:
       - eval_time: 12m
         alertname: UnumDatagramsRefused
@@ -140,8 +140,8 @@ tests:
       - {eval_time: 8m, alertname: UnumConnectionsNearLimit, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_disk_sync_seconds_sum{instance="a"}', values: '0+60x15 900+1x20'}
-      - {series: 'unum_disk_sync_seconds_count{instance="a"}', values: '0+600x40'}
+      - {series: 'unum_disk_fsync_seconds_sum{instance="a"}', values: '0+60x15 900+1x20'}
+      - {series: 'unum_disk_fsync_seconds_count{instance="a"}', values: '0+600x40'}
     alert_rule_test:
       - eval_time: 12m
         alertname: UnumDiskSlow
@@ -153,7 +153,7 @@ tests:
       - {eval_time: 25m, alertname: UnumDiskSlow, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'unum_clocks_ahead{instance="a"}', values: '1x4 0x10'}
+      - {series: 'unum_members_clock_ahead{instance="a"}', values: '1x4 0x10'}
     alert_rule_test:
       - eval_time: 1m
         alertname: UnumClocksDiffer
@@ -182,7 +182,7 @@ tests:
     input_series:
       - {series: 'unum_voters{instance="a"}', values: '3x20'}
       - {series: 'unum_voters_active{instance="a"}', values: '2x4 1x4 3x10'}
-      - {series: 'unum_agreement_failing{instance="a"}', values: '0x4 1x9 0x5'}
+      - {series: 'unum_consensus_failing{instance="a"}', values: '0x4 1x9 0x5'}
     alert_rule_test:
       - {eval_time: 4m, alertname: UnumMajorityLost, exp_alerts: []}
       - eval_time: 8m

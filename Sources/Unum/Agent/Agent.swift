@@ -20,14 +20,14 @@ final class Agent: Sendable {
   let threads: NIOThreadPool
   let log: NodeLog
   let tracer: Tracer
-  let datagrams: Datagrams
+  let datagrams: UDPTransport
   let joinPorts: JoinPorts
   let encryption: DatagramEncryption
   /// The disk that stores the value, if there is one.
   let disk: Disk?
   let core: NIOLockedValueBox<AgentCore>
   /// What clients see, under its own lock.
-  let shown: Published
+  let published: StatePublisher
   let history = NIOLockedValueBox(History())
   let bindings: NIOLockedValueBox<Bindings>
   let left = Latch()
@@ -35,18 +35,18 @@ final class Agent: Sendable {
   let timer: NIOLoopBoundBox<NIOScheduledCallback?>
 
   init(
-    configuration: AgentConfiguration, datagrams: Datagrams, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
-    shown: Published, advertised: AdvertisedAddress
+    configuration: AgentConfiguration, datagrams: UDPTransport, disk: Disk?, threads: NIOThreadPool, log: NodeLog,
+    published: StatePublisher, advertised: AdvertisedAddress
   ) {
     self.configuration = configuration
     self.datagrams = datagrams
     self.disk = disk
     self.threads = threads
     self.log = log
-    self.shown = shown
+    self.published = published
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
-    core = NIOLockedValueBox(AgentCore(shown: shown, recorder: Recorder(limit: configuration.given.traceMemory)))
+    core = NIOLockedValueBox(AgentCore(published: published, recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
@@ -60,7 +60,7 @@ final class Agent: Sendable {
   /// Who this node is.
   var identity: Identity { bindings.withLockedValue { $0.identity } }
 
-  var isLeaving: Bool { shown.readiness == .leaving }
+  var isLeaving: Bool { published.readiness == .leaving }
 
   // MARK: Client requests; each completion is called exactly once, on any thread
 
@@ -123,7 +123,7 @@ extension Agent {
 
   /// Lets the node handle a datagram, or only count it if it cannot be decrypted. Runs on the loop.
   func received(_ bytes: [UInt8], from source: Address, moreFollow: Bool) {
-    switch encryption.opened(bytes, from: source) {
+    switch encryption.decrypted(bytes, from: source) {
     case .failure(let error):
       joinPorts.keepUsualPort(for: source)
       handle(.dropped(error.reason, from: source), moreFollow: moreFollow)

@@ -11,7 +11,7 @@ package struct AgentConfiguration: Sendable {
   /// The address of the UDP socket. Port 0 takes any free one.
   package let bind: Address
   /// The address at which peers reach the node; if nil, the agent finds it (see `AdvertisedAddress`).
-  package let advertise: GivenAddress?
+  package let advertise: ConfiguredAddress?
   package let name: String
   /// The protocol's settings, including the cluster's name, the seeds and the peers to notify.
   package private(set) var settings: Settings
@@ -36,7 +36,7 @@ package struct AgentConfiguration: Sendable {
   package init(_ given: UnumNode.Configuration) throws(StartError) {
     self.given = given
     bind = try Address(listening: given.bind, defaultPort: DefaultPort.gossip, for: .bind)
-    advertise = try given.advertise.map { [bind] text throws(StartError) in try GivenAddress(text, boundTo: bind) }
+    advertise = try given.advertise.map { [bind] text throws(StartError) in try ConfiguredAddress(text, boundTo: bind) }
     name = try AgentConfiguration.label(given.name ?? AgentConfiguration.cut(Machine.hostName), .name)
     settings = given.tuning
     settings.cluster = try AgentConfiguration.label(given.cluster, .cluster)

@@ -8,7 +8,7 @@ struct AgentCore {
   struct PendingWork {
     var effects: [Effect] = []
     /// The subscribers to wake for what has just been published.
-    var wakeups: [Changes.Wakeup] = []
+    var wakeups: [ChangeSubscription.Wakeup] = []
     /// Whether the timer would fire too late for the new deadline, or much too early.
     var mustArm = false
 
@@ -42,7 +42,7 @@ struct AgentCore {
   }
 
   /// What clients see. We change it under the node's lock, so they see changes in the order in which they happened.
-  let shown: Published
+  let published: StatePublisher
   /// The node; nil before the start.
   var node: Node?
   /// Whether the node has ended. It then handles no more events, but can still be queried.
@@ -84,11 +84,11 @@ struct AgentCore {
   /// second ping that is not needed. Setting it at every change would cost a stream of writes more than it saves.
   private static let slack: Duration = .milliseconds(100)
 
-  private func publish(_ effect: Effect, waking wakeups: inout [Changes.Wakeup]) {
+  private func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {
     switch effect {
-    case .publish(let stamp), .retract(let stamp): wakeups += shown.wakeupsAfterChanging(.value) { $0.stamp = stamp }
-    case .readiness(let state): wakeups += shown.wakeupsAfterChanging(.readiness) { $0.show(state) }
-    case .publishMembers: wakeups += shown.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
+    case .publish(let stamp), .retract(let stamp): wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
+    case .readiness(let state): wakeups += published.wakeupsAfterChanging(.readiness) { $0.show(state) }
+    case .publishMembers: wakeups += published.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
     default: break
     }
   }

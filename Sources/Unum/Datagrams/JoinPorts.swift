@@ -14,7 +14,7 @@ import UnumCore
 final class JoinPorts: Sendable {
   typealias Batch = [(bytes: [UInt8], to: Address)]
 
-  private let usual: Datagrams
+  private let usual: UDPTransport
   private let lifetime: TimeAmount
   private let state: NIOLoopBoundBox<State>
 
@@ -31,13 +31,13 @@ final class JoinPorts: Sendable {
   private static let cycle = 3
   /// Enough for a few seeds that are all contacted every second. Each socket uses a file descriptor that clients might
   /// need.
-  static let mostOpen = 8
+  static let maximumOpen = 8
   /// Twice the addresses that one name can have. Only seeds that keep moving fill the table, and then it starts over.
   private static let maximumTurns = 8192
 
   /// - Parameter lifetime: how long a socket waits for answers. The last one is a seed's notice that it cannot reach
   ///   our advertised address, after a second or two.
-  init(beside usual: Datagrams, lifetime: TimeAmount = .seconds(3)) {
+  init(beside usual: UDPTransport, lifetime: TimeAmount = .seconds(3)) {
     self.usual = usual
     self.lifetime = lifetime
     state = .makeBoxSendingValue(State(), eventLoop: usual.loop)
@@ -71,11 +71,11 @@ final class JoinPorts: Sendable {
 
   /// Sends datagrams from one new port, or from the usual socket if no new one can be bound.
   func send(_ batch: Batch) {
-    guard !state.value.isClosed, state.value.open.count + state.value.opening < JoinPorts.mostOpen,
+    guard !state.value.isClosed, state.value.open.count + state.value.opening < JoinPorts.maximumOpen,
       let anyPort = try? SocketAddress(usual.localAddress.with(port: 0))
     else { return usual.send(batch) }
     state.value.opening += 1
-    Datagrams.bootstrap(for: usual.localAddress, loop: usual.loop).bind(to: anyPort).whenComplete { [self] result in
+    UDPTransport.bootstrap(for: usual.localAddress, loop: usual.loop).bind(to: anyPort).whenComplete { [self] result in
       state.value.opening -= 1
       guard case .success(let channel) = result else { return usual.send(batch) }
       guard !state.value.isClosed else { return channel.close(promise: nil) }

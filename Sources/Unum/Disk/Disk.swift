@@ -223,7 +223,7 @@ extension Disk {
   func metrics(hasFailed: Bool) -> [Metric] {
     let syncs = state.withLockedValue { $0.syncs }
     return [
-      Metric(name: "unum_disk_sync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs),
+      Metric(name: "unum_disk_fsync_seconds", help: "Latency of writing and syncing a stamp to disk.", syncs),
       Metric(
         name: "unum_disk_failed", help: "Whether the disk has failed or hangs, so that this node accepts no writes.",
         isCounter: false,

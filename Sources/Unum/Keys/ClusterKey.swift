@@ -58,7 +58,7 @@ private struct GCMKey: ProcessKey {
     return true
   }
 
-  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+  func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
     let start = EncryptedDatagram.bodyOffset
     guard let box = try? AES.GCM.SealedBox(combined: datagram[(start - EncryptedDatagram.nonceSize)...]),
       let body = try? AES.GCM.open(box, using: key, authenticating: datagram[..<start])

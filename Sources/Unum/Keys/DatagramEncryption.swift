@@ -35,12 +35,12 @@ package final class DatagramEncryption: Sendable {
   }
 
   /// A received datagram in plaintext, or the reason to drop it.
-  package func opened(_ bytes: [UInt8], from source: Address) -> Result<[UInt8], DecodeError> {
+  package func decrypted(_ bytes: [UInt8], from source: Address) -> Result<[UInt8], DecodeError> {
     encryption.withLockedValue { encryption in
       guard encryption != nil else { return .success(bytes) }
       do throws(DecodeError) {
         return .success(
-          try encryption?.open(
+          try encryption?.decrypt(
             bytes, isFromHere: isOwn(source), at: .sinceBoot) ?? bytes)
       } catch {
         return .failure(error)

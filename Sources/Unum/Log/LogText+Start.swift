@@ -10,7 +10,7 @@ extension LogText {
   package static let noAddressYet = LogLine(
     .warning,
     "This machine has no address yet at which others could reach it: waiting up to "
-      + "\(AdvertisedAddress.networkTime.inWords) for one. Set the setting `advertise` to start without waiting"
+      + "\(AdvertisedAddress.networkTimeout.inWords) for one. Set the setting `advertise` to start without waiting"
   ).event("no_address")
 
   /// The node takes another address.
@@ -23,7 +23,7 @@ extension LogText {
   }
 
   /// Warns of ports that require neither a key nor a token and are not on loopback; nil if there are none.
-  package static func openToAll(datagrams: Address?, http: Address?) -> LogLine? {
+  package static func unauthenticatedPorts(datagrams: Address?, http: Address?) -> LogLine? {
     let open = [("UDP", datagrams, "a key (`keys`)"), ("HTTP", http, "a token (`tokens`)")].compactMap {
       name, address, remedy in
       address.flatMap { $0.isLoopback ? nil : (port: "\(name) at \($0)", remedy: remedy) }
@@ -54,7 +54,7 @@ extension LogText {
   }
 
   /// A datagram to the node's own address could not be sent.
-  package static func ownDatagramRefused(at address: Address, _ failure: Errno) -> LogLine {
+  package static func selfTestFailed(at address: Address, _ failure: Errno) -> LogLine {
     LogLine(
       .error,
       "Cannot send a datagram to ourselves at \(address) (\(failure)): check this machine's firewall and loopback "
@@ -103,7 +103,7 @@ extension LogText {
   }
 
   /// The new keys no longer require encryption.
-  package static let keysOpen = LogLine(
+  package static let encryptionNoLongerRequired = LogLine(
     .warning, "The new keys open this node to plain datagrams and unsigned notifies, which it refused before"
   ).event("unauthenticated")
 }

@@ -18,7 +18,7 @@ package struct LogText: Sendable {
   package init(seeds: [String]) { self.seeds = seeds }
 
   /// The lines for an entry. With `others`, its line also stands for that many entries of its kind before it.
-  package func lines(for entry: LogLimits.Entry, others: UInt64 = 0) -> [LogLine] {
+  package func lines(for entry: LogRateLimiter.Entry, others: UInt64 = 0) -> [LogLine] {
     var lines: [LogLine]
     switch entry {
     case .report(let report, _): lines = self.lines(for: report)
@@ -137,7 +137,7 @@ package struct LogText: Sendable {
       "No seed has answered \(attempts) attempts (\(list.joined(separator: ", "))); still trying\(hint)")
   }
 
-  private func readyLine(_ readiness: Readiness) -> LogLine {
+  private func readyLine(_ readiness: Connectivity) -> LogLine {
     switch readiness {
     case .synchronised: LogLine(.info, "Ready: this node shares the value with other members")
     case .first: LogLine(.info, "Ready: this is the first node")

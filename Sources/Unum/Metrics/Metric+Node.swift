@@ -3,7 +3,7 @@
 package import UnumCore
 
 extension Metric {
-  package static func all(of status: StatusSnapshot, _ readiness: ReadinessState) -> [Metric] {
+  package static func all(of status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
     let parts: [[Metric]] = [
       value(status), members(status), detection(status.counters),
       datagrams(status.counters, hasVoters: status.agreement != nil),
@@ -24,14 +24,14 @@ extension Metric {
         "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
         status.unknownWrites),
       counter(
-        "unum_given_up_total", "Values discarded because this node's clock had been wrong by years.", status.retractions
+        "unum_values_discarded_total", "Values discarded because this node's clock had been wrong by years.", status.retractions
       ),
     ]
   }
 
   private static func members(_ status: StatusSnapshot) -> [Metric] {
     let clocks = gauge(
-      "unum_clocks_ahead",
+      "unum_members_clock_ahead",
       "Active members whose clock is more than two days ahead of this node's, or was when they started.",
       status.clocksAhead)
     let states = MemberStatus.allCases.map { state in
@@ -62,13 +62,13 @@ extension Metric {
       counter(
         "unum_refutations_total", "Suspect or dead messages about this node that it refuted.", counters.refutations),
       counter(
-        "unum_advertised_address_refusals_total", "Reports from peers that the advertised address is unreachable.",
+        "unum_advertised_address_failures_total", "Reports from peers that the advertised address is unreachable.",
         counters.addressNotices),
       counter("unum_stalls_total", "Pauses of this process that the failure detector noticed.", counters.stalls),
-      counter("unum_pulls_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
+      counter("unum_member_syncs_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
       Metric(name: "unum_round_trip_seconds", help: "Round-trip time of UDP requests.", counters.roundTrips),
       Metric(
-        name: "unum_write_spread_seconds",
+        name: "unum_write_propagation_seconds",
         help:
           "Time until pings showed a write of this node on most active members; an upper bound.",
         counters.spreads),
@@ -90,7 +90,7 @@ extension Metric {
     }
     let drops = DropReason.allCases.map {
       counter(
-        "unum_refused_total", "Incoming messages that were dropped, by reason.", counters.dropped($0),
+        "unum_messages_dropped_total", "Incoming messages that were dropped, by reason.", counters.dropped($0),
         labels: [("reason", $0.rawValue)])
     }
     return kinds + bytes + drops
@@ -110,11 +110,11 @@ extension Metric {
     }
     let progress = [
       gauge(
-        "unum_agreement_failing", "Whether writes and linearizable reads fail at this node.",
+        "unum_consensus_failing", "Whether writes and linearizable reads fail at this node.",
         status.problem == nil ? 0 : 1),
-      gauge("unum_proposer", "Whether this node is the proposer (leader).", own?.role == .proposer ? 1 : 0),
-      gauge("unum_agreement_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
-      gauge("unum_agreement_round", "The last round that this voter knows to be decided.", status.round),
+      gauge("unum_is_proposer", "Whether this node is the proposer (leader).", own?.role == .proposer ? 1 : 0),
+      gauge("unum_consensus_ballot", "The highest ballot seen; it rises when the proposer changes.", status.ballot),
+      gauge("unum_consensus_round", "The last round that this voter knows to be decided.", status.round),
     ]
     return counts + states + progress + outcomes(status.outcomes)
   }
@@ -125,21 +125,21 @@ extension Metric {
       ("not_applied", counts.notApplied), ("unknown", counts.unknown),
     ].map {
       counter(
-        "unum_agreed_operations_total", "Writes and linearizable reads at this node, by outcome.", $1,
+        "unum_consensus_operations_total", "Writes and linearizable reads at this node, by outcome.", $1,
         labels: [("outcome", $0)])
     }
   }
 
-  private static func health(_ status: StatusSnapshot, _ readiness: ReadinessState) -> [Metric] {
+  private static func health(_ status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
     let isHeldBack = if case .heldBack = readiness { true } else { false }
     return [
       gauge("unum_local_health", "Lifeguard's local health score; 0 is healthy.", status.localHealth),
       gauge(
-        "unum_advertised_address_refused",
+        "unum_advertised_address_unreachable",
         "Whether members report this node's advertised address as unreachable.",
         status.addressProblem == nil ? 0 : 1),
       gauge(
-        "unum_held_back", "Whether this node is not ready because a seed that may hold the value is incompatible.",
+        "unum_seed_incompatible", "Whether this node is not ready because a seed that may hold the value is incompatible.",
         isHeldBack ? 1 : 0),
       gauge("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady ? 1 : 0),
     ]

@@ -33,7 +33,7 @@ package final class Notifier: Sendable {
   private let name: String
   /// Says who posts. It names the cluster, because a member's address may have gone to a node of another one.
   private let query: String
-  private let times: NotifyTimes
+  private let times: NotifyTimeouts
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
   private let counts = NIOLockedValueBox([PostResult: UInt64]())
@@ -95,7 +95,7 @@ package final class Notifier: Sendable {
   ///   - report: called when a member's port refuses, and when a member answers.
   package init(
     peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
-    times: NotifyTimes = NotifyTimes(),
+    times: NotifyTimeouts = NotifyTimeouts(),
     signatures: NotifySignatures? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
     self.peers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
@@ -240,7 +240,7 @@ extension Notifier {
       case .failure(let error):
         connection.close()
         // After a timeout, we closed the connection ourselves.
-        if !isFresh, (error as? NotifyFailure) != .tooLate { reportEnd(key) }
+        if !isFresh, (error as? NotifyFailure) != .timedOut { reportEnd(key) }
         // A peer may close a kept connection just when we use it. That says nothing about the peer, and sending a
         // notify twice does no harm, so try a new connection.
         guard !isFresh, !state.value.isClosed, let destination = state.value.peers[key]?.destination else {

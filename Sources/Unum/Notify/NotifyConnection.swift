@@ -10,7 +10,7 @@ import SystemPackage
 import UnumCore
 
 /// How long each step of a post may take. Tests change these, so that they do not fail when the machine is busy.
-package struct NotifyTimes: Sendable {
+package struct NotifyTimeouts: Sendable {
   /// A peer in the same network accepts a connection in milliseconds; a lost SYN is sent again after a second.
   package var connect: TimeAmount = .milliseconds(1500)
   /// The timeout for the whole answer. A `/notify` needs no work; a peer that is slower than this is stalled.
@@ -41,7 +41,7 @@ final class NotifyConnection: Sendable {
 
   /// Connects to the first of the addresses that accepts.
   static func open(
-    _ addresses: [Address], on loop: any EventLoop, times: NotifyTimes
+    _ addresses: [Address], on loop: any EventLoop, times: NotifyTimeouts
   ) -> EventLoopFuture<NotifyConnection> {
     let usable = addresses.filter(\.isReachable).prefix(maximumAddresses)
     guard let first = usable.first else { return loop.makeFailedFuture(NotifyFailure.noAddress) }
@@ -51,7 +51,7 @@ final class NotifyConnection: Sendable {
   }
 
   private static func open(
-    _ address: Address, on loop: any EventLoop, times: NotifyTimes
+    _ address: Address, on loop: any EventLoop, times: NotifyTimeouts
   ) -> EventLoopFuture<NotifyConnection> {
     var limits = NIOHTTPDecoderLimitConfiguration()
     limits.maxHeaderFieldSize = 8 << 10
@@ -101,7 +101,7 @@ final class NotifyConnection: Sendable {
     let handler = self.handler.value
     handler.expect(promise)
     let timeout = channel.eventLoop.assumeIsolated().scheduleTask(in: answerTime) {
-      handler.fail(NotifyFailure.tooLate)
+      handler.fail(NotifyFailure.timedOut)
     }
     promise.futureResult.whenComplete { _ in timeout.cancel() }
     channel.write(HTTPClientRequestPart.head(head), promise: nil)
@@ -112,7 +112,7 @@ final class NotifyConnection: Sendable {
 
 /// Why there was no answer.
 enum NotifyFailure: Error {
-  case noAddress, tooLate, tooLong, unasked, closed
+  case noAddress, timedOut, tooLong, unsolicited, closed
 }
 
 /// Collects one answer at a time.
@@ -143,14 +143,14 @@ final class NotifyHandler: ChannelInboundHandler {
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    guard promise != nil else { return end(context, NotifyFailure.unasked) }
+    guard promise != nil else { return end(context, NotifyFailure.unsolicited) }
     switch unwrapInboundIn(data) {
     case .head(let head): self.head = head
     case .body(let bytes):
       bodySize += bytes.readableBytes
       if bodySize > NotifyHandler.maximumBody { end(context, NotifyFailure.tooLong) }
     case .end:
-      guard let head else { return end(context, NotifyFailure.unasked) }
+      guard let head else { return end(context, NotifyFailure.unsolicited) }
       // Take the promise before the connection closes, which would otherwise fail the request.
       let promise = self.promise
       self.promise = nil

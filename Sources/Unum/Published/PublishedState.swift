@@ -8,7 +8,7 @@ import UnumCore
 struct PublishedState {
   var stamp: Stamp
   /// The readiness that the protocol has announced last. It goes on changing while the node drains.
-  private var announced = ReadinessState.starting
+  private var announced = DetailedNodeState.starting
   private var isDraining = false
   /// Whether the node serves clients, or did when its stop began.
   private(set) var knowsValue = false
@@ -20,15 +20,15 @@ struct PublishedState {
   init(stamp: Stamp) { self.stamp = stamp }
 
   /// The answer to `/readyz`.
-  var readiness: ReadinessState { isDraining ? .leaving : announced }
+  var readiness: DetailedNodeState { isDraining ? .leaving : announced }
   /// How the node became ready; nil if it does not serve clients. Draining does not change it.
-  var serving: Readiness? { announced.serving }
+  var serving: Connectivity? { announced.serving }
 
   /// Shows a stop at once, before the protocol hears of it.
   mutating func beginDraining() { isDraining = true }
 
   /// Publishes the protocol's readiness. Leaving is final.
-  mutating func show(_ readiness: ReadinessState) {
+  mutating func show(_ readiness: DetailedNodeState) {
     guard announced != .leaving else { return }
     announced = readiness
     if readiness != .leaving { knowsValue = readiness.serving != nil }

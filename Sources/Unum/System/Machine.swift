@@ -23,7 +23,7 @@ package enum Machine {
 
   /// Returns the free memory that glibc has cached to the system, which takes about a millisecond. Other C libraries
   /// keep none, and lack the function. Swift's module for glibc leaves it out, so we look it up.
-  package static func giveBackMemory() {
+  package static func releaseFreeMemory() {
     guard let function = unsafe dlsym(nil, "malloc_trim") else { return }
     _ = unsafe unsafeBitCast(function, to: (@convention(c) (Int) -> CInt).self)(0)
   }

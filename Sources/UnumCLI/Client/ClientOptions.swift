@@ -74,7 +74,7 @@ extension ClusterClient {
         onCutOff: warnOfCutOff)
       let files = try trust.load(into: client)
       try await withThrowingTaskGroup(of: Void.self) { tasks in
-        tasks.addTask { await FollowedFiles.follow(files) { Terminal.complain($1) } }
+        tasks.addTask { await FileReloader.follow(files) { Terminal.printError($1) } }
         defer { tasks.cancelAll() }
         try await command(client)
       }
@@ -86,19 +86,19 @@ extension ClusterClient {
       error.report(asJSON: json)
       throw ExitCode(error.status)
     } catch let error as NodeFailure {
-      Terminal.complain(error.description)
+      Terminal.printError(error.description)
       throw ExitCode(2)
     } catch let error as OpenFiles.TooFew {
-      Terminal.complain("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
+      Terminal.printError("no node answered (\(addresses.joined(separator: ", ")): \(error)); raise the limit")
       throw ExitCode(2)
     } catch let error as SessionFile.Mismatch {
-      Terminal.complain(error.description)
+      Terminal.printError(error.description)
       throw ExitCode(1)
     }
   }
 
   private static func warnOfCutOff(_ address: String) {
-    Terminal.complain(
+    Terminal.printError(
       "warning: \(address) is cut off from the other members, and no better node answers; its value may be stale, and "
         + "a write there may be undone")
   }
@@ -107,7 +107,7 @@ extension ClusterClient {
 extension MultiThreadedEventLoopGroup {
   /// The event loop of all clients. It is never shut down, because exiting the process is quicker.
   static let ofClients = Result {
-    try OpenFiles.raiseToAsk()
+    try OpenFiles.raiseForClient()
     // Not NIO's shared loops: there is one for each processor, and each takes three file descriptors.
     return MultiThreadedEventLoopGroup(numberOfThreads: 1)
   }
@@ -116,7 +116,7 @@ extension MultiThreadedEventLoopGroup {
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
   func report(asJSON json: Bool) {
-    if json, let refusal { Terminal.say(refusal.body) } else { Terminal.complain(advice) }
+    if json, let refusal { Terminal.say(refusal.body) } else { Terminal.printError(advice) }
   }
 
   fileprivate var status: Int32 {

@@ -47,7 +47,7 @@ struct HistoryCommand: AsyncParsableCommand {
       for member in others where answers.histories[member.address.description] == nil {
         let error = member.url(securePort: securePort).flatMap { answers.errors[$0] }
         let why = error.map { "\($0)" } ?? "add its address to the command"
-        Terminal.complain("the list lacks what \(UntrustedText.name(member.name)) knows: \(why)")
+        Terminal.printError("the list lacks what \(UntrustedText.name(member.name)) knows: \(why)")
       }
       let entries = HistoryCommand.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))

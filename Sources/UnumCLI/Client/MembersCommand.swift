@@ -47,10 +47,10 @@ struct MembersCommand: AsyncParsableCommand {
         // At the start, somebody may have mistyped the address. Later, the nodes will come back.
       } catch let error as StoreError where wasAnswered && error.refusal?.status == 401 {
         // The nodes may get new tokens before we do.
-        if !isRefused { Terminal.complain("the node no longer takes the token; trying again") }
+        if !isRefused { Terminal.printError("the node no longer takes the token; trying again") }
         isRefused = true
       } catch let failure as NodeFailure {
-        Terminal.complain("\(failure); trying again")
+        Terminal.printError("\(failure); trying again")
       }
       try await Task.sleep(for: .seconds(1))
     }

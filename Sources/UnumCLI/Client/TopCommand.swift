@@ -1,6 +1,6 @@
 // `unum top`: the cluster in a terminal, kept up to date.
 //
-// It shows what the page shows (`ClusterPicture`), and learns it in the same way: `/watch` says when the value or a
+// It shows what the page shows (`TopView`), and learns it in the same way: `/watch` says when the value or a
 // member changes, and sends the log. RTTs, convergence and statistics change too often for events, so we poll them.
 // Without a terminal it prints the members once.
 
@@ -37,7 +37,7 @@ struct TopCommand: AsyncParsableCommand {
 
   /// Draws until somebody types q, or a signal comes.
   private func show(_ client: ClusterClient, on screen: Screen, until signals: UnixSignalsSequence) async {
-    let picture = Shared(ClusterPicture(of: client.addresses[0], at: .now))
+    let picture = Shared(TopView(of: client.addresses[0], at: .now))
     let shown = ShownNode(nil)
     let isOver = NIOLockedValueBox(false)
     await withTaskGroup(of: Void.self) { tasks in
@@ -55,13 +55,13 @@ struct TopCommand: AsyncParsableCommand {
       tasks.addTask { await TopCommand.draw(picture, on: screen, until: isOver) }
       // Only the last two return.
       await tasks.next()
-      screen.giveBack()
+      screen.restore()
       // The drawing task may hang in a write, and a user who sent a signal does not want to wait for it.
       CurrentProcess.end(0)
     }
   }
 
-  private typealias Shared = NIOLockedValueBox<ClusterPicture>
+  private typealias Shared = NIOLockedValueBox<TopView>
   /// A picture is one node's view, so that node has a client of its own.
   private typealias ShownNode = NIOLockedValueBox<ClusterClient?>
 
@@ -77,7 +77,7 @@ struct TopCommand: AsyncParsableCommand {
     // A warning would land in the middle of the picture, which shows a node that is cut off anyway.
     let (node, events) = try await client.eventsOfBestNode(includesLog: true, onCutOff: { _ in })
     // Until another node answers, the old picture is better than none.
-    picture.withLockedValue { $0 = ClusterPicture(of: node.addresses[0], at: .now) }
+    picture.withLockedValue { $0 = TopView(of: node.addresses[0], at: .now) }
     shown.withLockedValue { $0 = node }
     for try await event in events { picture.withLockedValue { $0.take(event, at: .now) } }
   }
@@ -107,7 +107,7 @@ struct TopCommand: AsyncParsableCommand {
 
   private static func draw(_ picture: Shared, on screen: Screen, until isOver: NIOLockedValueBox<Bool>) async {
     var drawn: [String] = []
-    while !screen.isLeft, !isOver.withLockedValue({ $0 }) {
+    while !screen.isQuitRequested, !isOver.withLockedValue({ $0 }) {
       let (rows, columns) = screen.size
       let lines = picture.withLockedValue { $0 }.lines(rows: rows, columns: columns, at: .now)
       if lines != drawn { screen.draw(lines) }

@@ -17,8 +17,8 @@ struct TrustOptions: ParsableArguments {
   private var caFile: String?
 
   /// Loads the files into the client, and returns their reloaders.
-  func load(into client: ClusterClient) throws(ConfigurationError) -> [FollowedFiles] {
-    var followed: [FollowedFiles] = []
+  func load(into client: ClusterClient) throws(ConfigurationError) -> [FileReloader] {
+    var followed: [FileReloader] = []
     if let file = try Self.given(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens) {
       followed.append(try Self.load(file, with: client.useToken))
     }
@@ -28,18 +28,18 @@ struct TrustOptions: ParsableArguments {
     return followed
   }
 
-  private static func given(_ path: String?, _ flag: String, or variable: String) -> Given? {
-    if let path { return Given(path, from: .flag(flag), mayBeSecret: true) }
+  private static func given(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
+    if let path { return OptionValue(path, from: .flag(flag), mayBeSecret: true) }
     guard let path = CurrentProcess.variable(variable), !path.isEmpty else { return nil }
-    return Given(path, from: .variable(variable), mayBeSecret: true)
+    return OptionValue(path, from: .variable(variable), mayBeSecret: true)
   }
 
   private static func load(
     _ file: SecretFile, with use: @escaping @Sendable (SecretFile.Content) throws(ConfigurationError) -> Void
-  ) throws(ConfigurationError) -> FollowedFiles {
+  ) throws(ConfigurationError) -> FileReloader {
     let content = try file.read()
     try use(content)
-    return FollowedFiles(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
+    return FileReloader(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
   }
 
   /// A user who gives `--ca-file` expects TLS. A forgotten `https://` must not send the token in cleartext.

@@ -96,7 +96,7 @@ struct WriteOptions: ParsableArguments {
   private func stamp() throws(ConfigurationError) -> Stamp? {
     guard let condition else { return nil }
     guard let stamp = Stamp(text: condition) else {
-      throw Given(condition, from: .flag("--if"), mayBeSecret: false)
+      throw OptionValue(condition, from: .flag("--if"), mayBeSecret: false)
         .error("not a stamp", remedy: "give <generation>.<value>, as unum get --etag prints it")
     }
     return stamp
@@ -135,7 +135,7 @@ struct WriteOptions: ParsableArguments {
       try keepSession(of: client)
       if let line { try Terminal.answer(line) }
     } catch  where write.needsVoters {
-      Terminal.complain("\(error)")
+      Terminal.printError("\(error)")
       throw ExitCode(3)
     }
   }
@@ -144,7 +144,7 @@ struct WriteOptions: ParsableArguments {
     do {
       try options.sessionFile?.merge(client.session)
     } catch {
-      Terminal.complain("the value may be written, but the session does not know it")
+      Terminal.printError("the value may be written, but the session does not know it")
       throw error
     }
   }

@@ -48,11 +48,11 @@ struct Setting: Sendable {
   /// One sentence of at most 74 characters, to fit a terminal.
   let help: String
   /// Stores a value in the configuration, or throws a `ConfigurationError`.
-  let apply: @Sendable (inout ServeConfiguration, Given) throws -> Void
+  let apply: @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
 
   init(
     _ name: String, _ value: Value, variable: String, default defaultText: String, mayGetSecret: Bool = false,
-    help: String, apply: @escaping @Sendable (inout ServeConfiguration, Given) throws -> Void
+    help: String, apply: @escaping @Sendable (inout ServeConfiguration, OptionValue) throws -> Void
   ) {
     self.name = name
     self.value = value
@@ -95,12 +95,12 @@ struct GivenOptions {
   /// The value that applies, if any was given; a flag wins. Only an empty variable counts as unset: somebody who types
   /// an option and leaves its value empty has made a mistake, but compose files and manifests set empty variables all
   /// the time.
-  func given(_ setting: Setting) -> Given? {
+  func given(_ setting: Setting) -> OptionValue? {
     if let text = flags[setting.name] {
-      return Given(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
+      return OptionValue(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
     }
     guard let text = environment[setting.variable], !text.isEmpty else { return nil }
-    return Given(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
+    return OptionValue(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
   }
 
   /// Applies what was given for these settings, and checks the result.

@@ -47,7 +47,7 @@ struct LogSink: LogHandler {
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
     all.merge(shown(event.metadata ?? [:])) { $1 }
     let pairs = all.map { ($0.key, $0.value.description) }.sorted { $0.0 < $1.0 }
-    for loss in writer.takeUntold() { write(.warning, LogSink.words(for: loss), [], telling: loss) }
+    for loss in writer.takeUnreported() { write(.warning, LogSink.words(for: loss), [], reporting: loss) }
     write(event.level, event.message.description, pairs)
   }
 
@@ -63,17 +63,17 @@ struct LogSink: LogHandler {
   }
 
   private func write(
-    _ level: Logger.Level, _ message: String, _ pairs: [(String, String)], telling loss: LogWriter.Loss? = nil
+    _ level: Logger.Level, _ message: String, _ pairs: [(String, String)], reporting loss: LogWriter.Loss? = nil
   ) {
     let time = Timestamp.text(microseconds: now())
     // A message of several lines becomes several complete lines in text, and one object in JSON.
     switch format {
     case .json:
-      writer.write(LogSink.object(time: time, level: level, message: message, pairs), telling: loss)
+      writer.write(LogSink.object(time: time, level: level, message: message, pairs), reporting: loss)
     case .text:
       for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
         let text = LogSink.line(time: time, level: level, message: String(line), pairs)
-        writer.write(writer.mark(level) + text, telling: loss)
+        writer.write(writer.mark(level) + text, reporting: loss)
       }
     }
   }

@@ -92,10 +92,10 @@ final class LogWriter: Sendable {
   var dropped: UInt64 { state.withLockedValue { $0.dropped } }
 
   /// Queues a line with its newline. It never waits.
-  func write(_ line: String) { write(line, telling: nil) }
+  func write(_ line: String) { write(line, reporting: nil) }
 
   /// The same for a line that reports lost ones.
-  func write(_ text: String, telling reportedLoss: Loss?) {
+  func write(_ text: String, reporting reportedLoss: Loss?) {
     let line = Line(text: text, reportedLoss: reportedLoss)
     let mustStart = state.withLockedValue { state -> Bool in
       guard state.bytes + text.utf8.count <= capacity else {
@@ -113,8 +113,8 @@ final class LogWriter: Sendable {
     }
   }
 
-  /// The lines lost since the last call, once there is room to say so. Report each with `write(_:telling:)`.
-  func takeUntold() -> [Loss] {
+  /// The lines lost since the last call, once there is room to say so. Report each with `write(_:reporting:)`.
+  func takeUnreported() -> [Loss] {
     state.withLockedValue { state in
       guard !state.unreported.isEmpty, state.bytes <= capacity / 2 else { return [] }
       defer { state.unreported = [] }

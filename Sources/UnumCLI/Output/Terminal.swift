@@ -37,7 +37,7 @@ enum Terminal {
   ///
   /// This is often the last output of a process that has to exit. The log's thread writes it, because a write to a pipe
   /// that nobody reads may never return.
-  static func complain(_ text: String) {
+  static func printError(_ text: String) {
     let log = LogWriter.standardError
     log.write(log.mark(.error) + "unum: " + UntrustedText.visible(text, limit: .max) + "\n")
     flushLog()

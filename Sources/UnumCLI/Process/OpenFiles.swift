@@ -8,12 +8,12 @@ enum OpenFiles {
   /// event loops trap, and with a few more, sockets fail in misleading ways.
   private static let leastForNode = 64
   /// A client's loop, timer and connection take eight besides the three standard ones, and the loop traps without them.
-  private static let leastToAsk = 12
+  private static let leastForClient = 12
 
   /// The process may not open enough files to ask a node.
   struct TooFew: Error, CustomStringConvertible {
     let allowed: Int
-    var description: String { "this process may open \(allowed) files, and needs \(leastToAsk) to ask" }
+    var description: String { "this process may open \(allowed) files, and needs \(leastForClient) to ask" }
   }
 
   /// - Returns: the new limit.
@@ -27,8 +27,8 @@ enum OpenFiles {
     return allowed
   }
 
-  static func raiseToAsk() throws(TooFew) {
+  static func raiseForClient() throws(TooFew) {
     let allowed = CurrentProcess.raiseOpenFiles()
-    guard allowed >= leastToAsk else { throw TooFew(allowed: allowed) }
+    guard allowed >= leastForClient else { throw TooFew(allowed: allowed) }
   }
 }

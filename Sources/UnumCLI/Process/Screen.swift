@@ -38,7 +38,7 @@ struct Screen: Sendable {
   }
 
   /// Restores the terminal, including the content of its main screen.
-  func giveBack() {
+  func restore() {
     try? FileDescriptor.standardOutput.put("\u{1B}[?7h\u{1B}[?25h\u{1B}[?1049l")
     var mode = before
     _ = unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
@@ -61,7 +61,7 @@ struct Screen: Sendable {
   }
 
   /// Whether somebody typed q or Ctrl-C since the last call, or the terminal is gone. It does not wait.
-  var isLeft: Bool {
+  var isQuitRequested: Bool {
     var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
     while unsafe poll(&input, 1, 0) > 0 {
       var key: UInt8 = 0

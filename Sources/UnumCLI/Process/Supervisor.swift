@@ -102,13 +102,13 @@ final class Supervisor: Sendable {
     if signal != .terminate {
       if await empties(group, within: Self.settleTime) { return }
       let advice = signal == nil ? "; start it with setsid if it should stay" : ""
-      Terminal.complain("sending SIGTERM to \(group), which \(program) left running\(advice)")
+      Terminal.printError("sending SIGTERM to \(group), which \(program) left running\(advice)")
       group.send(.terminate)
     }
     if await empties(group, within: Self.grace) { return }
     let killed = group.description
     group.send(.kill)
-    Terminal.complain("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
+    Terminal.printError("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
   }
 
   private func empties(_ group: ProcessGroup, within time: Duration) async -> Bool {

@@ -38,7 +38,7 @@ struct TemporaryDirectory: Sendable {
     do {
       try FileManager.default.removeItem(atPath: path.string)
     } catch {
-      Terminal.complain("cannot remove \(path); remove it yourself")
+      Terminal.printError("cannot remove \(path); remove it yourself")
     }
   }
 }

@@ -71,7 +71,7 @@ final class ValueFile: Sendable {
       guard let value = state.value else { return }
       if let found = regularFile, !isWrong(for: value) { return state.original = found }
       try put("\(value)\n", &state)
-      Terminal.complain("--file \(path): somebody removed or changed it; it holds \(value) again")
+      Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again")
     }
   }
 
@@ -91,7 +91,7 @@ final class ValueFile: Sendable {
     do {
       guard let warning = try store(text, like: state.original), !state.hasWarned else { return }
       state.hasWarned = true
-      Terminal.complain("--file \(path): \(warning)")
+      Terminal.printError("--file \(path): \(warning)")
     } catch {
       let error = error as? Errno ?? .ioError
       let mount = "it is a mount that this user may not write to; allow that, or mount its directory instead"

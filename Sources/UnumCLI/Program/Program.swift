@@ -21,7 +21,7 @@ enum Program {
     CurrentProcess.ignoreBrokenPipes()
     // Swift finds the arguments through /proc. Without it we would ignore all options, such as the tokens.
     guard !CommandLine.arguments.isEmpty else {
-      Terminal.complain("cannot read the command line; mount /proc")
+      Terminal.printError("cannot read the command line; mount /proc")
       CurrentProcess.end(failure)
     }
     do {
@@ -44,23 +44,23 @@ enum Program {
 
   /// Commands that run nodes do this in their log, which may be JSON.
   private static func warnOfVariables(for command: any ParsableCommand) {
-    guard !(command is Serve || command is Local),
+    guard !(command is ServeCommand || command is LocalCommand),
       let subcommand = Subcommand.all.first(where: { $0.type == type(of: command) })
     else { return }
-    for warning in UnknownVariables.warnings(for: subcommand) { Terminal.complain(warning) }
+    for warning in UnknownVariables.warnings(for: subcommand) { Terminal.printError(warning) }
   }
 
   /// Prints what happened, and returns the status to end with.
   private static func status(after error: any Error) -> Int32 {
     switch error {
     case let error as ConfigurationError:
-      Terminal.complain(error.description)
+      Terminal.printError(error.description)
       return usage
     case let error as StartError:
-      Terminal.complain(error.namingOptions)
+      Terminal.printError(error.namingOptions)
       return error.cause == .data ? data : failure
     case is LocalPortInUse, is OutputFailure:
-      Terminal.complain(String(describing: error))
+      Terminal.printError(String(describing: error))
       return failure
     case let code as ExitCode:
       // Code that throws a bare status has already printed the reason.
@@ -81,7 +81,7 @@ enum Program {
       let command = Subcommand.selected(by: CommandLine.arguments.dropFirst().first)
       let line = UnknownOption.explanation(for: first, command: command) ?? first
       let help = first.hasPrefix("Unknown command") ? "unum --help" : "unum help \(command.name)"
-      Terminal.complain(code == .validationFailure ? "\(line) (see \(help))" : line)
+      Terminal.printError(code == .validationFailure ? "\(line) (see \(help))" : line)
     }
     return code.rawValue
   }
@@ -97,9 +97,9 @@ struct RootCommand: ParsableCommand {
     discussion: "Try `unum local --nodes 5`. Without a subcommand, `unum` means `unum serve`.",
     version: UnumNode.version,
     subcommands: [
-      Serve.self, Local.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self, MembersCommand.self,
+      ServeCommand.self, LocalCommand.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self, MembersCommand.self,
       HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self,
-      Health.self,
+      HealthCommand.self,
     ],
-    defaultSubcommand: Serve.self)
+    defaultSubcommand: ServeCommand.self)
 }

@@ -11,7 +11,7 @@ struct Subcommand {
 
   /// The command of a line that begins with this word.
   static func selected(by word: String?) -> Subcommand {
-    all.first { $0.name == word } ?? Subcommand(type: Serve.self)
+    all.first { $0.name == word } ?? Subcommand(type: ServeCommand.self)
   }
 
   /// Refuses a word that stands where a command should. ArgumentParser would take it for an argument of `serve`.

@@ -23,19 +23,19 @@ struct NodeSecrets {
   }
 
   /// None of the three depends on another: a certificate that has expired must not keep a stolen token valid.
-  func followed(by server: UnumServer, logger: Logger) -> [FollowedFiles] {
+  func followed(by server: UnumServer, logger: Logger) -> [FileReloader] {
     let tokens = tokens.map {
-      FollowedFiles("tokens", inUse: [$0]) { new throws(ConfigurationError) in
+      FileReloader("tokens", inUse: [$0]) { new throws(ConfigurationError) in
         server.routes.replaceTokens(with: try new[0].tokens())
       }
     }
     let keys = keys.map {
-      FollowedFiles("keys", inUse: [$0]) { [encryption] new throws(ConfigurationError) in
+      FileReloader("keys", inUse: [$0]) { [encryption] new throws(ConfigurationError) in
         _ = server.node.replaceKeys(with: try new[0].keys(mode: encryption))
       }
     }
     let certificate = certificate.map {
-      FollowedFiles("certificate", inUse: $0) { pair throws(ConfigurationError) in
+      FileReloader("certificate", inUse: $0) { pair throws(ConfigurationError) in
         let new = try CertificateFiles.parse(pair)
         server.replaceCertificate(with: new)
         logger.info("The new certificate is valid until \(new.expiry)")

@@ -60,7 +60,7 @@ private struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomRefle
   /// The values of a repeated option as one list. A value that names no host is a mistake, which the others must not
   /// hide, so it takes their place and is refused later.
   private static func joined(_ values: [String]) -> String? {
-    values.isEmpty ? nil : values.first { Given.items($0).isEmpty } ?? values.joined(separator: ",")
+    values.isEmpty ? nil : values.first { OptionValue.items($0).isEmpty } ?? values.joined(separator: ",")
   }
 
   private struct Key: CodingKey {

@@ -18,7 +18,7 @@ struct ServiceManager: Equatable, Sendable {
   /// A path, or `@` and an abstract name.
   let socket: String
   /// The time between two watchdog pings; nil if the service manager wants none.
-  let pulse: Duration?
+  let watchdogInterval: Duration?
 
   /// - Parameters:
   ///   - socket: `NOTIFY_SOCKET`; nil or empty if no notifications are expected.
@@ -31,7 +31,7 @@ struct ServiceManager: Equatable, Sendable {
     let isOurs = watched.map { $0.isEmpty || $0 == "\(process)" } ?? true
     // Half the interval, as systemd advises, so that one late ping does no harm.
     let microseconds = (interval.flatMap { Int64($0) } ?? 0) / 2
-    pulse = isOurs && microseconds > 0 ? .microseconds(microseconds) : nil
+    watchdogInterval = isOurs && microseconds > 0 ? .microseconds(microseconds) : nil
   }
 
   /// The service manager of this process; nil if there is none.
@@ -43,7 +43,7 @@ struct ServiceManager: Equatable, Sendable {
 
   /// The message to send when the node stops. If the node keeps serving for a while, the manager must wait longer than
   /// it is configured to.
-  static func farewell(serving: Duration) -> String {
+  static func stoppingMessage(serving: Duration) -> String {
     // Otherwise `systemctl status` would show the last state of a stopped node as if it still held.
     let message = "STOPPING=1\nSTATUS="
     guard serving > .zero else { return message }
@@ -57,7 +57,7 @@ extension ServiceManager {
   /// - Parameter serving: how long it keeps serving once it stops.
   func report(on server: UnumServer, serving: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
-      if let pulse { tasks.addTask { await pingWatchdog(every: pulse, server, logger) } }
+      if let watchdogInterval { tasks.addTask { await pingWatchdog(every: watchdogInterval, server, logger) } }
       var hasStarted = false
       for await state in server.node.states where state != .starting {
         if state == .leaving { break }
@@ -65,7 +65,7 @@ extension ServiceManager {
         hasStarted = true
       }
       // A graceful shutdown ends the stream of states, perhaps before the node says that it leaves.
-      if !Task.isCancelled { await send(ServiceManager.farewell(serving: serving), logger) }
+      if !Task.isCancelled { await send(ServiceManager.stoppingMessage(serving: serving), logger) }
     }
   }
 
@@ -81,11 +81,11 @@ extension ServiceManager {
   }
 
   /// Sends watchdog pings, each only after the node has shown that it still responds.
-  private func pingWatchdog(every pulse: Duration, _ server: UnumServer, _ logger: Logger) async {
+  private func pingWatchdog(every watchdogInterval: Duration, _ server: UnumServer, _ logger: Logger) async {
     guard (try? await server.node.waitUntilStarted()) != nil else { return }
     while !Task.isCancelled, (try? await server.checkLiveness()) != nil {
       await send("WATCHDOG=1" + ServiceManager.state(of: server.node), logger)
-      try? await Task.sleep(for: pulse)
+      try? await Task.sleep(for: watchdogInterval)
     }
   }
 

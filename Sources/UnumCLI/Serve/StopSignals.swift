@@ -73,14 +73,14 @@ private func handleSignals(
   await withTaskGroup(of: Void.self) { tasks in
     tasks.addTask {
       guard (try? await Task.sleep(for: limit)) != nil else { return }
-      Terminal.complain("not stopped \(limit) after \(first.name); ending now")
+      Terminal.printError("not stopped \(limit) after \(first.name); ending now")
       CurrentProcess.endAtOnce(1)
     }
     // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal
     // to the process and then to its group. Neither counts as a second signal.
     repeat { next = await iterator.next() } while next == .sighup || next == first && .now - asked < sameSignal
     if let second = next {
-      Terminal.complain("\(second.name) again: ending at once")
+      Terminal.printError("\(second.name) again: ending at once")
       CurrentProcess.endAtOnce(128 + second.number)
     }
     tasks.cancelAll()

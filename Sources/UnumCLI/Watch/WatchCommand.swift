@@ -55,7 +55,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
   }
 
-  private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ChangeCommand? {
+  private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ExecRunner? {
     guard let program = exec.first, !program.isEmpty else {
       if CommandLine.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
@@ -68,7 +68,7 @@ struct WatchCommand: AsyncParsableCommand {
     guard limit > .zero else {
       throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
     }
-    return ChangeCommand(program, arguments: Array(exec.dropFirst()), timeout: limit, supervisor: supervisor)
+    return ExecRunner(program, arguments: Array(exec.dropFirst()), timeout: limit, supervisor: supervisor)
   }
 
   private func printValues(of client: ClusterClient) async throws {
@@ -88,7 +88,7 @@ struct WatchCommand: AsyncParsableCommand {
   /// Acts until a signal comes. It traps them even without a command: the first process of a container ignores all
   /// others.
   private func act(
-    on client: ClusterClient, keeping file: ValueFile?, running command: ChangeCommand?, under supervisor: Supervisor
+    on client: ClusterClient, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
@@ -125,8 +125,8 @@ struct WatchCommand: AsyncParsableCommand {
         try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
         guard try take(stamp) else { return }
       case .warning(.behind(let stamp)) where !followReset:
-        Terminal.complain("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
-      case .warning(let warning): Terminal.complain(warning.description)
+        Terminal.printError("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
+      case .warning(let warning): Terminal.printError(warning.description)
       }
     }
   }

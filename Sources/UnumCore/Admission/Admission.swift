@@ -346,7 +346,7 @@ struct Admission: Equatable, Sendable {
 
   /// Makes any ping to a presumed member also ask for its record.
   @inline(__always)
-  static func verifyingInPassing(_ datagram: Outgoing, _ context: Context) -> Outgoing {
+  static func addingVerification(_ datagram: Outgoing, _ context: Context) -> Outgoing {
     guard case .ping(let target) = datagram.body, !datagram.isUnverifiedPeer,
       let index = context.members.index(of: target),
       context.members[index].isPresumed
@@ -365,7 +365,7 @@ struct Admission: Equatable, Sendable {
   }
 
   /// Verifies a listed member again, in our turn. If another member is the reason, this counts against its share.
-  mutating func question(
+  mutating func reverify(
     _ member: Address, becauseOf teller: Address?, _ context: Context, using generator: inout Generator
   ) {
     if let teller, !rateLimiter.admitsHearsay(from: teller, at: context.time) { return }

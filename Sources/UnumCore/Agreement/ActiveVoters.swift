@@ -42,7 +42,7 @@ struct ActiveVoters: Equatable, Sendable {
   /// A member may stay listed under an earlier process's name, or under none, if we heard of it from others and our
   /// questions were lost. That would keep a voter from its seat, or us from a voter, for ever. So while the list makes
   /// us refuse, we ask again: the members that share a name, and without a majority all members in turn.
-  mutating func questionNames(_ context: Context, into outbox: inout Outbox) {
+  mutating func verifyNames(_ context: Context, into outbox: inout Outbox) {
     guard !hasMajority || addresses.contains(where: { $0.count > 1 }) else { return askAt = .distantFuture }
     askAt = min(askAt, context.time + ActiveVoters.askInterval)
     guard askAt <= context.time else { return }
@@ -87,13 +87,13 @@ struct ConsensusOutput {
     case node(Address)
   }
 
-  var letters: [(message: AgreementMessage, to: Recipient)] = []
+  var messages: [(message: AgreementMessage, to: Recipient)] = []
   var verdicts: [(group: OperationGroup, verdict: AgreedResults)] = []
 
-  var isEmpty: Bool { letters.isEmpty && verdicts.isEmpty }
+  var isEmpty: Bool { messages.isEmpty && verdicts.isEmpty }
 
-  mutating func send(_ message: AgreementMessage, to seat: Int) { letters.append((message, .seat(seat))) }
-  mutating func send(_ message: AgreementMessage, toNode node: Address) { letters.append((message, .node(node))) }
-  mutating func broadcast(_ message: AgreementMessage) { letters.append((message, .allSeats)) }
+  mutating func send(_ message: AgreementMessage, to seat: Int) { messages.append((message, .seat(seat))) }
+  mutating func send(_ message: AgreementMessage, toNode node: Address) { messages.append((message, .node(node))) }
+  mutating func broadcast(_ message: AgreementMessage) { messages.append((message, .allSeats)) }
   mutating func decide(_ group: OperationGroup, _ verdict: AgreedResults) { verdicts.append((group, verdict)) }
 }

@@ -71,7 +71,7 @@ struct Consensus: Equatable, Sendable {
   // MARK: Events
 
   mutating func request(
-    _ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?, readiness: ReadinessState,
+    _ operation: AgreedOperation, _ request: RequestID, within timeout: Duration?, readiness: DetailedNodeState,
     _ context: Context, into outbox: inout Outbox
   ) {
     switch readiness {
@@ -86,12 +86,12 @@ struct Consensus: Equatable, Sendable {
   }
 
   private func hasRoom(_ context: Context) -> Bool {
-    voter?.orderCount ?? forwarder?.orders.count ?? 0 < context.settings.maximumWaitingWrites
+    voter?.pendingCount ?? forwarder?.pending.count ?? 0 < context.settings.maximumWaitingWrites
   }
 
   private mutating func add(_ group: OperationGroup, _ context: Context) {
     voter?.add(group)
-    forwarder?.orders.add(group)
+    forwarder?.pending.add(group)
     dueAt = context.time
   }
 
@@ -134,7 +134,7 @@ struct Consensus: Equatable, Sendable {
     let group = OperationGroup(
       owner: .forwarder(forward.id, at: node), operations: forward.operations,
       deadline: context.time + forward.timeout)
-    switch voter?.desk.admit(forward, context) {
+    switch voter?.deduplicator.admit(forward, context) {
     case .new? where hasRoom(context): add(group, context)
     case .new?: output.decide(group, .notApplied(.timeout))
     case .decided(let verdict)?: output.decide(group, verdict)
@@ -180,7 +180,7 @@ struct Consensus: Equatable, Sendable {
     dueAt = context.time
   }
 
-  mutating func drain() { voter?.desk.isClosing = true }
+  mutating func drain() { voter?.deduplicator.isClosing = true }
 
   mutating func storeFailed(at now: Instant) {
     voter?.acceptor.storeFailed()
@@ -212,7 +212,7 @@ struct Consensus: Equatable, Sendable {
     let problem = problem(shown: shown)
     if problem == nil { settledAt = min(settledAt, now) }
     reports.advance(problem.map { .failing($0, voters: voters) }, activeVoters, at: now, into: &outbox)
-    activeVoters.questionNames(context, into: &outbox)
+    activeVoters.verifyNames(context, into: &outbox)
     let role =
       voter?.deadline(activeVoters, shown: shown, isAuthoritative: isAuthoritative, now: now) ?? forwarder?.deadline
       ?? now
@@ -250,7 +250,7 @@ struct Consensus: Equatable, Sendable {
       let due = output
       output = ConsensusOutput()
       for (group, verdict) in due.verdicts { give(verdict, on: group, shown: shown, context, &output, &outbox) }
-      for (message, recipient) in due.letters {
+      for (message, recipient) in due.messages {
         for address in addresses(of: recipient) {
           guard address == context.ourselves, let seat = voter?.seat else {
             activeVoters.send(message, to: address, &context, into: &outbox)
@@ -276,7 +276,7 @@ struct Consensus: Equatable, Sendable {
   ) {
     switch group.owner {
     case .forwarder(let id, let node):
-      voter?.desk.note(verdict, on: id)
+      voter?.deduplicator.note(verdict, on: id)
       guard let token = voter?.forwardingToken(activeVoters, shown: shown, context) else { return }
       output.send(.verdict(id, verdict, token), toNode: node)
     case .client(let request):

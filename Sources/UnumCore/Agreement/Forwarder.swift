@@ -16,7 +16,7 @@ struct Forwarder: Equatable, Sendable {
     let until: Instant
   }
 
-  var orders = PendingOperations()
+  var pending = PendingOperations()
   private(set) var survey: VoterSurvey
   private var last: ForwardID
   private var offer: Offer?
@@ -32,7 +32,7 @@ struct Forwarder: Equatable, Sendable {
     survey = VoterSurvey(at: now)
   }
 
-  var deadline: Instant { min(orders.deadline, sendAt, survey.deadline) }
+  var deadline: Instant { min(pending.deadline, sendAt, survey.deadline) }
 
   mutating func addressesChanged(_ context: Context) { survey.askSoon(context) }
 
@@ -58,7 +58,7 @@ struct Forwarder: Equatable, Sendable {
   }
 
   private mutating func endBatch(_ verdict: AgreedResults, into output: inout ConsensusOutput) {
-    orders.endBatch(verdict, into: &output)
+    pending.endBatch(verdict, into: &output)
     batch = nil
     voter = nil
     sendAt = .distantFuture
@@ -69,12 +69,12 @@ struct Forwarder: Equatable, Sendable {
     _ activeVoters: ActiveVoters, mayRefuse: Bool, _ context: Context, into output: inout ConsensusOutput
   ) {
     survey.expire(context)
-    if orders.deadline <= context.time {
-      orders.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
+    if pending.deadline <= context.time {
+      pending.expire(at: context.time, because: survey.problem ?? .timeout, mayBeApplied: true, into: &output)
     }
     // Later operations need not wait for a voter that is of no more use, and reads may go to another.
-    if let voter, !orders.isInFlight || !survey.isWorthWaiting(for: voter) {
-      if batch?.operations.areReads == true { orders.retryBatch() }
+    if let voter, !pending.isInFlight || !survey.isWorthWaiting(for: voter) {
+      if batch?.operations.areReads == true { pending.retryBatch() }
       endBatch(.unknown(.timeout), into: &output)
     }
     let wantsToken = send(context, into: &output)
@@ -86,17 +86,17 @@ struct Forwarder: Equatable, Sendable {
     if mayRefuse, hasNews || survey.isSilent(activeVoters, at: context.time), let problem = survey.problem,
       problem.isLasting
     {
-      orders.refuseWaiting(because: problem, into: &output)
+      pending.refuseWaiting(because: problem, into: &output)
     }
     hasNews = false
-    if batch == nil, !orders.isWaiting { sendAt = .distantFuture }
+    if batch == nil, !pending.isWaiting { sendAt = .distantFuture }
   }
 
   /// Begins a batch if there is a forwarding token for it, and sends it when that is due.
   /// - Returns: whether it is time to ask for a forwarding token.
   private mutating func send(_ context: Context, into output: inout ConsensusOutput) -> Bool {
     let now = context.time
-    guard batch != nil || orders.isWaiting else { return false }
+    guard batch != nil || pending.isWaiting else { return false }
     if batch == nil, let offer, now <= offer.until, context.isActive(offer.voter) { beginBatch(with: offer, at: now) }
     if sendAt == .distantFuture {
       sendAt = now
@@ -110,9 +110,9 @@ struct Forwarder: Equatable, Sendable {
   }
 
   private mutating func beginBatch(with offer: Offer, at now: Instant) {
-    let operations = orders.beginBatch()
+    let operations = pending.beginBatch()
     // The voter gives up a little sooner than we do, because it may know more than "unknown".
-    let left = (orders.batchDeadline ?? now) - now
+    let left = (pending.batchDeadline ?? now) - now
     let timeout = Duration.milliseconds((left - min(left / 10, Forwarder.longestMargin)).microseconds / 1000)
     last.number += 1
     batch = Forward(id: last, forwardingToken: offer.forwardingToken, timeout: timeout, operations: operations)

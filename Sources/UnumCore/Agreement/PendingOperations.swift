@@ -70,8 +70,8 @@ struct PendingOperations: Equatable, Sendable {
 
   /// The batch has not been applied, and never can be, so its groups may go into another.
   mutating func retryBatch() {
-    let orders = takeBatch()
-    waiting.insert(contentsOf: orders, at: 0)
+    let pending = takeBatch()
+    waiting.insert(contentsOf: pending, at: 0)
   }
 
   /// Gives up on the groups whose deadline has passed.

@@ -26,7 +26,7 @@ struct Proposer: Equatable, Sendable {
   }
 
   /// What keeps a ballot from going on.
-  enum Hindrance: Equatable {
+  enum Blocker: Equatable {
     /// The node has come to show a later stamp than this ballot knows, so we must prepare anew.
     case overtaken
     /// More promises may end it, and otherwise only an operator can.
@@ -102,12 +102,12 @@ struct Proposer: Equatable, Sendable {
   mutating func advance(
     _ activeVoters: ActiveVoters, shown: Stamp, hasQuorum: Bool, at now: Instant, into output: inout ConsensusOutput
   )
-    -> Hindrance?
+    -> Blocker?
   {
     if !hasQuorum { vacatable = SeatSet() }
-    let hindrance = proposal == nil ? hindrance(activeVoters, shown: shown) : nil
-    guard hindrance != .overtaken else { return hindrance }
-    if proposal == nil, hindrance == nil,
+    let blocker = proposal == nil ? blocker(activeVoters, shown: shown) : nil
+    guard blocker != .overtaken else { return blocker }
+    if proposal == nil, blocker == nil,
       let state = isPreparing ? first(activeVoters) : following(activeVoters, into: &output)
     {
       proposal = state
@@ -121,10 +121,10 @@ struct Proposer: Equatable, Sendable {
       deadline = now + resends.wait()
       output.broadcast(proposal.map { .accept(ballot, $0) } ?? .prepare(ballot))
     }
-    return hindrance
+    return blocker
   }
 
-  private func hindrance(_ activeVoters: ActiveVoters, shown: Stamp) -> Hindrance? {
+  private func blocker(_ activeVoters: ActiveVoters, shown: Stamp) -> Blocker? {
     if let committed { return committed.stamp < shown && !inbox.isEmpty ? .overtaken : nil }
     let newest = newest
     guard newest.round > 0 else {

@@ -8,7 +8,7 @@
 
 /// Gets a voter's operations into rounds, each once at most.
 struct Submitter: Equatable, Sendable {
-  var orders = PendingOperations()
+  var pending = PendingOperations()
   private let seat: Int
   private let identity: UInt64
   private var batch: Batch?
@@ -32,11 +32,11 @@ struct Submitter: Equatable, Sendable {
   var isIdle: Bool { batch == nil }
   /// Whether our disk held our seat in the last state that we know to be decided.
   var isSeated: Bool { committed.holder(of: seat) == identity }
-  var deadline: Instant { min(orders.deadline, sendAt) }
+  var deadline: Instant { min(pending.deadline, sendAt) }
 
   /// Begins a batch with the waiting operations. Even an empty one takes a round, or claims our seat.
   mutating func beginBatch(at now: Instant, using generator: inout Generator) {
-    batch = Batch(id: generator.next() | 1, after: isSeated ? committed.round : 0, operations: orders.beginBatch())
+    batch = Batch(id: generator.next() | 1, after: isSeated ? committed.round : 0, operations: pending.beginBatch())
     if waitingSince == nil { beginWait(at: now, using: &generator) }
     sentFirstAt = now
     sendAt = now
@@ -87,23 +87,23 @@ struct Submitter: Equatable, Sendable {
 
   private mutating func decide(_ batch: Batch, by receipt: Seat, into output: inout ConsensusOutput) {
     if receipt.batch == batch.id {
-      orders.endBatch(.applied(before: receipt.before), into: &output)
+      pending.endBatch(.applied(before: receipt.before), into: &output)
     } else if receipt.batch != 0 || batch.after == 0 {
-      orders.retryBatch()
+      pending.retryBatch()
     } else {
       // Our seat was vacated and filled meanwhile, and the receipt went with it.
-      orders.endBatch(.unknown(.noSeat), into: &output)
+      pending.endBatch(.unknown(.noSeat), into: &output)
     }
   }
 
   /// Gives up on operations whose deadline has passed.
   mutating func expire(at now: Instant, because problem: AgreementProblem, into output: inout ConsensusOutput) {
-    orders.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &output)
+    pending.expire(at: now, because: problem, mayBeApplied: batch?.after != 0, into: &output)
   }
 
   /// Gives up on a batch that no client waits for, unless it is an empty one that can still get its round.
   mutating func dropUnwantedBatch(canBeginRound: Bool) {
-    guard !orders.isInFlight else { return }
+    guard !pending.isInFlight else { return }
     if !canBeginRound { waitingSince = nil }
     if !canBeginRound || batch?.operations.isEmpty == false { dropBatch() }
   }

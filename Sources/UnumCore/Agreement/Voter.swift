@@ -5,7 +5,7 @@
 struct Voter: Equatable, Sendable {
   let seat: Int
   var acceptor: Acceptor
-  var desk: ForwardDeduplicator
+  var deduplicator: ForwardDeduplicator
   private(set) var submitter: Submitter
   private(set) var proposer: Proposer?
   private var poller: Poller
@@ -23,7 +23,7 @@ struct Voter: Equatable, Sendable {
   ) {
     self.seat = seat
     acceptor = Acceptor(record, shown: shown)
-    desk = ForwardDeduplicator(process: generator.next())
+    deduplicator = ForwardDeduplicator(process: generator.next())
     submitter = Submitter(seat: seat, identity: record.identity)
     poller = Poller(nonce: generator.next(), at: now)
     monitor = QuorumMonitor(ownSeat: seat, voters)
@@ -64,7 +64,7 @@ struct Voter: Equatable, Sendable {
   /// A voter whose own disk does not work could serve a forwarder, but would need a round for each read.
   func forwardingToken(_ activeVoters: ActiveVoters, shown: Stamp, _ context: Context) -> ForwardingToken {
     let hasDisk = acceptor.health(at: context.time) == .working
-    return desk.forwardingToken(problem(activeVoters, shown: shown) ?? (hasDisk ? nil : .timeout), context)
+    return deduplicator.forwardingToken(problem(activeVoters, shown: shown) ?? (hasDisk ? nil : .timeout), context)
   }
 
   func view(_ activeVoters: ActiveVoters) -> VoterView {
@@ -87,14 +87,14 @@ struct Voter: Equatable, Sendable {
 
   // MARK: Clients
 
-  var orderCount: Int { submitter.orders.count + poller.reads.count }
+  var pendingCount: Int { submitter.pending.count + poller.reads.count }
 
   mutating func add(_ group: OperationGroup) {
-    if group.operations.areReads { poller.reads.add(group) } else { submitter.orders.add(group) }
+    if group.operations.areReads { poller.reads.add(group) } else { submitter.pending.add(group) }
   }
 
   mutating func refuseWaiting(because problem: AgreementProblem, into output: inout ConsensusOutput) {
-    submitter.orders.refuseWaiting(because: problem, into: &output)
+    submitter.pending.refuseWaiting(because: problem, into: &output)
     // A poll changes nothing, so its reads need not wait for it.
     poller.reads.retryBatch()
     poller.reads.refuseWaiting(because: problem, into: &output)
@@ -176,7 +176,7 @@ struct Voter: Equatable, Sendable {
 
   /// Whether to begin a batch now.
   private func hasBatch(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
-    submitter.isIdle && monitor.canBeginRound && (submitter.orders.isWaiting || wantsRound(activeVoters, shown: shown))
+    submitter.isIdle && monitor.canBeginRound && (submitter.pending.isWaiting || wantsRound(activeVoters, shown: shown))
   }
 
   /// When to begin a ballot. A node that has yet to hear what the cluster holds does not know what it must stay above.
@@ -211,7 +211,7 @@ struct Voter: Equatable, Sendable {
     poller.advance(
       acceptor.synced, shown: shown, mayRead: isAuthoritative, seats: activeVoters.addresses.count, at: now,
       into: &output)
-    for group in poller.takeUnanswerable(expected: monitor.heard) { submitter.orders.add(group) }
+    for group in poller.takeUnanswerable(expected: monitor.heard) { submitter.pending.add(group) }
   }
 
   /// Runs the submitter.
@@ -220,7 +220,7 @@ struct Voter: Equatable, Sendable {
     using generator: inout Generator,
     into output: inout ConsensusOutput
   ) {
-    if submitter.orders.deadline <= now {
+    if submitter.pending.deadline <= now {
       submitter.expire(at: now, because: problem(activeVoters, shown: shown) ?? .timeout, into: &output)
     }
     submitter.dropUnwantedBatch(canBeginRound: monitor.canBeginRound)

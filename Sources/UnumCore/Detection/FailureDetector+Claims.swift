@@ -167,7 +167,7 @@ extension FailureDetector {
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     assert(context.members.index(of: claim.address) == nil)
-    guard context.retention.makePlace(in: &context.members) else { return outbox.counters.drop(.full) }
+    guard context.retention.makeRoom(in: &context.members) else { return outbox.counters.drop(.full) }
     let isPresumed = if case .presumed = reason { true } else { false }
     var record = claim
     record.state = .alive
@@ -189,7 +189,7 @@ extension FailureDetector {
     // Our earlier pings may have been lost in the partition from which the member is returning.
     if record.state == .alive { probe.cancel(record.address) }
     if record.state >= .dead {
-      sentinels.listChanged(context)
+      monitor.listChanged(context)
       outbox.tell(.gone(record.address, isDead: record.state == .dead))
     } else if held.state >= .dead {
       becameActive(record.address, context, using: &generator, into: &outbox)
@@ -207,7 +207,7 @@ extension FailureDetector {
   ) {
     outbox.tell(.arrived(address))
     probe.added(address, using: &generator)
-    sentinels.listChanged(context)
+    monitor.listChanged(context)
     if let size = context.settings.size, context.members.activeCount == size + 1 {
       outbox.report(.sizeTooSmall(size: size))
     }
@@ -236,7 +236,7 @@ extension FailureDetector {
   /// Queues a claim for gossip. While no member reaches us, we drop our own accusations: they would stay queued until
   /// the network recovers, and be outdated by then.
   func spread(_ rumour: Rumour, _ context: Context, into outbox: inout Outbox) {
-    if !probe.isDeaf || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour)) }
+    if !probe.isIsolated || rumour.accuser != context.ourselves { outbox.tell(.rumour(rumour)) }
   }
 
   // MARK: Ourselves

@@ -7,7 +7,7 @@
 struct FailureDetector: Equatable, Sendable {
   var probe: Probe
   var suspicions: Suspicions
-  var sentinels = ConnectionMonitor()
+  var monitor = ConnectionMonitor()
   var refutation: Refutation
   private var relays = Relays()
   private var forgetAt: Instant
@@ -28,7 +28,7 @@ struct FailureDetector: Equatable, Sendable {
   @inline(__always)
   func deadline(_ settings: Settings) -> Instant {
     min(
-      min(refutation.deadline, relays.deadline), min(sentinels.deadline, suspicions.deadline),
+      min(refutation.deadline, relays.deadline), min(monitor.deadline, suspicions.deadline),
       min(probe.deadline(settings), forgetAt))
   }
 
@@ -36,7 +36,7 @@ struct FailureDetector: Equatable, Sendable {
   mutating func advance(_ context: inout Context, using generator: inout Generator, into outbox: inout Outbox) {
     refute(&context, into: &outbox)
     for silent in relays.advance(at: context.time, into: &outbox) { probe.prioritize(silent, context) }
-    if sentinels.deadline <= context.time { advanceMonitor(&context, using: &generator, into: &outbox) }
+    if monitor.deadline <= context.time { advanceMonitor(&context, using: &generator, into: &outbox) }
     if suspicions.deadline <= context.time { advanceSuspicions(&context, using: &generator, into: &outbox) }
     if let failure = probe.advance(context, using: &generator, into: &outbox) {
       accuse(after: failure, &context, using: &generator, into: &outbox)
@@ -52,8 +52,8 @@ struct FailureDetector: Equatable, Sendable {
   private mutating func advanceMonitor(
     _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
-    let decisions = sentinels.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
-    if !decisions.added.isEmpty { outbox.tell(.sentinelsChosen(decisions.added)) }
+    let decisions = monitor.advance(pingsNeeded: probe.pingsNeeded(context.settings), context, into: &outbox)
+    if !decisions.added.isEmpty { outbox.tell(.monitoringBegan(decisions.added)) }
     for address in decisions.silent { probe.prioritize(address, context) }
     let accusation = Suspicions.Accusation(accuser: context.ourselves, isOurs: true, hasEvidence: true)
     for address in decisions.accused {
@@ -124,7 +124,7 @@ struct FailureDetector: Equatable, Sendable {
         context.members.answered(at: index, after: context.time - request.asked, at: context.time)
       }
       suspicions.answered(sender)
-      sentinels.answered(sender)
+      monitor.answered(sender)
       probe.answered(by: sender, asked: request.asked, context.settings)
       if case .relay(let number) = request.purpose { relays.answered(number, by: message.sender, into: &outbox) }
     case .indirectAck(let target, _):
@@ -154,13 +154,13 @@ struct FailureDetector: Equatable, Sendable {
 
   /// The connection that we kept to a member has ended.
   mutating func connectionEnded(to address: Address, _ context: Context) {
-    sentinels.lostConnection(to: address, context)
+    monitor.lostConnection(to: address, context)
     suspicions.heardOfEvidence(against: address, context)
   }
 
   /// A member's port accepted or refused the connection that we dialled.
   mutating func portAnswered(at address: Address, isOpen: Bool, _ context: Context) {
-    sentinels.portAnswered(address, isOpen: isOpen)
+    monitor.portAnswered(address, isOpen: isOpen)
     suspicions.portAnswered(address, isOpen: isOpen, at: context.time)
   }
 
@@ -175,7 +175,7 @@ struct FailureDetector: Equatable, Sendable {
   /// Stops probing, and lists this node as left.
   mutating func leave(_ context: inout Context, into outbox: inout Outbox) {
     probe.stop()
-    sentinels.stop(into: &outbox)
+    monitor.stop(into: &outbox)
     var own = context.ownRecord
     own.state = .left
     context.members.update(at: context.ownIndex, to: own, since: context.time)
@@ -202,6 +202,6 @@ struct FailureDetector: Equatable, Sendable {
     let record = Record(context.identity, incarnation: incarnation)
     _ = context.members.insert(MemberEntry(record: record, since: context.time))
     refutation = Refutation(at: context.time)
-    sentinels.listChanged(context)
+    monitor.listChanged(context)
   }
 }

@@ -50,7 +50,7 @@ struct Probe: Equatable, Sendable {
   /// Whether a probe failed without a datagram from any member, not even a helper's nack, and none has reached us
   /// since. Then our address may lead nowhere. We still suspect members, because they may all be gone, but do not
   /// gossip that.
-  private(set) var isDeaf = false
+  private(set) var isIsolated = false
   /// When the next probe begins.
   private var next: Instant
   private var order = ProbeOrder()
@@ -141,7 +141,7 @@ struct Probe: Equatable, Sendable {
   /// A member's datagram arrived.
   mutating func heardMember() {
     attempt?.hasHeard = true
-    isDeaf = false
+    isIsolated = false
   }
 
   /// A helper sent an answer of any kind, so our packets reach it and its packets reach us.
@@ -233,7 +233,7 @@ struct Probe: Equatable, Sendable {
       let silent = attempt.helpers.filter { $0.wasHeard && !$0.hasSpoken }.count
       worsenHealth(by: attempt.helpers.isEmpty ? 1 : silent, context.settings)
     }
-    if attempt?.hasHeard == false { isDeaf = true }
+    if attempt?.hasHeard == false { isIsolated = true }
     return fail(context)
   }
 

@@ -88,7 +88,7 @@ struct Suspicion: Equatable, Sendable {
   var isBystander: Bool { turn != nil }
 
   /// Makes us a bystander. Without corroboration, our turn comes after the longest time to refute.
-  mutating func standBy(delay: Duration, _ settings: Settings) {
+  mutating func becomeBystander(delay: Duration, _ settings: Settings) {
     nextPing = began + stretched(settings.suspicionMaximum) + delay
     turn = Turn(delay: delay, next: nextPing)
     if isConfirmed || hasEvidence { corroborate(at: began) }

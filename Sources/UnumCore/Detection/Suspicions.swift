@@ -80,7 +80,7 @@ struct Suspicions: Equatable, Sendable {
       firstPing: waits ? context.settings.suspectPingInterval : .zero, evidence: accusation.evidence(against: member),
       evidenceTimeout: context.evidenceTimeout(for: member), at: context.time)
     if !accusation.isOurs, !Suspicions.isWitness(of: member.address, context) {
-      suspicion.standBy(delay: context.turn(using: &generator), context.settings)
+      suspicion.becomeBystander(delay: context.turn(using: &generator), context.settings)
     }
     suspicion.hasAnswered = self[member.address]?.hasAnswered ?? false
     remove(member.address)

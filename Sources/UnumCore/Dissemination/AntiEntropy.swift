@@ -111,7 +111,7 @@ struct AntiEntropy: Equatable, Sendable {
   /// - Parameters:
   ///   - last: the greatest address of its records.
   ///   - learnt: whether they changed our list.
-  mutating func pageCame(
+  mutating func receivedPage(
     ofPull number: UInt64, more: Bool, last: Address?, learnt: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     guard var current = pull, current.number == number else { return }
@@ -119,7 +119,7 @@ struct AntiEntropy: Equatable, Sendable {
     current.learnt = current.learnt || learnt
     current.pages += 1
     pull = current
-    pathSize.pageCame(afterTries: current.tries, at: context.time, settings)
+    pathSize.receivedPage(afterTries: current.tries, at: context.time, settings)
     // The cursor must advance with each page, or an attacker could keep us pulling for ever.
     let isFurther = last.map { last in current.after.map { $0 < last } ?? true } ?? false
     if more, isFurther, current.pages < settings.maximumMembers / AntiEntropy.recordsOfAPage, let last {
@@ -143,7 +143,7 @@ struct AntiEntropy: Equatable, Sendable {
   }
 
   /// A large page has come, perhaps too late for its pull.
-  mutating func largePageCame(at now: Instant) { pathSize = PathSize(at: now) }
+  mutating func receivedLargePage(at now: Instant) { pathSize = PathSize(at: now) }
 
   /// Our list is out of date, so we need a new one; if there is nobody to join, it is still the best there is.
   mutating func restart(at now: Instant, _ settings: Settings, canJoin: Bool) {

@@ -102,10 +102,10 @@ struct Gossip: Equatable, Sendable {
     case (.ack, .join?) where context.isActive(incoming.sender):
       antiEntropy.met(incoming.sender, context, into: &outbox)
     case (.page(let more), .pull(let number)?):
-      if incoming.size > Wire.safePlainSize { antiEntropy.largePageCame(at: context.time) }
+      if incoming.size > Wire.safePlainSize { antiEntropy.receivedLargePage(at: context.time) }
       // A page may begin with an accusation of us, which is not in address order.
       let last = incoming.message.rumours.map(\.address).filter { $0 != context.ourselves }.max()
-      antiEntropy.pageCame(
+      antiEntropy.receivedPage(
         ofPull: number, more: more, last: last, learnt: learnt, context, into: &outbox)
     default: break
     }
@@ -177,15 +177,15 @@ struct Gossip: Equatable, Sendable {
   /// Does what is due.
   /// - Parameters:
   ///   - loss: the share of pings that got lost lately.
-  ///   - nextSentinel: the member whose connection the next notify should keep open.
+  ///   - nextMonitored: the member whose connection the next notify should keep open.
   mutating func advance(
-    _ held: VersionedStamp, loss: Double, nextSentinel: (Instant) -> Address?, _ context: Context,
+    _ held: VersionedStamp, loss: Double, nextMonitored: (Instant) -> Address?, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     antiEntropy.advance(context, using: &generator, into: &outbox)
     if ticker.deadline <= context.time {
       ticker.advance(
-        held.stamp, held.lineage, monitored: nextSentinel(context.time), context, using: &generator, into: &outbox)
+        held.stamp, held.lineage, monitored: nextMonitored(context.time), context, using: &generator, into: &outbox)
     }
     let round = push.advance(held.stamp, loss: loss, context, using: &generator)
     for receiver in round.receivers {

@@ -31,7 +31,7 @@ struct NotifyTicker: Equatable, Sendable {
     let refused = refusedPorts
     func canPost(to member: MemberEntry) -> Bool {
       member.address != context.ourselves && member.mayBeDialled
-        && !refused.isResting(member.address, incarnation: member.incarnation, at: context.time)
+        && !refused.isBackingOff(member.address, incarnation: member.incarnation, at: context.time)
     }
     var peers: [Address] = []
     if let monitored, let index = context.members.index(of: monitored), context.members[index].isActive,
@@ -86,7 +86,7 @@ struct NotifyTicker: Equatable, Sendable {
   /// A member accepted a notify. If it is dead, we report that at the second answer, the fourth and so on. A single one
   /// may come from a process that has just restarted, or at the end of a partition.
   mutating func delivered(to address: Address, _ context: Context, into outbox: inout Outbox) {
-    refusedPorts.tookNotify(address)
+    refusedPorts.acceptedNotify(address)
     guard let index = context.members.index(of: address), context.members[index].state == .dead else { return }
     answersFromDeadMembers += 1
     guard answersFromDeadMembers > 1, answersFromDeadMembers.nonzeroBitCount == 1 else { return }

@@ -25,7 +25,7 @@ struct PathSize: Equatable, Sendable {
   func sizeOfPull(ofTry number: Int, at now: Instant) -> Int { number > 1 ? Wire.safePlainSize : limit(at: now) }
 
   /// A page arrived after this many tries. A peer that answers none of them is gone, which says nothing about sizes.
-  mutating func pageCame(afterTries tries: Int, at now: Instant, _ settings: Settings) {
+  mutating func receivedPage(afterTries tries: Int, at now: Instant, _ settings: Settings) {
     if tries > 1 { smallUntil = now + settings.smallPathLifetime }
   }
 

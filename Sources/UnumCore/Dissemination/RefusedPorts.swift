@@ -32,10 +32,10 @@ struct RefusedPorts: Equatable, Sendable {
   }
 
   /// A port accepted a notify.
-  mutating func tookNotify(_ address: Address) { list.removeAll { $0.address == address } }
+  mutating func acceptedNotify(_ address: Address) { list.removeAll { $0.address == address } }
 
   /// Whether to leave this port alone for now.
-  func isResting(_ address: Address, incarnation: UInt64, at now: Instant) -> Bool {
+  func isBackingOff(_ address: Address, incarnation: UInt64, at now: Instant) -> Bool {
     list.contains { $0.address == address && $0.incarnation == incarnation && now < $0.until }
   }
 

@@ -45,7 +45,7 @@ struct Decryptor: Sendable {
   var count: Int { senders.count }
 
   /// The datagram as it was before it was encrypted.
-  mutating func open(
+  mutating func decrypt(
     _ encrypted: [UInt8], with ring: KeyRing<some EncryptionKey>, at now: () -> Instant
   ) throws(DecodeError) -> [UInt8] {
     guard encrypted.count <= Wire.maximumSize else { throw DecodeError(.oversized) }
@@ -97,7 +97,7 @@ struct Decryptor: Sendable {
 
   /// The position of this process, or the position where it would be inserted.
   private func place(of boot: BootID) -> (Int, isKnown: Bool) {
-    let place = Search.first(below: senders.count) { senders[$0].boot >= boot }
+    let place = BinarySearch.first(below: senders.count) { senders[$0].boot >= boot }
     return (place, place < senders.count && senders[place].boot == boot)
   }
 

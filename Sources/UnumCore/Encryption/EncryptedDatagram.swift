@@ -49,7 +49,7 @@ package enum EncryptedDatagram {
 
   /// The part that is encrypted: neither the header nor the checksum. A header that answers a foreign datagram has
   /// none.
-  static func hiddenPart(of plain: [UInt8]) -> ArraySlice<UInt8> {
+  static func plaintext(of plain: [UInt8]) -> ArraySlice<UInt8> {
     plain[Wire.headerSize..<plain.count - (plain.count > Wire.foreignAnswerSize ? Wire.checksumSize : 0)]
   }
 
@@ -59,7 +59,7 @@ package enum EncryptedDatagram {
     plain.reserveCapacity(encrypted.count - leastSize + Wire.headerSize + Wire.checksumSize)
     plain += encrypted[..<Wire.headerSize]
     plain[1] &= ~Wire.encryptedFlag
-    guard key.open(encrypted, into: &plain) else { return nil }
+    guard key.decrypt(encrypted, into: &plain) else { return nil }
     if plain.count > Wire.foreignAnswerSize { put(Checksum.crc32c(plain[...]), into: &plain) }
     return plain
   }

@@ -41,13 +41,13 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     guard ring.mode != .accept else { return plain }
     counter += 1
     var encrypted = EncryptedDatagram.header(of: plain, ring.firstID, boot, counter: counter, salt: salt)
-    return processKey.encrypt(EncryptedDatagram.hiddenPart(of: plain), into: &encrypted) ? encrypted : nil
+    return processKey.encrypt(EncryptedDatagram.plaintext(of: plain), into: &encrypted) ? encrypted : nil
   }
 
   /// Decrypts a received datagram, and returns it as the protocol reads it.
   /// - Parameter isFromHere: whether it came from this machine. Our own datagrams come back if we are our own seed,
   ///   which tells us that we are the first node. If they come from elsewhere, somebody has recorded them.
-  package mutating func open(
+  package mutating func decrypt(
     _ bytes: [UInt8], isFromHere: @autoclosure () -> Bool, at now: @autoclosure () -> Instant
   ) throws(DecodeError) -> [UInt8] {
     guard bytes.count >= Wire.headerSize else { throw DecodeError(.malformed) }
@@ -58,7 +58,7 @@ package struct Encryption<Key: EncryptionKey>: Sendable {
     if bytes.count >= EncryptedDatagram.leastSize, EncryptedDatagram.boot(in: bytes) == boot, !isFromHere() {
       throw DecodeError(.replayed)
     }
-    return try decryptor.open(bytes, with: ring, at: now)
+    return try decryptor.decrypt(bytes, with: ring, at: now)
   }
 
   /// The node has handled this datagram, and it answered a request of ours, so it is not a replay. After a process's
@@ -95,7 +95,7 @@ package struct KeysInUse: Sendable {
     for index in members.indices {
       let address = members[index].address
       // Of several processes at one address, the most recently heard one sorts last.
-      let next = Search.first(below: uses.count) { uses[$0].address > address }
+      let next = BinarySearch.first(below: uses.count) { uses[$0].address > address }
       members[index].encryptionKey =
         members[index].isSelf ? own : next > 0 && uses[next - 1].address == address ? uses[next - 1].id : nil
     }

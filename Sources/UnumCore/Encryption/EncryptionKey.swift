@@ -26,7 +26,7 @@ package protocol ProcessKey: Sendable {
 
   /// Appends the decrypted body of an encrypted datagram, which has at least `EncryptedDatagram.leastSize` bytes.
   /// - Returns: false if the tag says that somebody else encrypted it, or changed something.
-  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool
+  func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool
 }
 
 /// A random number that a process draws when it starts.

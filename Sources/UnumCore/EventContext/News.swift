@@ -24,7 +24,7 @@ enum News: Equatable, Sendable {
   /// A helper reaches a node that does not answer us.
   case reachedByHelper(Address, incarnation: UInt64, helper: Address)
   /// We keep connections to these members from now on.
-  case sentinelsChosen([Address])
+  case monitoringBegan([Address])
   /// We hold another stamp.
   case stampChanged(PushCause)
   /// A member has sent us, for the first time, the stamp that we hold already.

@@ -10,7 +10,7 @@ package enum Answer: Equatable, Sendable {
   /// Too many writes or clients are already waiting: try again in a second.
   case overloaded
   /// This node does not know the value, or its writes would not get out: refused, nothing changed.
-  case notReady(ReadinessState)
+  case notReady(DetailedNodeState)
   /// Enough members hold the write, or it was overwritten, or it took too long.
   case copied(Receipt)
   /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
@@ -59,7 +59,7 @@ package enum Effect: Equatable, Sendable {
   /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
   case resolve(seed: Int)
   /// Answer `/readyz` with this from now on.
-  case readiness(ReadinessState)
+  case readiness(DetailedNodeState)
   /// Report this to people.
   case report(Report)
   /// Leaving is done: `confirmed` members are known to have heard of it. Stop.
@@ -88,7 +88,7 @@ package enum Report: Equatable, Sendable {
   /// A dead or left member was forgotten.
   case memberForgotten(name: String, Address)
   /// The node is ready for the first time.
-  case ready(Readiness)
+  case ready(Connectivity)
   /// The members and the state, every five seconds and after a change. Above 32 members, only those that changed since
   /// the last report are listed; `active` counts all active ones.
   case summary(members: [MemberSummary], active: Int, stamp: Stamp)
@@ -128,7 +128,7 @@ package enum Report: Equatable, Sendable {
 }
 
 /// Whether a ready node is in contact with other nodes, and so whether its value is up to date.
-package enum Readiness: Equatable, Sendable {
+package enum Connectivity: Equatable, Sendable {
   /// It shares the value with active members.
   case synchronised
   /// It knows of no other node: it has no seeds, or all of them are the node itself.
@@ -138,11 +138,11 @@ package enum Readiness: Equatable, Sendable {
 }
 
 /// Whether a node may serve clients, and if not, why: the answer to `/readyz`. `NodeState` is its public summary.
-package enum ReadinessState: Equatable, Sendable {
+package enum DetailedNodeState: Equatable, Sendable {
   /// It is waiting for the cluster's stamp. Can move to: any other.
   case starting
   /// It may serve clients. Can move to: unreachable, notStoring, withoutSeat, leaving.
-  case ready(Readiness)
+  case ready(Connectivity)
   /// A member says that our advertised address does not lead to us. Members do not list us, and would not take our
   /// writes from a datagram, so we refuse them. Can move to: any other.
   case unreachable(RefusedAddress, by: Address)
@@ -153,7 +153,7 @@ package enum ReadinessState: Equatable, Sendable {
   case withoutMajority(met: Int, needed: Int)
   /// It knows the value and serves clients, but it is a voter whose disk has yet to get its seat. Can move to: any
   /// other.
-  case withoutSeat(Readiness)
+  case withoutSeat(Connectivity)
   /// Its disk failed, for this reason: it takes no writes, but keeps gossiping. After an error that lasts until
   /// somebody restarts it; a disk that only timed out may still answer. Can move to: any other.
   case notStoring(String)

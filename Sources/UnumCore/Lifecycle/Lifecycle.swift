@@ -10,7 +10,7 @@ struct Lifecycle: Equatable, Sendable {
   private var leaving = Leaving()
   private var mergeWarning = MergeWarning()
   /// The readiness that an effect announced last.
-  private(set) var readiness = ReadinessState.starting
+  private(set) var readiness = DetailedNodeState.starting
   private var hasBeenReady = false
 
   init(restored: Stamp, lastSeen: [LastSeen], _ context: Context, using generator: inout Generator) {
@@ -25,8 +25,8 @@ struct Lifecycle: Equatable, Sendable {
   // MARK: Readiness
 
   /// How reliable the value of a ready node is now; nil while the node waits for the value.
-  func worth(_ context: Context) -> Readiness? {
-    guard gate.hindrance(context) == nil else { return nil }
+  func reliability(_ context: Context) -> Connectivity? {
+    guard gate.reasonNotReady(context) == nil else { return nil }
     return context.others > 0 ? .synchronised : book.knowsOthers(context) ? .alone : .first
   }
 
@@ -34,20 +34,20 @@ struct Lifecycle: Equatable, Sendable {
   mutating func announce(diskFailure: String?, awaitsSeat: Bool, _ context: Context, into outbox: inout Outbox) {
     let state = state(diskFailure: diskFailure, awaitsSeat: awaitsSeat, context)
     guard state != readiness else { return }
-    if case .ready(let worth) = state, !hasBeenReady {
+    if case .ready(let reliability) = state, !hasBeenReady {
       hasBeenReady = true
       mergeWarning.becameReady(at: context.time)
-      outbox.report(.ready(worth))
+      outbox.report(.ready(reliability))
     }
     readiness = state
     outbox.emit(.readiness(state))
   }
 
-  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> ReadinessState {
+  private func state(diskFailure: String?, awaitsSeat: Bool, _ context: Context) -> DetailedNodeState {
     if isLeaving { return .leaving }
     if let diskFailure { return .notStoring(diskFailure) }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
-    return worth(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.hindrance(context) ?? .starting
+    return reliability(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.reasonNotReady(context) ?? .starting
   }
 
   // MARK: Time

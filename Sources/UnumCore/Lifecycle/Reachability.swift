@@ -94,7 +94,7 @@ struct Reachability: Equatable, Sendable {
     let member = context.members.random(min(others, 1), using: &generator) {
       $0.isActive && $0.isReached && $0.address != ourselves && (others == 1 || $0.address != firstReporter)
     }.first
-    looked(asking: member != nil, at: context.time)
+    checked(asking: member != nil, at: context.time)
     if let member { outbox.join(member, for: .reach) }
   }
 
@@ -125,7 +125,7 @@ struct Reachability: Equatable, Sendable {
   }
 
   /// We checked, and contacted a member if there is one.
-  mutating func looked(asking: Bool, at now: Instant) {
+  mutating func checked(asking: Bool, at now: Instant) {
     listedBy = nil
     if asking { asked += 1 }
     deadline =

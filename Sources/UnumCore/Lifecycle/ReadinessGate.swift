@@ -68,7 +68,7 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   /// Why the node is not ready; nil if it is.
-  func hindrance(_ context: Context) -> ReadinessState? {
+  func reasonNotReady(_ context: Context) -> DetailedNodeState? {
     guard !isAuthoritative else { return nil }
     if condition != .none {
       if waitsForIncompatiblePeers(context), let last = sightings.last, context.time < last.until {
@@ -109,7 +109,7 @@ struct ReadinessGate: Equatable, Sendable {
   mutating func advance(_ context: Context, into outbox: inout Outbox) {
     until = nil
     if deadline(context) <= context.time { return endWait() }
-    if case .withoutMajority(let met, let needed) = hindrance(context) {
+    if case .withoutMajority(let met, let needed) = reasonNotReady(context) {
       outbox.report(.withoutMajority(met: met, needed: needed))
     }
   }

@@ -133,7 +133,7 @@ struct SeedAddresses: Equatable, Sendable {
   }
 
   private func insertionIndex(of address: Address) -> Int {
-    Search.first(below: known.count) { known[$0].address >= address }
+    BinarySearch.first(below: known.count) { known[$0].address >= address }
   }
 
   /// How long we try an address that its name no longer lists. Less would drop members that a name server left out

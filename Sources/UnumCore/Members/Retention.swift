@@ -22,7 +22,7 @@ struct Retention {
 
   /// Evicts the oldest tombstone if the list is full.
   /// - Returns: whether the list has room for one more member.
-  func makePlace(in members: inout Membership) -> Bool {
+  func makeRoom(in members: inout Membership) -> Bool {
     guard members.count >= capacity else { return true }
     let tombstones = (0..<members.count).filter { mayRemove(members[$0]) }
     guard let oldest = tombstones.min(by: { members[$0].since < members[$1].since }) else { return false }

@@ -16,12 +16,12 @@ struct Tombstones: Equatable, Sendable {
   var count: Int { positions.count }
 
   /// How many tombstones come before this position.
-  func before(_ position: Int) -> Int { Search.first(below: positions.count) { positions[$0] >= position } }
+  func before(_ position: Int) -> Int { BinarySearch.first(below: positions.count) { positions[$0] >= position } }
 
   /// The position of the active member with this number, counted from zero.
   func position(ofActive number: Int) -> Int {
     // Of the members before tombstone `index`, `index` are tombstones, and all others are active.
-    number + Search.first(below: positions.count) { positions[$0] - $0 > number }
+    number + BinarySearch.first(below: positions.count) { positions[$0] - $0 > number }
   }
 
   /// A member was added to the list.

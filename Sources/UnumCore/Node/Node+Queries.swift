@@ -7,7 +7,7 @@ extension Node {
   /// The stamp that this node holds.
   package var stamp: Stamp { replica.register.stamp }
   /// The answer to `/readyz`.
-  package var readinessState: ReadinessState { lifecycle.readiness }
+  package var readinessState: DetailedNodeState { lifecycle.readiness }
 
   package var counters: Counters { outbox.counters }
 
@@ -34,7 +34,7 @@ extension Node {
     let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
     let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
     return StatusSnapshot(
-      stamp: register.stamp, readiness: lifecycle.worth(context), addressProblem: lifecycle.reachability.complaint?.why,
+      stamp: register.stamp, readiness: lifecycle.reliability(context), addressProblem: lifecycle.reachability.complaint?.why,
       isLeaving: lifecycle.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,
@@ -103,7 +103,7 @@ extension Node {
     // The list is shared now and changes soon. If each node copied it without spare room at that point, the first
     // newcomer would make all of them copy it again, and the freed copies would be too small to be reused.
     context.members.makeRoom()
-    detector.sentinels.listChanged(context)
+    detector.monitor.listChanged(context)
     lifecycle.stopJoining()
   }
 }

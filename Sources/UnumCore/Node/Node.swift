@@ -252,10 +252,10 @@ package struct Node: Equatable, Sendable {
       admission.verify(records, toldBy: teller, isPulled: isPulled, context, using: &generator, into: &outbox)
     case .presumed(let record, let teller):
       detector.admit(record, because: .presumed(toldBy: teller), &context, using: &generator, into: &outbox)
-    case .doubt(let member, let teller): admission.question(member, becauseOf: teller, context, using: &generator)
+    case .doubt(let member, let teller): admission.reverify(member, becauseOf: teller, context, using: &generator)
     case .reachedByHelper(let address, let incarnation, let helper):
       detector.admitUnreached(address, incarnation: incarnation, by: helper, &context, using: &generator, into: &outbox)
-    case .sentinelsChosen(let members):
+    case .monitoringBegan(let members):
       gossip.ticker.post(replica.register.stamp, replica.register.lineage, to: members, context, into: &outbox)
     case .stampChanged(let cause):
       gossip.stampChanged(because: cause, context)
@@ -296,7 +296,7 @@ package struct Node: Equatable, Sendable {
     }
     if gossip.deadline(context.settings) <= now {
       gossip.advance(
-        replica.register.held, loss: detector.probe.loss, nextSentinel: { detector.sentinels.next(at: $0) }, context,
+        replica.register.held, loss: detector.probe.loss, nextMonitored: { detector.monitor.next(at: $0) }, context,
         using: &generator, into: &outbox)
     }
     if replica.deadline <= now {
@@ -329,7 +329,7 @@ package struct Node: Equatable, Sendable {
 
   /// Adds what every datagram carries, and as many rumours as fit (see `MessageBuilder`).
   private mutating func send(_ datagram: Outgoing) {
-    let datagram = Admission.verifyingInPassing(datagram, context)
+    let datagram = Admission.addingVerification(datagram, context)
     let nonce = admission.nonce(for: datagram, at: context.time)
     let envelope = envelope(for: datagram, nonce: nonce)
     guard
@@ -337,11 +337,11 @@ package struct Node: Equatable, Sendable {
         datagram, from: envelope, newsLimit: gossip.antiEntropy.pathSize.limit(at: context.time))
     else { return }
     // While nothing reaches us, what we think of others says nothing about them.
-    let isDeaf = detector.probe.isDeaf
+    let isIsolated = detector.probe.isIsolated
     let accusation =
-      isDeaf ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
+      isIsolated ? nil : detector.suspicions.accusation(of: datagram.recipient ?? datagram.destination, context)
     builder.addRecords(of: datagram, accusation: accusation, own: context.ownRecord)
-    if !datagram.isUnverifiedPeer, !isDeaf, gossip.rumours.count > 0 {
+    if !datagram.isUnverifiedPeer, !isIsolated, gossip.rumours.count > 0 {
       let rumours = gossip.takeRumours(
         room: builder.room, except: accusation?.address, hasEvidence: { detector.suspicions[$0]?.hasEvidence ?? false },
         context)

@@ -31,7 +31,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise once it is.
   mutating func set(
-    _ value: Int64, _ request: RequestID, readiness: ReadinessState, isAuthoritative: Bool, _ context: Context,
+    _ value: Int64, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context,
     into outbox: inout Outbox
   ) {
     if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
@@ -50,14 +50,14 @@ package struct Replica: Equatable, Sendable {
   /// soon.
   @inline(__always)
   mutating func releaseWrites(
-    readiness: ReadinessState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
+    readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context, into outbox: inout Outbox
   ) {
     guard writes.awaitFirstStamp else { return }
     if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
     if isAuthoritative { for (value, request) in writes.takeEarly() { write(value, request, context, into: &outbox) } }
   }
 
-  private mutating func refuseEarlyWrites(_ readiness: ReadinessState, into outbox: inout Outbox) {
+  private mutating func refuseEarlyWrites(_ readiness: DetailedNodeState, into outbox: inout Outbox) {
     for (_, request) in writes.takeEarly() { outbox.emit(.answer(request, .notReady(readiness))) }
   }
 
@@ -240,7 +240,7 @@ package struct Replica: Equatable, Sendable {
 
   /// Gives up on writes that came too early and on a disk that hangs, and serves the clients that wait for copies.
   mutating func advance(
-    readiness: ReadinessState, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
+    readiness: DetailedNodeState, _ context: inout Context, using generator: inout Generator, into outbox: inout Outbox
   ) {
     if writes.earlyDeadline <= context.time { refuseEarlyWrites(readiness, into: &outbox) }
     if writes.diskDeadline <= context.time { storeHangs(into: &outbox) }

@@ -136,7 +136,7 @@ extension Member {
 
   /// Whether an active member has this name with a higher incarnation.
   private static func isHeld(_ name: String, above incarnation: UInt64, among names: [(String, UInt64)]) -> Bool {
-    let next = Search.first(below: names.count) { (names[$0].0, names[$0].1) > (name, incarnation) }
+    let next = BinarySearch.first(below: names.count) { (names[$0].0, names[$0].1) > (name, incarnation) }
     return next < names.count && names[next].0 == name
   }
 }

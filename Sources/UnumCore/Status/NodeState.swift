@@ -1,4 +1,4 @@
-// The node's state as applications and clients see it: a summary of `ReadinessState`, which has the reasons.
+// The node's state as applications and clients see it: a summary of `DetailedNodeState`, which has the reasons.
 
 /// Whether a node's value can be trusted.
 ///
@@ -16,7 +16,7 @@ public enum NodeState: String, Codable, Sendable {
   /// It is stopping, or has stopped.
   case leaving
 
-  package init(_ readiness: ReadinessState) {
+  package init(_ readiness: DetailedNodeState) {
     switch readiness {
     case .starting: self = .starting
     case .ready(let connectivity), .withoutSeat(let connectivity): self = connectivity == .alone ? .alone : .ready

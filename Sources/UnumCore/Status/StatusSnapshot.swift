@@ -8,7 +8,7 @@ public struct StatusSnapshot: Equatable, Sendable {
   /// The value and its generation.
   public var stamp: Stamp
   /// Nil until the node is ready.
-  package var readiness: Readiness?
+  package var readiness: Connectivity?
   /// What members say is wrong with our advertised address; nil when they say nothing.
   package var addressProblem: RefusedAddress?
   package var isLeaving: Bool

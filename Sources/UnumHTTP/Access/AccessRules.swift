@@ -74,8 +74,8 @@ struct AccessRules: Equatable, Sendable {
     let example = fields.contains { Self.token(in: $0) != nil } ? "" : ", as in curl -H 'Authorization: Bearer <token>'"
     var problem = HTTPProblem(.unauthorized, "token_needed", "This needs a token with the scope \(scope)\(example).")
     if needed == .notify, hasKeys {
-      problem.sentence =
-        "No member signed this with a key of this node; write with /set, or see `opensNotify`. " + problem.sentence
+      problem.detail =
+        "No member signed this with a key of this node; write with /set, or see `opensNotify`. " + problem.detail
     }
     var challenge = "Bearer realm=\"unum\""
     if !rightsOfToken(in: fields).isEmpty {
@@ -83,7 +83,7 @@ struct AccessRules: Equatable, Sendable {
       problem.reason = "forbidden"
       challenge += ", error=\"insufficient_scope\", scope=\"\(scope)\""
     } else if !fields.isEmpty {
-      problem.sentence = "This node does not know the token that came with this request. " + problem.sentence
+      problem.detail = "This node does not know the token that came with this request. " + problem.detail
       challenge += ", error=\"invalid_token\""
     }
     problem.fields = ["WWW-Authenticate": challenge]

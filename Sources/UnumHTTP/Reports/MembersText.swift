@@ -25,7 +25,7 @@ enum MembersText {
   static func voters(_ status: StatusSnapshot) -> String { status.agreement.map { $0.summary + "\n" } ?? "" }
 
   /// Why this node's value may not be the cluster's, or its writes fail; nil if all is well.
-  static func warning(_ status: StatusSnapshot, _ readiness: ReadinessState, size: Int?) -> String? {
+  static func warning(_ status: StatusSnapshot, _ readiness: DetailedNodeState, size: Int?) -> String? {
     guard readiness.isReady else { return "Not ready: \(readiness.inWords)" }
     if let problem = status.agreement?.problem { return "Writes fail: \(problem.inWords)" }
     let risk = "so the value may be out of date"

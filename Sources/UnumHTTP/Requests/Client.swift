@@ -17,9 +17,9 @@ final class Client: Sendable {
   /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
   let avoidsTLS: Bool
   /// Detects a disconnect; nil in `UnumServer`, which sees it directly.
-  let inbound: InboundWatch?
+  let inbound: DisconnectDetector?
 
-  init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false, inbound: InboundWatch? = nil) {
+  init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false, inbound: DisconnectDetector? = nil) {
     self.inbound = inbound
     self.address = address
     self.isSecure = isSecure

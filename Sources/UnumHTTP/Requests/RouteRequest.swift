@@ -66,10 +66,10 @@ final class RouteRequest: Sendable {
   /// Refuses a method that the route does not take.
   func checkMethod() throws(HTTPProblem) {
     guard !route.allows(method, hasArguments: !arguments.isEmpty) else { return }
-    let sentence =
+    let detail =
       route == .set && method == .GET
-      ? noValue.sentence : "\(method.rawValue) is not a method of \(route.path); it takes \(allowedMethods)."
-    var problem = HTTPProblem(.methodNotAllowed, "method_not_allowed", sentence)
+      ? noValue.detail : "\(method.rawValue) is not a method of \(route.path); it takes \(allowedMethods)."
+    var problem = HTTPProblem(.methodNotAllowed, "method_not_allowed", detail)
     problem.fields = ["Allow": allowedMethods]
     throw problem
   }

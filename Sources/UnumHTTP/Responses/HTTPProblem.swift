@@ -13,26 +13,26 @@ struct HTTPProblem: Error, Sendable {
   /// A word in snake_case, by which programs tell errors of one status apart. Unlike `detail`, it never changes.
   var reason: String
   /// What was wrong, and how to fix it.
-  var sentence: String
+  var detail: String
   var fields = ResponseFields()
   /// What is known of a write that waited for copies.
   var receipt: Receipt?
   /// The current stamp, if it is the reason.
   var current: Stamp?
 
-  init(_ status: HTTPResponse.Status, _ reason: String, _ sentence: String) {
+  init(_ status: HTTPResponse.Status, _ reason: String, _ detail: String) {
     self.status = status
     self.reason = reason
-    self.sentence = sentence
+    self.detail = detail
   }
 
-  static func badRequest(_ sentence: String) -> HTTPProblem { HTTPProblem(.badRequest, "bad_request", sentence) }
+  static func badRequest(_ detail: String) -> HTTPProblem { HTTPProblem(.badRequest, "bad_request", detail) }
 
   /// A transient error, with `Retry-After`.
-  static func notNow(_ reason: String, _ sentence: String, status: HTTPResponse.Status = .serviceUnavailable)
+  static func notNow(_ reason: String, _ detail: String, status: HTTPResponse.Status = .serviceUnavailable)
     -> HTTPProblem
   {
-    var problem = HTTPProblem(status, reason, sentence)
+    var problem = HTTPProblem(status, reason, detail)
     problem.fields = ["Retry-After": "1"]
     return problem
   }
@@ -50,7 +50,7 @@ struct HTTPProblem: Error, Sendable {
       + "replace it if anyone could listen.")
 
   init(_ error: StoreError) {
-    let sentence =
+    let detail =
       switch error.code {
       case .noSize:
         "Nothing was written: wait=majority needs the cluster's size. Start the nodes with the setting `size`, or say "
@@ -61,7 +61,7 @@ struct HTTPProblem: Error, Sendable {
       default: error.description
       }
     let reason = error.code.rawValue
-    self = error.code.isRetryable ? .notNow(reason, sentence) : HTTPProblem(error.code.status, reason, sentence)
+    self = error.code.isRetryable ? .notNow(reason, detail) : HTTPProblem(error.code.status, reason, detail)
     receipt = error.receipt
     current = error.current
   }
@@ -89,7 +89,7 @@ extension HTTPProblem: Encodable {
     try problem.encode("about:blank", forKey: .type)
     try problem.encode(status.reasonPhrase, forKey: .title)
     try problem.encode(status.code, forKey: .status)
-    try problem.encode(sentence, forKey: .detail)
+    try problem.encode(detail, forKey: .detail)
     try problem.encode(reason, forKey: .reason)
   }
 }
@@ -98,7 +98,7 @@ extension RouteResponse {
   /// An error as plain text, or as problem details (RFC 9457).
   init(_ problem: HTTPProblem, _ format: Format) {
     switch format {
-    case .text: self.init(problem.sentence + "\n", type: RouteResponse.plainText)
+    case .text: self.init(problem.detail + "\n", type: RouteResponse.plainText)
     case .json: self.init(JSON.text(problem) + "\n", type: "application/problem+json")
     }
     status = problem.status

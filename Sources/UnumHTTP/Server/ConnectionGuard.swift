@@ -35,7 +35,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
   }
 
   /// What a connection is doing, and the sweep at which it began that. The lowest is evicted first.
-  enum Standing: Comparable {
+  enum Activity: Comparable {
     /// Its last response is written, and the client has not closed it yet.
     case answered(since: Int)
     /// It is between two requests.
@@ -368,7 +368,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
 // MARK: Timeouts and eviction
 
 extension ConnectionGuard {
-  var standing: Standing {
+  var activity: Activity {
     switch phase {
     case .closing(let isFlushed): isFlushed ? .answered(since: lastActive) : .blocked(since: lastActive)
     case _ where !isWritable: .blocked(since: lastActive)
@@ -380,7 +380,7 @@ extension ConnectionGuard {
 
   /// Enforces the timeouts. Called once a second.
   func sweep() {
-    switch standing {
+    switch activity {
     case .answered(let since): if table.tick - since >= HTTPLimits.lingerSeconds { abort() }
     case .idle(let since), .blocked(let since): if table.tick - since >= HTTPLimits.idleSeconds { abort() }
     case .unfinished(let since):

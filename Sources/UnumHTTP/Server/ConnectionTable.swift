@@ -68,7 +68,7 @@ final class ConnectionTable {
     // While the number is still falling, most of the memory is still in use.
     if peak - connections.count >= ConnectionTable.releaseThreshold, connections.count >= before {
       peak = connections.count
-      Machine.giveBackMemory()
+      Machine.releaseFreeMemory()
     }
     before = connections.count
   }
@@ -77,7 +77,7 @@ final class ConnectionTable {
   private var ordinary: Int { connections.count - routes.watchers.count }
 
   /// Whether there is no room, and the machine at this address has more than its share.
-  func isCrowded(by address: Address?) -> Bool {
+  func isOverShare(by address: Address?) -> Bool {
     ordinary >= limits.connections && machines[Client.machine(at: address)]?.connections ?? 0 > limits.share
   }
 
@@ -107,11 +107,11 @@ final class ConnectionTable {
   /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. A client
   /// that waits for us goes last, and only when the spare connections are used up too.
   private func makeRoom() {
-    var lowest: (rank: (Int, ConnectionGuard.Standing, Int), guard: ConnectionGuard)?
+    var lowest: (rank: (Int, ConnectionGuard.Activity, Int), guard: ConnectionGuard)?
     for (connection, share, number) in connections.values {
-      let standing = connection.standing
-      let isBusy = if case .busy = standing { true } else { false }
-      let rank = ((isBusy ? 2 : 0) + (share.connections > limits.share ? 0 : 1), standing, number)
+      let activity = connection.activity
+      let isBusy = if case .busy = activity { true } else { false }
+      let rank = ((isBusy ? 2 : 0) + (share.connections > limits.share ? 0 : 1), activity, number)
       if lowest.map({ rank < $0.rank }) ?? true, !connection.client.isWaiting { lowest = (rank, connection) }
     }
     guard let (rank, connection) = lowest, rank.0 < 2 || ordinary >= limits.connections + limits.spare else { return }

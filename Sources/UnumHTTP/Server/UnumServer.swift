@@ -139,7 +139,7 @@ public final class UnumServer: Service {
     // The first step of a stop, while the server still serves.
     let drain = ClosureService { [self] in
       try? await gracefulShutdown()
-      await node.turnUnready(for: configuration.drainTime)
+      await node.beginDraining(for: configuration.drainTime)
       loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
     }
     // A group stops its services from last to first. Without names, it would describe them by reflection.

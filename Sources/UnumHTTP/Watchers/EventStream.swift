@@ -78,7 +78,7 @@ struct EventStream: Sendable {
   }
 
   private mutating func memberEvents() -> String {
-    let now = members.list(of: node, isFirstLook: shownMembers.isEmpty)
+    let now = members.list(of: node, forcesRefresh: shownMembers.isEmpty)
     defer { shownMembers = now }
     guard now != shownMembers else { return "" }
     return MemberEvent.between(shownMembers, and: now).map { change in
@@ -102,11 +102,11 @@ struct EventStream: Sendable {
 final class SharedMembers: Sendable {
   private let last = NIOLockedValueBox<(changes: UInt64, members: [Member])?>(nil)
 
-  /// - Parameter isFirstLook: whether RTTs and convergence should be up to date too.
-  func list(of node: UnumNode, isFirstLook: Bool) -> [Member] {
+  /// - Parameter forcesRefresh: whether RTTs and convergence should be up to date too.
+  func list(of node: UnumNode, forcesRefresh: Bool) -> [Member] {
     last.withLockedValue { last in
       let changes = node.memberChanges
-      if let last, last.changes == changes, !isFirstLook { return last.members }
+      if let last, last.changes == changes, !forcesRefresh { return last.members }
       let members = node.members
       last = (changes, members)
       return members

@@ -106,7 +106,7 @@ final class WatcherRegistry: Sendable {
 
   /// Cancels the waits for a change, so that those clients authenticate again. Waits for copies continue: their writes
   /// were authorized.
-  func dismissReaders() {
+  func cancelReaders() {
     for entry in state.withLockedValue({ Array($0.entries.values) }) where !entry.hasWritten {
       entry.cancellation.cancel()
     }

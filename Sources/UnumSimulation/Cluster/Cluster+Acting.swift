@@ -11,15 +11,15 @@ extension Cluster {
   ///   - mutation: a planted bug.
   ///   - ignored: rules to leave out, to see whether another one finds the same bug.
   package init(
-    _ configuration: ClusterConfiguration, telling: Trace.Telling? = nil, mutation: Mutation? = nil,
+    _ configuration: ClusterConfiguration, tracing: Trace.Options? = nil, mutation: Mutation? = nil,
     ignoring ignored: Set<Violation.Rule> = []
   ) {
-    self.init(seed: configuration.seed, conditions: configuration.conditions, telling: telling)
+    self.init(seed: configuration.seed, conditions: configuration.conditions, tracing: tracing)
     self.mutation = mutation
     invariants.ignored = ignored
-    if configuration.isRecorded { replays = Replays() }
+    if configuration.isRecorded { replays = ReplayRecorders() }
     for seeds in configuration.seeds { addHost(seeds: seeds, settings: configuration.settings) }
-    if let roles = configuration.roles { appoint(roles) }
+    if let roles = configuration.roles { assignRoles(roles) }
     for host in configuration.disks { addDisk(to: host) }
     for (host, offset) in configuration.clockOffsets.enumerated() { perform(.turnClock(host, by: offset)) }
     for host in hosts.indices { hosts[host].keys = configuration.keys }
@@ -44,7 +44,7 @@ extension Cluster {
   }
 
   /// Gives these keys to a host's next process, even if the previous one had none. Trials only replace keys.
-  package mutating func equip(_ host: Int, with keys: KeyRing<SimulatedKey>) { hosts[host].keys = keys }
+  package mutating func setKeys(_ host: Int, with keys: KeyRing<SimulatedKey>) { hosts[host].keys = keys }
 
   /// Adds this many hosts that know the first one by name, and starts them all at once.
   package mutating func startHosts(_ count: Int, settings: Settings = Settings()) {
@@ -149,7 +149,7 @@ extension Cluster {
     case .operate(let host, let change, let expectation, let timeout):
       operate(change, if: expectation, within: timeout, on: host)
     case .rename(let host, let namesake): rename(host, as: namesake)
-    case .ambush(let next): ambush = next
+    case .powerCut(let next): powerCut = next
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
     }
   }
@@ -205,7 +205,7 @@ extension Cluster {
     case .rename(let host, let namesake):
       hosts[host].activity == .down && (namesake == host ? hosts[host].namesake != nil : mayUnseat(namesake))
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
-      .setIdleTimeout, .slowNames, .share, .ambush, .backUp:
+      .setIdleTimeout, .slowNames, .share, .powerCut, .backUp:
       true
     }
   }
@@ -217,7 +217,7 @@ extension Cluster {
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .refuseHTTP,
-      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .ambush, .forgeVote,
+      .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .powerCut, .forgeVote,
       .slowDisk, .mount, .backUp, .restore:
       false
     }

@@ -19,7 +19,7 @@ extension Cluster {
     case .store(let stamp, let lineage): store(stamp, lineage, on: host)
     case .storeVotes(let votes, let stamp):
       store(stamp, .unknown, votes: votes, on: host)
-      springAmbush(on: host)
+      triggerPowerCut(on: host)
     case .left: end(host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
       let wasRunning = owner(of: address).map { hosts[$0].activity == .running } ?? false
@@ -86,7 +86,7 @@ extension Cluster {
   private mutating func decrypted(_ bytes: [UInt8], from source: Address, on host: Int) -> Event {
     let isFromHere = source == hosts[host].address
     do throws(DecodeError) {
-      let plain = try hosts[host].encryption?.open(bytes, isFromHere: isFromHere, at: time) ?? bytes
+      let plain = try hosts[host].encryption?.decrypt(bytes, isFromHere: isFromHere, at: time) ?? bytes
       if hosts[host].encryption?.ring.mode == .require, !EncryptedDatagram.isEncrypted(bytes) {
         breaks(.encryptionHolds, host, "requires encryption, and accepted an unencrypted datagram")
       }
@@ -97,8 +97,8 @@ extension Cluster {
   }
 
   /// Checks that a dropped datagram changed nothing. `before` is the node's state before the drop.
-  mutating func check(_ before: EncryptionCheck, of host: Int, after reason: DropReason) {
-    guard EncryptionCheck(of: nodes[host]).hasLearnt(since: before) else { return }
+  mutating func check(_ before: NodeSnapshot, of host: Int, after reason: DropReason) {
+    guard NodeSnapshot(of: nodes[host]).hasLearnt(since: before) else { return }
     breaks(.encryptionHolds, host, "a datagram that was refused as \(reason.rawValue) changed the value or the members")
   }
 

@@ -5,7 +5,7 @@ internal import UnumCore
 
 extension Cluster {
   /// Makes this a cluster with voters, before any process starts.
-  mutating func appoint(_ roles: Roles) {
+  mutating func assignRoles(_ roles: Roles) {
     self.roles = roles
     for host in hosts.indices { hosts[host].settings.voters = roles.voterSet }
     invariants.voting = VotingRules(initial: roles.initial, hosts: hosts.count, hosts[0].settings)
@@ -25,7 +25,7 @@ extension Cluster {
   func name(of host: Int) -> String { Host.name(hosts[host].namesake ?? host) }
 
   mutating func operate(
-    _ change: AgreedOperation.Change, if expectation: Expectation?, within timeout: Duration?, on host: Int
+    _ change: AgreedOperation.Change, if expectation: OperationCondition?, within timeout: Duration?, on host: Int
   ) {
     let condition = expectation.map { expectation in
       switch expectation {
@@ -43,7 +43,7 @@ extension Cluster {
     guard roles.sparesMajority else { return true }
     guard let state = invariants.voting?.ledger.last else { return false }
     let safe = roles.voters.filter { other in other != voter && !hosts.contains { $0.namesake == other } }
-    return Ledger.isQuorum(safe.compactMap(votingDisk), of: state)
+    return CommitLedger.isQuorum(safe.compactMap(votingDisk), of: state)
   }
 
   mutating func mount(_ host: Int, _ isMounted: Bool) {
@@ -56,7 +56,7 @@ extension Cluster {
   /// the rules that need Paxos.
   mutating func restore(_ host: Int) {
     violation = violation ?? invariants.checkHistory(at: time)
-    invariants.ignored.formUnion(Violation.Rule.needingMemory)
+    invariants.ignored.formUnion(Violation.Rule.needingDurableVotes)
     replaceDisk(of: host, with: hosts[host].backup)
   }
 
@@ -74,10 +74,10 @@ extension Cluster {
   }
 
   /// A voter has begun to store a vote, which may trigger the pending power cut.
-  mutating func springAmbush(on host: Int) {
-    ambush?.votes -= 1
-    guard let cut = ambush, cut.votes < 0 else { return }
-    ambush = nil
+  mutating func triggerPowerCut(on host: Int) {
+    powerCut?.votes -= 1
+    guard let cut = powerCut, cut.votes < 0 else { return }
+    powerCut = nil
     for victim in cut.hitsAll ? roles?.voters ?? [] : [host] where hosts[victim].activity != .down {
       schedule(.crash(victim), at: time + cut.delay)
       if cut.wipes, victim == host { schedule(.wipe(victim), at: time + cut.delay) }

@@ -26,15 +26,15 @@ package struct Cluster {
   package internal(set) var lastReceipt: Receipt?
   var invariants = Invariants()
   /// What the hosts' processes saw; nil if it will not be replayed.
-  var replays: Replays?
+  var replays: ReplayRecorders?
   /// Who votes; nil without voters.
   var roles: Roles?
-  var ambush: Ambush?
+  var powerCut: PowerCut?
 
   /// The node of each host; if the host is down, the last one that ran.
   var nodes: [Node] = []
   var network: Network
-  var mappings = Mappings()
+  var mappings = PortMappings()
   var connections = Connections()
   var nameServer: NameServer
   var adversary: Adversary
@@ -55,8 +55,8 @@ package struct Cluster {
   var diskGenerator: Generator
   private var requests: UInt64 = 0
 
-  package init(seed: UInt64, conditions: Conditions = .lan, telling: Trace.Telling? = nil) {
-    trace = Trace(telling: telling)
+  package init(seed: UInt64, conditions: Conditions = .lan, tracing: Trace.Options? = nil) {
+    trace = Trace(tracing: tracing)
     network = Network(seed: seed, conditions: conditions)
     nameServer = NameServer(seed: seed)
     adversary = Adversary(seed: seed)
@@ -139,7 +139,7 @@ package struct Cluster {
     if case .moved = event { hosts[host].isRenumbered = false }
     let now = readClock(of: host)
     let heldBefore = nodes.read(host) { IncarnationRules.claimInQuestion(event, $0) }
-    let before: EncryptionCheck? = if case .dropped = event { nodes.read(host, EncryptionCheck.init) } else { nil }
+    let before: NodeSnapshot? = if case .dropped = event { nodes.read(host, NodeSnapshot.init) } else { nil }
     var effects: [Effect] = []
     if let delivered = changed(event, for: host) {
       record(delivered, on: host, at: now, moreFollow: moreFollow)
@@ -180,7 +180,7 @@ package struct Cluster {
   }
 
   /// The hosts as rules may see them.
-  var surroundings: Surroundings { Surroundings(hosts: hosts, mappings: mappings, time: time) }
+  var surroundings: HostsSnapshot { HostsSnapshot(hosts: hosts, mappings: mappings, time: time) }
 
   /// The clocks as the host's node reads them now.
   func readClock(of host: Int) -> Now {
@@ -225,7 +225,7 @@ package struct Cluster {
         host: host, address: hosts[host].address, isLeaving: hosts[host].isLeaving,
         owesAnswer: invariants.owesAnswer(host), status: status(of: host))
     }
-    return Agreement.difference(of: views, ignoring: invariants.ignored)
+    return ConvergenceRules.difference(of: views, ignoring: invariants.ignored)
   }
 
   /// Whether all running nodes list the same active members, and as many as are running. It takes time in proportion
@@ -279,7 +279,7 @@ package struct Cluster {
   /// Until when an accusation may be a late effect of the faults: a probe whose pings all went out during the faults
   /// fails after them, up to half a minute later with the worst local health and slow round trips. We ask each node,
   /// because one bound for all would excuse half a minute of every trial. The accused gets a second more to refute.
-  var lastEcho: Instant {
+  var faultEffectsEnd: Instant {
     let ends = running.compactMap { host in nodes[host].probeEnd.map { hosts[host].clock.trueTime(of: $0) } }
     return max(ends.max() ?? time, time) + .seconds(1)
   }

@@ -44,7 +44,7 @@ struct ForecastRun: ~Copyable {
   /// All processes start at once and find each other.
   mutating func comeUp(_ progress: (Double) -> Void) throws(Violation) {
     let start = cluster.time
-    let share = scenario.acts.life
+    let share = scenario.phases.life
     let isWhole = try pass(ForecastRun.timeLimit) { observer in
       progress(share * observer.acquaintance)
       return observer.isWhole
@@ -71,7 +71,7 @@ struct ForecastRun: ~Copyable {
       cluster.schedule(isMachine ? .vanish(victim) : .crash(victim), at: start + .microseconds(place))
       forecast.losses.append(Forecast.Loss(node: victim, isMachine: isMachine, time: .microseconds(place)))
     }
-    let (from, to) = scenario.acts
+    let (from, to) = scenario.phases
     // A hundred updates are about as many as the progress bar has cells.
     for part in 1...100 {
       let end = start + .microseconds(scenario.duration.microseconds * Int64(part) / 100)
@@ -92,7 +92,7 @@ struct ForecastRun: ~Copyable {
     let quiet = try idleRate(running)
     let start = cluster.time
     let before = cluster.sent
-    let first = scenario.acts.writes
+    let first = scenario.phases.writes
     for number in 0..<scenario.writes {
       let wait = ForecastRun.writeSpacing.microseconds
       try pass(.microseconds(wait / 2 + Int64(generator.below(Int(wait)))))
@@ -207,7 +207,7 @@ extension Scenario {
 
   /// The shares of the whole at which the second and third phases begin, by the virtual time that each takes on a quiet
   /// network.
-  var acts: (life: Double, writes: Double) {
+  var phases: (life: Double, writes: Double) {
     let up = ForecastRun.warmUp.inSeconds
     let life = duration.inSeconds
     let all = up + life + Double(writes) * ForecastRun.writeSpacing.inSeconds

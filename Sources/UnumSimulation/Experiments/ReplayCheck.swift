@@ -2,7 +2,7 @@
 
 internal import UnumCore
 
-/// The rule about replays (see `Replays`).
+/// The rule about replays (see `ReplayRecorders`).
 enum ReplayCheck {
   static func run(on cluster: inout Cluster) {
     for host in cluster.running where cluster.violation == nil {

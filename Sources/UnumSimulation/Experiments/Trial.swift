@@ -64,9 +64,9 @@ package struct Trial: Sendable {
   ///   - mutation: a planted bug.
   ///   - ignored: rules that are left out.
   package func run(
-    telling: Trace.Telling? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
+    tracing: Trace.Options? = nil, mutation: Mutation? = nil, ignoring ignored: Set<Violation.Rule> = []
   ) -> Summary {
-    var cluster = Cluster(configuration, telling: telling, mutation: mutation, ignoring: ignored)
+    var cluster = Cluster(configuration, tracing: tracing, mutation: mutation, ignoring: ignored)
     let start = cluster.time + grace
     if isIntroduced { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
     let schedule = Schedule(
@@ -96,7 +96,7 @@ package struct Trial: Sendable {
     let stragglers = cluster.lastArrival + .seconds(1)
     let bound = settings.settlingTime(hosts: hosts)
     let settling = cluster.settle(within: bound)
-    cluster.run(until: max(cluster.lastEcho, stragglers, schedule.lastStart))
+    cluster.run(until: max(cluster.faultEffectsEnd, stragglers, schedule.lastStart))
     // All may have agreed for a moment while the last news of the faults was still on its way to them, or before a
     // process that had just left started again.
     cluster.settle(within: bound)

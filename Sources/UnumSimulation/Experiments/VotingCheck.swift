@@ -53,7 +53,7 @@ enum VotingCheck {
     let disks = (hosts ?? cluster.running).compactMap { cluster.votingDisk(of: $0) }
     let state = ledger.newest(on: disks)
     guard cluster.running.allSatisfy({ cluster.stamp(of: $0) <= max(state.stamp, roles.initial) }) else { return false }
-    return state.round == 0 ? disks.count == roles.voters.count : Ledger.isQuorum(disks, of: state)
+    return state.round == 0 ? disks.count == roles.voters.count : CommitLedger.isQuorum(disks, of: state)
   }
 
   /// Adds on every node, checks that all show the result, and reads on every node.

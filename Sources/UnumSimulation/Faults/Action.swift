@@ -59,7 +59,7 @@ package enum Action: Equatable, Sendable {
   /// The host has these keys from now on, and its process learns of them; for a host that has some.
   case rekey(Int, KeyRing<SimulatedKey>)
   /// From now on the host's datagrams come from an address other than the one where it is reached.
-  case map(FaultID, Int, Mapping)
+  case map(FaultID, Int, PortMapping)
   /// The host's next process advertises this host's address, or its own again; for a host that is down.
   case advertise(Int, as: Int?)
   /// The host's next process speaks the made-up later version, or ours again; for a host that is down.
@@ -69,7 +69,7 @@ package enum Action: Equatable, Sendable {
   /// These conditions are added to those that hold.
   case worsen(FaultID, Conditions)
   /// The name server answers like this from now on.
-  case name(Naming)
+  case name(NameServerBehaviour)
   /// Names do not resolve.
   case loseNames(FaultID)
   /// Look-ups take this long.
@@ -89,7 +89,7 @@ package enum Action: Equatable, Sendable {
   // Only with voters.
 
   /// A client asks for an operation, perhaps with a timeout of its own.
-  case operate(Int, AgreedOperation.Change, if: Expectation?, within: Duration? = nil)
+  case operate(Int, AgreedOperation.Change, if: OperationCondition?, within: Duration? = nil)
   /// The host gets an empty disk; for a voter that is down.
   case wipe(Int)
   /// The host gets an empty directory in place of its disk, or its disk again; for a voter that is down.
@@ -102,13 +102,13 @@ package enum Action: Equatable, Sendable {
   /// down.
   case rename(Int, as: Int)
   /// Arms a power cut that a later vote triggers; nil disarms it.
-  case ambush(Ambush?)
+  case powerCut(PowerCut?)
   /// The adversary sends the host a consensus message, as this voter might.
   case forgeVote(Int, as: Int)
 }
 
 /// The condition of a client's operation.
-package enum Expectation: Equatable, Sendable {
+package enum OperationCondition: Equatable, Sendable {
   /// The stamp that its node shows.
   case shown
   /// The last stamp that was committed.
@@ -118,7 +118,7 @@ package enum Expectation: Equatable, Sendable {
 }
 
 /// A power cut that comes when a voter stores a vote.
-package struct Ambush: Equatable, Sendable {
+package struct PowerCut: Equatable, Sendable {
   /// How many votes it lets pass.
   var votes: Int
   /// How long after the write it happens, which may be before the sync or after it.

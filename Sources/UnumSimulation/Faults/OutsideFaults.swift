@@ -38,11 +38,11 @@ enum OutsideFaults {
       case .oddNames:
         // This does not end: how a name server lists addresses is no fault. A server that omits some addresses may list
         // them later, and one that always lists them all may add any number of unused ones.
-        let order: Naming.Order = episodes.generator.chance(0.5) ? .shuffled : .rotated
+        let order: NameServerBehaviour.Order = episodes.generator.chance(0.5) ? .shuffled : .rotated
         let strays = episodes.generator.below(41)
         let naming =
           episodes.generator.chance(0.5)
-          ? Naming(strays: strays) : Naming(order: order, most: 1 + episodes.generator.below(8), strays: strays % 6)
+          ? NameServerBehaviour(strays: strays) : NameServerBehaviour(order: order, most: 1 + episodes.generator.below(8), strays: strays % 6)
         return episodes.add(.name(naming), at: begin)
       case .falseNames: episodes.add(.misname(id, episodes.generator.chance(0.5) ? .stale : .foreign), at: begin)
       case .slowNames: episodes.add(.slowNames(id, .milliseconds(episodes.generator.below(6000))), at: begin)

@@ -85,7 +85,7 @@ enum PathFaults {
     episodes.plan(every: 40, lasting: 20) { episodes, begin, end in
       let id = episodes.nextID()
       let host = episodes.randomHost()
-      let mapping = episodes.generator.pick(Mapping.allCases)
+      let mapping = episodes.generator.pick(PortMapping.allCases)
       let stays = episodes.generator.chance(0.5)
       episodes.add(.map(id, host, mapping), at: begin)
       if !stays { episodes.add(.end(id), at: end) }

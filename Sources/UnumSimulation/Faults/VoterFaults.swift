@@ -58,7 +58,7 @@ extension Episodes {
     for _ in 0...generator.below(generator.chance(0.005) ? 80 : 3) {
       let change: AgreedOperation.Change =
         generator.chance(0.02) ? .add(.max) : generator.pick([.read, .set(0), .add(1), .add(1)])
-      let condition: Expectation? =
+      let condition: OperationCondition? =
         generator.chance(0.25) ? generator.pick([.shown, .shown, .committed, .wrongValue]) : nil
       let start = self.time(within: .milliseconds(4), of: time - .milliseconds(3))
       let timeout: Duration? = generator.chance(0.2) ? .milliseconds(generator.pick([1, 30, 500, 15_000])) : nil
@@ -69,12 +69,12 @@ extension Episodes {
   // MARK: Faults
 
   fileprivate mutating func addPowerCut(_ roles: Roles, wiping: Double = 0.1, from begin: Instant, to end: Instant) {
-    let ambush = Ambush(
+    let powerCut = PowerCut(
       votes: generator.below(3 * roles.voters.count), delay: .microseconds(generator.below(1500)),
       outage: .microseconds(generator.below(generator.pick([1000, 100_000]))), hitsAll: generator.chance(0.3),
       wipes: generator.chance(wiping))
-    add(.ambush(ambush), at: begin)
-    add(.ambush(nil), at: end)
+    add(.powerCut(powerCut), at: begin)
+    add(.powerCut(nil), at: end)
   }
 
   fileprivate mutating func addWipe(of host: Int, from begin: Instant, to end: Instant) {

@@ -29,7 +29,7 @@ private struct ToyCipher: ProcessKey {
     return true
   }
 
-  func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+  func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
     let hidden = datagram[EncryptedDatagram.bodyOffset...].dropLast(EncryptedDatagram.tagSize)
     plain += masked(hidden)
     return datagram.suffix(EncryptedDatagram.tagSize).elementsEqual(

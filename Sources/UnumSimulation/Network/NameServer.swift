@@ -8,7 +8,7 @@ internal import UnumCore
 
 /// The state of the name server.
 struct NameServer {
-  var naming = Naming()
+  var naming = NameServerBehaviour()
   private var silent: [FaultID] = []
   private var lies: [(id: FaultID, lie: NameLie)] = []
   private var delays: [(id: FaultID, delay: Duration)] = []
@@ -18,7 +18,7 @@ struct NameServer {
   init(seed: UInt64) { generator = Generator(seed: seed, for: "name server") }
 
   /// Whether every name resolves without delay to exactly the right hosts.
-  var isHonest: Bool { silent.isEmpty && lies.isEmpty && delays.isEmpty && naming == Naming() }
+  var isHonest: Bool { silent.isEmpty && lies.isEmpty && delays.isEmpty && naming == NameServerBehaviour() }
 
   /// How long an answer takes: usually as from a server in the same network.
   var delay: Duration { delays.last?.delay ?? .milliseconds(1) }

@@ -31,7 +31,7 @@ struct CopyRules {
   }
 
   /// Notes the incarnation of a process that has just started or raised it.
-  mutating func noteLife(of node: Node, _ lives: inout Lives) {
+  mutating func noteLife(of node: Node, _ lives: inout StampsByProcess) {
     guard !isImpostor, let own = node.claim(about: node.identity.address), own.incarnation != incarnation else {
       return
     }
@@ -40,7 +40,7 @@ struct CopyRules {
   }
 
   /// Records what this step changed, and checks what the node shows then.
-  mutating func check(_ step: Step, _ node: Node, _ lives: inout Lives, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ node: Node, _ lives: inout StampsByProcess, _ findings: inout Findings) {
     noteLife(of: node, &lives)
     for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
     for case .report(.stalled) in step.effects { stalled = step.time }
@@ -57,12 +57,12 @@ struct CopyRules {
     checkCopy(node.copy(at: turn), step, node, lives, &findings)
   }
 
-  private mutating func noteCopy(_ stamp: Stamp, at time: Instant, _ lives: inout Lives) {
+  private mutating func noteCopy(_ stamp: Stamp, at time: Instant, _ lives: inout StampsByProcess) {
     if lives.holds(life, stamp) { changed = time }
   }
 
   /// Checks what the node shows about one member.
-  private func checkCopy(_ shown: ShownCopy, _ step: Step, _ node: Node, _ lives: Lives, _ findings: inout Findings) {
+  private func checkCopy(_ shown: ShownCopy, _ step: Step, _ node: Node, _ lives: StampsByProcess, _ findings: inout Findings) {
     guard shown.address != node.identity.address else { return }
     // An incarnation that a liar gave it belongs to nobody.
     if let copy = shown.stamp, lives.held(shown.address, shown.incarnation, copy) == false {

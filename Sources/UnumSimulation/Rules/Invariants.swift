@@ -24,13 +24,13 @@ struct Invariants {
     var stamps: StampRules
     var authority = AuthorityRule()
     var datagrams = DatagramRules()
-    var reached = ReachedRule()
+    var reached = ReflectionRule()
     var traffic = TrafficRule()
     var bounds = BoundRules()
-    var life = LifeRules()
+    var life = LifecycleRules()
     var deaths = DeathRules()
     var incarnations = IncarnationRules()
-    var authorship = AuthorshipRule()
+    var authorship = AccusationRules()
     var copies = CopyRules()
   }
 
@@ -41,8 +41,8 @@ struct Invariants {
   private(set) var history = WriteHistory()
   private(set) var incarnations = Incarnations()
   private var accusations: Set<Accusation> = []
-  private var lives = Lives()
-  private var reach = ReachRule()
+  private var lives = StampsByProcess()
+  private var reach = WriteBaseRule()
   private var load = LoadRule()
   private var processes: [Process] = []
   private var disks: [DiskRules] = []
@@ -64,7 +64,7 @@ struct Invariants {
       authority: AuthorityRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
-      authorship: AuthorshipRule(settings),
+      authorship: AccusationRules(settings),
       copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor))
     if let initial = settings.voters?.initial { history.mayHold(initial) }
     reach.started(host, at: time)
@@ -103,7 +103,7 @@ struct Invariants {
   mutating func acquaint(_ host: Int, with members: [Address]) { processes[host].reached.acquaint(with: members) }
 
   /// Notes an outside action that may have blocked or cleared a path.
-  mutating func note(_ now: Surroundings, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
+  mutating func note(_ now: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
     reach.note(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
   }
 
@@ -138,7 +138,7 @@ struct Invariants {
   // MARK: Checks
 
   /// The first rule that this step breaks.
-  mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: Surroundings) -> Violation? {
+  mutating func check(_ step: Step, _ node: Node, slots: Int, _ now: HostsSnapshot) -> Violation? {
     let host = step.host
     let members = now.hosts.count
     var findings = Findings(ignoring: ignored)

@@ -153,7 +153,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case replaysAreExact
 
     /// The rules that hold only as long as no disk forgets a vote.
-    static let needingMemory: Set<Rule> = [
+    static let needingDurableVotes: Set<Rule> = [
       .votesAreKept, .decisionsAreFinal, .seatsChangeSafely, .historyIsLinearizable, .notAppliedIsTrue,
     ]
   }

@@ -17,7 +17,7 @@ struct VotingRules {
     var shown: Stamp
   }
 
-  private(set) var ledger: Ledger
+  private(set) var ledger: CommitLedger
   private(set) var history: ClientHistory
   /// By host, oldest first.
   private var waiting: [[Waiting]]
@@ -36,7 +36,7 @@ struct VotingRules {
     self.settings = settings
     processes = Array(repeating: 0, count: hosts)
     cluster = Hash.of(settings.clusterIdentity)
-    ledger = Ledger(initial: initial)
+    ledger = CommitLedger(initial: initial)
     history = ClientHistory(initial: initial)
     waiting = Array(repeating: [], count: hosts)
   }

@@ -35,7 +35,7 @@ struct WriteHistory {
   }
 
   /// The stamps that may have led to one stamp, by generation.
-  struct Way {
+  struct WritePath {
     fileprivate var stamps: [UInt64: Set<Stamp>]
     /// Nobody knows what came before this generation.
     fileprivate var begin: UInt64
@@ -48,8 +48,8 @@ struct WriteHistory {
   }
 
   /// The path to a stamp, back to this generation.
-  func way(to stamp: Stamp, from generation: UInt64 = 0) -> Way {
-    var way = Way(stamps: [stamp.generation: [stamp]], begin: generation)
+  func way(to stamp: Stamp, from generation: UInt64 = 0) -> WritePath {
+    var way = WritePath(stamps: [stamp.generation: [stamp]], begin: generation)
     var earlier = stamp.generation
     var current: Set<Stamp> = [stamp]
     while earlier > generation {

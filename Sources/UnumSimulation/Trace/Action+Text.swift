@@ -63,14 +63,14 @@ extension Action {
     case .backUp(let host): "n\(host)'s disk is copied"
     case .restore(let host): "n\(host)'s disk is put back from the copy"
     case .rename(let host, let namesake): "n\(host) will run as n\(namesake), with an empty disk"
-    case .ambush(let ambush?): "a power cut waits for \(ambush.votes + 1) more votes"
-    case .ambush(nil): "no power cut waits"
+    case .powerCut(let powerCut?): "a power cut waits for \(powerCut.votes + 1) more votes"
+    case .powerCut(nil): "no power cut waits"
     case .forgeVote(let host, let voter): "the adversary sends n\(host) what the voter n\(voter) might say"
     }
   }
 }
 
-extension Expectation {
+extension OperationCondition {
   fileprivate var inWords: String {
     switch self {
     case .shown: "the stamp is the one that it shows"
@@ -107,7 +107,7 @@ extension Impairment {
   }
 }
 
-extension Naming {
+extension NameServerBehaviour {
   fileprivate var inWords: String {
     var words = ["lists \(order)"]
     if let most { words.append("\(most) at most") }

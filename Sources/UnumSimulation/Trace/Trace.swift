@@ -11,10 +11,10 @@ package struct Trace: Sendable {
   package private(set) var steps = 0
   /// Lines for people, when they were asked for.
   package private(set) var lines: [String] = []
-  private let telling: Telling?
+  private let tracing: Options?
 
   /// Which lines are written, and in which words.
-  package struct Telling: Sendable {
+  package struct Options: Sendable {
     /// Whether to write every event and effect, or only what was done to the cluster, the answers to clients, and what
     /// nodes report.
     package var isWhole: Bool
@@ -28,12 +28,12 @@ package struct Trace: Sendable {
     }
   }
 
-  init(telling: Telling?) { self.telling = telling }
+  init(tracing: Options?) { self.tracing = tracing }
 
   /// - Parameter isDone: whether the action makes sense now; if not, it gets no line.
   mutating func note(_ action: Action, at time: Instant, isDone: Bool) {
     add(0xA, time)
-    if isDone, telling != nil { lines.append("\(time.inWords) -- \(action.inWords)") }
+    if isDone, tracing != nil { lines.append("\(time.inWords) -- \(action.inWords)") }
   }
 
   mutating func note(_ step: Step, seeds: [String]) {
@@ -48,12 +48,12 @@ package struct Trace: Sendable {
       sum &+= hash
     }
     hash = Hash.mix(sum)
-    guard let telling else { return }
+    guard let tracing else { return }
     let start = "\(step.time.inWords) n\(step.host)"
-    if telling.isWhole { lines.append("\(start) << \(step.event.inWords)") }
-    for effect in step.effects where telling.isWhole || effect.matters(after: step) {
+    if tracing.isWhole { lines.append("\(start) << \(step.event.inWords)") }
+    for effect in step.effects where tracing.isWhole || effect.matters(after: step) {
       if case .report(let report) = effect {
-        lines += telling.log(report, seeds).map { "\(start) \($0)" }
+        lines += tracing.log(report, seeds).map { "\(start) \($0)" }
       } else {
         lines.append("\(start)\(effect.isForOthers ? " >>" : "") \(effect.inWords)")
       }

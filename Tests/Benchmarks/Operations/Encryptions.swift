@@ -17,7 +17,7 @@ enum Encryptions {
     for _ in 0..<count {
       let encrypted = sender.encrypted([(plain, other)])
       guard encrypted.count == 1, encrypted[0].bytes != plain,
-        case .success(plain) = receiver.opened(encrypted[0].bytes, from: own)
+        case .success(plain) = receiver.decrypted(encrypted[0].bytes, from: own)
       else { fatalError("a datagram does not come back") }
     }
   }

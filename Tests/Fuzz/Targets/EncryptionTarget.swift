@@ -37,7 +37,7 @@ enum EncryptionTarget {
     for place in stride(from: 0, to: changes.count - 1, by: 2) {
       changed[Int(changes[place]) % changed.count] ^= changes[place + 1]
     }
-    let decrypted = try? receiver.open(changed, isFromHere: false, at: Instant(microseconds: 0))
+    let decrypted = try? receiver.decrypt(changed, isFromHere: false, at: Instant(microseconds: 0))
     try expect(decrypted == (changed == encrypted ? plain : nil), "a changed datagram was accepted")
   }
 
@@ -49,7 +49,7 @@ enum EncryptionTarget {
     let prefix = seen.prefix(Int(bytes.first ?? 0) % EncryptedDatagram.bodyOffset)
     for datagram in [bytes, prefix + bytes] where datagram != seen {
       try expect(
-        (try? receiver.open(datagram, isFromHere: false, at: Instant(microseconds: 0))) == nil,
+        (try? receiver.decrypt(datagram, isFromHere: false, at: Instant(microseconds: 0))) == nil,
         "an invented datagram passed")
     }
   }
@@ -65,7 +65,7 @@ enum EncryptionTarget {
     try expect(
       encrypted.count == plain.count + Wire.encryptionOverhead, "\(plain.count) bytes became \(encrypted.count)")
     try expect(
-      (try? receiver.open(encrypted, isFromHere: false, at: Instant(microseconds: 0))) == plain,
+      (try? receiver.decrypt(encrypted, isFromHere: false, at: Instant(microseconds: 0))) == plain,
       "a datagram came back changed")
   }
 

@@ -15,9 +15,9 @@ import Testing
   }
 
   /// A join of full length that names this address but comes from that one.
-  private static func sendJoin(_ stage: inout Stage, claiming address: Address, from source: Address) -> [Effect] {
+  private static func sendJoin(_ fixture: inout NodeFixture, claiming address: Address, from source: Address) -> [Effect] {
     let peer = claiming(address)
-    return stage.receive(
+    return fixture.receive(
       .join, from: peer, source: source, nonce: 5, rumours: [peer.record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
   }
@@ -28,13 +28,13 @@ import Testing
   func `a remote claim to a loopback address or an unsupported family gets nothing sent there`(
     claimed: Address
   ) {
-    var stage = Stage { $0.reach = .ipv4 }
-    stage.join([Peer(1)])
+    var fixture = NodeFixture { $0.reach = .ipv4 }
+    fixture.join([Peer(1)])
     let source = Peer(9).address
-    let effects = Self.sendJoin(&stage, claiming: claimed, from: source) + stage.pass(.seconds(2))
+    let effects = Self.sendJoin(&fixture, claiming: claimed, from: source) + fixture.pass(.seconds(2))
     #expect(effects.sent.allSatisfy { $0.to != claimed })
-    #expect(stage.status.counters.dropped(.address) == 1)
-    #expect(stage.status.members.count == 2)
+    #expect(fixture.status.counters.dropped(.address) == 1)
+    #expect(fixture.status.members.count == 2)
     // The node answers at once, with the nonce of its join.
     let notices = effects.sent(.notice)
     #expect(notices.map(\.to) == [source] && notices.first?.message.nonce == 5)
@@ -42,42 +42,42 @@ import Testing
   }
 
   @Test func `a node on our machine that is met over loopback may advertise a loopback address`() throws {
-    var stage = Stage()
-    let effects = Self.sendJoin(&stage, claiming: Self.loopback, from: Self.loopback)
+    var fixture = NodeFixture()
+    let effects = Self.sendJoin(&fixture, claiming: Self.loopback, from: Self.loopback)
     let ping = try #require(effects.sent(.ping, to: Self.loopback).first)
     let peer = Self.claiming(Self.loopback)
-    stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
-    #expect(stage.member(peer)?.status == .alive)
+    fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+    #expect(fixture.member(peer)?.status == .alive)
   }
 
   @Test func `a remote node that answers our join cannot claim a loopback address either`() {
-    var stage = Stage { $0.seeds = ["seed"] }
-    let contact = stage.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
     let peer = Self.claiming(Self.loopback)
-    var effects = stage.receive(
+    var effects = fixture.receive(
       .ack, from: peer, source: Peer(2).address, nonce: contact.message.nonce, rumours: [peer.record()])
-    effects += stage.pass(.milliseconds(50))
+    effects += fixture.pass(.milliseconds(50))
     #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
-    #expect(stage.member(peer) == nil)
+    #expect(fixture.member(peer) == nil)
   }
 
   @Test func `in a flood no challenge goes to our own machine`() {
-    var stage = Stage { $0.unverifiedPeerRate = 1 }
+    var fixture = NodeFixture { $0.unverifiedPeerRate = 1 }
     var effects: [Effect] = []
-    for _ in 1...20 { effects += Self.sendJoin(&stage, claiming: Self.loopback, from: Peer(9).address) }
+    for _ in 1...20 { effects += Self.sendJoin(&fixture, claiming: Self.loopback, from: Peer(9).address) }
     #expect(effects.sent.allSatisfy { $0.to != Self.loopback })
   }
 
   /// A member makes an implausible claim about another, so we ping that one, and an unverified peer claims to be it.
   @Test(arguments: [false, true])
   func `an unverified peer's short claim does not cut short a request of our own`(isDisturbed: Bool) {
-    var stage = Stage()
-    stage.join([Peer(1), Peer(2)], answering: false)
-    let asked = stage.receive(from: Peer(1), rumours: [Peer(2).record(incarnation: Stage.wall + 172_800_000_000)])
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2)], answering: false)
+    let asked = fixture.receive(from: Peer(1), rumours: [Peer(2).record(incarnation: NodeFixture.wall + 172_800_000_000)])
     var unverifiedPeer = Peer(2)
     unverifiedPeer.cookie = 1
-    if isDisturbed { stage.receive(.gossip, from: unverifiedPeer, source: Peer(9).address) }
-    let pings = (asked + stage.pass(.milliseconds(700))).sent(.ping, to: Peer(2).address).filter {
+    if isDisturbed { fixture.receive(.gossip, from: unverifiedPeer, source: Peer(9).address) }
+    let pings = (asked + fixture.pass(.milliseconds(700))).sent(.ping, to: Peer(2).address).filter {
       $0.message.sender.wantsIntroduction
     }
     #expect(pings.map(\.size) == [Wire.introductionSize, Wire.introductionSize, Wire.introductionSize])

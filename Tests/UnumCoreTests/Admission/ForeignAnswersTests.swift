@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct ForeignAnswersTests {
   /// A datagram of another version, with nothing that we can read behind its header.
-  private static let longOtherVersion = Header(version: 9, cluster: Stage.cluster).bytes + [UInt8](1...9)
+  private static let longOtherVersion = Header(version: 9, cluster: NodeFixture.cluster).bytes + [UInt8](1...9)
   private static let otherCluster = Wire.encode(Peer(1).message(.gossip), cluster: Hash.of("other"))
 
   private static func datagrams(_ effects: [Effect], to address: Address) -> [[UInt8]] {
@@ -14,39 +14,39 @@ import Testing
   }
 
   @Test func `a node that we cannot understand gets only our header, and a bare header gets no answer`() {
-    var stage = Stage()
+    var fixture = NodeFixture()
     let unverifiedPeer = Peer(7).address
     for bytes in [Self.longOtherVersion, Self.otherCluster] {
-      let answers = Self.datagrams(stage.handle(.received(bytes, from: unverifiedPeer)), to: unverifiedPeer)
-      #expect(answers == [[Wire.version, 0] + Stage.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
-      #expect(stage.handle(.received(Header(cluster: 1).answer(to: bytes), from: unverifiedPeer)) == [])
+      let answers = Self.datagrams(fixture.handle(.received(bytes, from: unverifiedPeer)), to: unverifiedPeer)
+      #expect(answers == [[Wire.version, 0] + NodeFixture.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
+      #expect(fixture.handle(.received(Header(cluster: 1).answer(to: bytes), from: unverifiedPeer)) == [])
     }
-    for header in [Header(version: 9, cluster: Stage.cluster), Header(cluster: 1), Header(cluster: Stage.cluster)] {
-      #expect(stage.handle(.received(header.bytes, from: unverifiedPeer)) == [])
+    for header in [Header(version: 9, cluster: NodeFixture.cluster), Header(cluster: 1), Header(cluster: NodeFixture.cluster)] {
+      #expect(fixture.handle(.received(header.bytes, from: unverifiedPeer)) == [])
     }
-    #expect(stage.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: unverifiedPeer)) == [])
-    #expect(stage.status.counters.dropped(.version) == 2)
-    #expect(stage.status.counters.dropped(.cluster) == 4)
-    #expect(stage.status.counters.dropped(.malformed) == 2)
+    #expect(fixture.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: unverifiedPeer)) == [])
+    #expect(fixture.status.counters.dropped(.version) == 2)
+    #expect(fixture.status.counters.dropped(.cluster) == 4)
+    #expect(fixture.status.counters.dropped(.malformed) == 2)
   }
 
   @Test func `a member at whose address another version starts gets a header, and one that understands us ignores it`()
   {
-    var stage = Stage.settled(2)
+    var fixture = NodeFixture.settled(2)
     let member = Peer(1).address
-    let header = Header(cluster: Stage.cluster).answer(to: Self.longOtherVersion)
-    #expect(Self.datagrams(stage.handle(.received(Self.longOtherVersion, from: member)), to: member) == [header])
-    #expect(stage.handle(.received(header, from: member)) == [])
-    #expect(stage.member(Peer(1))?.status == .alive)
+    let header = Header(cluster: NodeFixture.cluster).answer(to: Self.longOtherVersion)
+    #expect(Self.datagrams(fixture.handle(.received(Self.longOtherVersion, from: member)), to: member) == [header])
+    #expect(fixture.handle(.received(header, from: member)) == [])
+    #expect(fixture.member(Peer(1))?.status == .alive)
   }
 
   @Test func `a flood of foreign datagrams is answered within the unverified peers' rate limit`() {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var answers = 0
     for number in 0..<5_000 {
       let source = Address(ipv4: 0x6440_0000 | UInt32(number), port: 7946)
-      answers += Self.datagrams(stage.handle(.received(Self.longOtherVersion, from: source)), to: source).count
+      answers += Self.datagrams(fixture.handle(.received(Self.longOtherVersion, from: source)), to: source).count
     }
-    #expect(answers > 10 && answers <= 2 * stage.node.settings.unverifiedPeerRate, "\(answers)")
+    #expect(answers > 10 && answers <= 2 * fixture.node.settings.unverifiedPeerRate, "\(answers)")
   }
 }

@@ -9,67 +9,67 @@ import Testing
   private static let ping = Message.Body.ping(target: Peer(0).address)
 
   /// What the node answers when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
-  private static func answer(_ stage: inout Stage, source: Address? = nil, spare: Int = 8) throws -> Sent {
-    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: stage.own) + spare
-    let sent = stage.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size).sent
-    try #require(sent.count == 1 && sent[0].size <= size && sent[0].message.rumours == [stage.own])
+  private static func answer(_ fixture: inout NodeFixture, source: Address? = nil, spare: Int = 8) throws -> Sent {
+    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + spare
+    let sent = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size).sent
+    try #require(sent.count == 1 && sent[0].size <= size && sent[0].message.rumours == [fixture.own])
     return sent[0]
   }
 
   @Test func `an unverified peer that verifies us is listed once it answers the challenge in our ack`() throws {
-    var stage = Stage.settled(2)
-    let challenge = try #require(try Self.answer(&stage).message.challenge)
-    stage.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
-    #expect(stage.member(Self.newcomer) == nil)
-    let effects = stage.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
+    var fixture = NodeFixture.settled(2)
+    let challenge = try #require(try Self.answer(&fixture).message.challenge)
+    fixture.receive(.ack, from: Self.newcomer, nonce: challenge ^ 1, rumours: [Self.newcomer.record()])
+    #expect(fixture.member(Self.newcomer) == nil)
+    let effects = fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
     #expect(effects.changes(of: Self.newcomer) == [.alive] && effects.sent(.ping).isEmpty)
-    #expect(stage.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
+    #expect(fixture.node.recognizes(Self.newcomer.cookie, of: Self.newcomer.address))
     // The second copy of that answer is a race, and no mistake.
-    stage.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
-    #expect(stage.status.counters.dropped(.unsolicited) == 1)
+    fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
+    #expect(fixture.status.counters.dropped(.unsolicited) == 1)
   }
 
   @Test func `an unverified peer that asks nothing, and a member that we have reached, get no challenge`() {
-    var stage = Stage.settled(2)
+    var fixture = NodeFixture.settled(2)
     var restarted = Peer(1)
     restarted.cookie += 1
     let sent =
-      stage.receive(Self.ping, from: Self.newcomer, nonce: 5, padded: 200)
-      + stage.receive(Self.ping, from: restarted, nonce: 5, wantsIntroduction: true, padded: 200)
+      fixture.receive(Self.ping, from: Self.newcomer, nonce: 5, padded: 200)
+      + fixture.receive(Self.ping, from: restarted, nonce: 5, wantsIntroduction: true, padded: 200)
     #expect(sent.sent(.ack).map(\.message.challenge) == [nil, nil])
   }
 
   @Test func `a challenge goes only to the address that it proves, and only if the ping pays for it`() throws {
-    var stage = Stage.settled(2)
-    #expect(try Self.answer(&stage, source: Peer(901).address).message.challenge == 0)
-    #expect(try Self.answer(&stage, spare: 7).message.challenge == nil)
+    var fixture = NodeFixture.settled(2)
+    #expect(try Self.answer(&fixture, source: Peer(901).address).message.challenge == 0)
+    #expect(try Self.answer(&fixture, spare: 7).message.challenge == nil)
   }
 
   @Test func `we pay for a member's challenge, and answer it once, with our record`() throws {
-    var stage = Stage.settled(2)
-    let asked = try #require(stage.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
+    var fixture = NodeFixture.settled(2)
+    let asked = try #require(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
     var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
     ack.challenge = 77
-    let bytes = Wire.encode(ack, cluster: Stage.cluster)
+    let bytes = Wire.encode(ack, cluster: NodeFixture.cluster)
     #expect(bytes.count == asked.size)
-    let answers = (0..<2).flatMap { _ in stage.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
-    #expect(answers.map(\.message.nonce) == [77] && answers.map(\.message.rumours) == [[stage.own]])
+    let answers = (0..<2).flatMap { _ in fixture.handle(.received(bytes, from: Self.newcomer.address)).sent(.ack) }
+    #expect(answers.map(\.message.nonce) == [77] && answers.map(\.message.rumours) == [[fixture.own]])
     #expect(answers.map(\.to) == [Self.newcomer.address])
   }
 
   @Test func `behind a port mapping we get no challenge, and introduce ourselves with a long ping`() throws {
-    var stage = Stage.settled(2)
-    let asked = try #require(stage.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
+    var fixture = NodeFixture.settled(2)
+    let asked = try #require(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).first)
     var ack = Self.newcomer.message(.ack, nonce: asked.message.nonce, rumours: [Self.newcomer.record()])
     ack.challenge = 0
-    let effects = stage.handle(.received(Wire.encode(ack, cluster: Stage.cluster), from: Self.newcomer.address))
+    let effects = fixture.handle(.received(Wire.encode(ack, cluster: NodeFixture.cluster), from: Self.newcomer.address))
     #expect(effects.sent(.ack).isEmpty && effects.sent(.ping).map(\.size) == [Wire.introductionSize])
   }
 
   @Test func `of a long list each newcomer gets one page, from a place of its own`() throws {
-    var stage = Stage.crowded(200)
+    var fixture = NodeFixture.crowded(200)
     let empty = Message.Body.pull(after: nil, buckets: Array(repeating: 0, count: Wire.buckets))
-    let pages = (900..<920).flatMap { stage.receive(empty, from: Peer($0), nonce: 1, padded: 1184).sent(.page) }
+    let pages = (900..<920).flatMap { fixture.receive(empty, from: Peer($0), nonce: 1, padded: 1184).sent(.page) }
     #expect(
       pages.count == 20 && pages.allSatisfy { $0.message.body == .page(more: false) && $0.message.rumours.count > 30 })
     #expect(Set(pages.flatMap(\.message.rumours).map(\.address)).count > 170)
@@ -77,52 +77,52 @@ import Testing
 
   @Test(arguments: [(60, 1), (200, 3)])
   func `the seed of a large cluster names two more members to each newcomer`(members: Int, records: Int) {
-    var stage = Stage.crowded(members)
-    let acks = stage.join((900..<904).map { Peer($0) }).sent(.ack).map(\.message.rumours)
+    var fixture = NodeFixture.crowded(members)
+    let acks = fixture.join((900..<904).map { Peer($0) }).sent(.ack).map(\.message.rumours)
     #expect(acks.map(\.count) == Array(repeating: records, count: 4))
     #expect(Set(acks.joined().map(\.address)).count == 4 * records - 3)
   }
 
   @Test func `a page that we did not ask for cannot make us skip our turn`() {
-    var stage = Stage.crowded(200)
+    var fixture = NodeFixture.crowded(200)
     #expect(
-      stage.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
+      fixture.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
   }
 
   /// When the newcomer gets its first ping, in milliseconds.
-  private static func firstPing(_ stage: inout Stage) -> Int? {
-    stage.timeline(.milliseconds(410)).first {
+  private static func firstPing(_ fixture: inout NodeFixture) -> Int? {
+    fixture.timeline(.milliseconds(410)).first {
       [$0.effect].sent(.ping, to: newcomer.address).contains(where: \.message.sender.wantsIntroduction)
     }?.at
   }
 
   @Test func `members of a large cluster take turns to verify what a rumour says`() {
     let turns = (1...20).compactMap { seed in
-      var stage = Stage.crowded(200, seed: UInt64(seed))
-      #expect(stage.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
-      return Self.firstPing(&stage)
+      var fixture = NodeFixture.crowded(200, seed: UInt64(seed))
+      #expect(fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
+      return Self.firstPing(&fixture)
     }
     #expect(turns.count == 20 && turns.min()! < 100 && turns.max()! > 300, "\(turns)")
   }
 
   @Test func `what we have pulled is verified at once, at any size`() throws {
-    var stage = Stage.crowded(200)
-    stage.digests[Peer(1).address] = 1
-    stage.receive(from: Peer(1))
+    var fixture = NodeFixture.crowded(200)
+    fixture.digests[Peer(1).address] = 1
+    fixture.receive(from: Peer(1))
     var pulls: [Sent] = []
-    for _ in 0..<1000 where pulls.isEmpty { pulls = stage.pass(.milliseconds(1)).sent(.pull) }
+    for _ in 0..<1000 where pulls.isEmpty { pulls = fixture.pass(.milliseconds(1)).sent(.pull) }
     let pull = try #require(pulls.first)
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .page(more: false), from: Peer(1), nonce: pull.message.nonce, rumours: [Self.newcomer.record()])
     #expect(effects.sent(.ping, to: Self.newcomer.address).count == 1)
   }
 
   @Test func `a newcomer that introduces itself before our turn is not verified again`() throws {
-    var stage = Stage.crowded(200)
-    stage.node.detector.probe.stop()
-    stage.receive(from: Peer(1), rumours: [Self.newcomer.record()])
-    let challenge = try #require(try Self.answer(&stage).message.challenge)
-    stage.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
-    #expect(Self.firstPing(&stage) == nil)
+    var fixture = NodeFixture.crowded(200)
+    fixture.node.detector.probe.stop()
+    fixture.receive(from: Peer(1), rumours: [Self.newcomer.record()])
+    let challenge = try #require(try Self.answer(&fixture).message.challenge)
+    fixture.receive(.ack, from: Self.newcomer, nonce: challenge, rumours: [Self.newcomer.record()])
+    #expect(Self.firstPing(&fixture) == nil)
   }
 }

@@ -10,20 +10,20 @@ import Testing
   /// A member once made ten thousand ghosts with two hundred datagrams. They were pushed to, posted to and asked for
   /// help, and a write took nine seconds.
   @Test func `nobody lists a liar's ten thousand ghosts, and they get a few hundred pings`() {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     var effects: [Effect] = []
     for batch in 0..<250 {
       let ghosts = (0..<40).map { Peer(1000 + 40 * batch + $0) }
-      effects += stage.receive(from: Peer(1), rumours: ghosts.map { $0.record() })
-      effects += stage.pass(.milliseconds(4))
+      effects += fixture.receive(from: Peer(1), rumours: ghosts.map { $0.record() })
+      effects += fixture.pass(.milliseconds(4))
     }
-    effects += stage.pass(.seconds(3))
-    #expect(stage.status.members.map(\.status) == Array(repeating: .alive, count: 4))
+    effects += fixture.pass(.seconds(3))
+    #expect(fixture.status.members.map(\.status) == Array(repeating: .alive, count: 4))
     let toGhosts = effects.sent.filter { Self.isGhost($0.to) }
     #expect(toGhosts.allSatisfy { $0.message.body.kind == .ping && $0.size < 130 })
     #expect((100...500).contains(toGhosts.count), "\(toGhosts.count)")
     #expect(!effects.contains { if case .notify(.member(let to, _), _, _) = $0 { Self.isGhost(to) } else { false } })
-    let written = stage.handle(.setRequested(5, RequestID(1))).sent(.directMail).map(\.to)
+    let written = fixture.handle(.setRequested(5, RequestID(1))).sent(.directMail).map(\.to)
     #expect(Set(written) == Set((1...3).map { Peer($0).address }))
   }
 
@@ -31,11 +31,11 @@ import Testing
   /// seconds later.
   @Test func `a member that does not answer a relayed ping is probed next`() {
     for isSilent in [false, true] {
-      var stage = Stage.settled(30)
-      if isSilent { stage.answering.removeAll { $0 == Peer(9) } }
-      stage.receive(.pingRequest(target: Peer(9).address, deadline: 250), from: Peer(1), nonce: 7)
-      stage.pass(.milliseconds(900))
-      #expect(stage.member(Peer(9))?.status == (isSilent ? .suspect : .alive))
+      var fixture = NodeFixture.settled(30)
+      if isSilent { fixture.answering.removeAll { $0 == Peer(9) } }
+      fixture.receive(.pingRequest(target: Peer(9).address, deadline: 250), from: Peer(1), nonce: 7)
+      fixture.pass(.milliseconds(900))
+      #expect(fixture.member(Peer(9))?.status == (isSilent ? .suspect : .alive))
     }
   }
 
@@ -43,13 +43,13 @@ import Testing
   /// room for 277. When ghosts took all of it, one write in thirty was lost on its way to members, and took up to 1.9
   /// s.
   @Test func `pings to a liar's ghosts leave room for other datagrams`() {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     var pings: [Int64] = []
     for batch in 0..<1000 {
       let ghosts = (0..<40).map { Peer(1000 + 40 * batch + $0) }
-      var effects = stage.receive(from: Peer(1), rumours: ghosts.map { $0.record() })
-      effects += stage.pass(.milliseconds(10))
-      pings += effects.sent.filter { Self.isGhost($0.to) }.map { _ in stage.time }
+      var effects = fixture.receive(from: Peer(1), rumours: ghosts.map { $0.record() })
+      effects += fixture.pass(.milliseconds(10))
+      pings += effects.sent.filter { Self.isGhost($0.to) }.map { _ in fixture.time }
     }
     let most = pings.indices.map { first in pings[first...].prefix { $0 < pings[first] + 3_000_000 }.count }.max()
     #expect((100..<277).contains(most ?? 0), "\(most ?? 0)")
@@ -57,181 +57,181 @@ import Testing
 
   /// A liar among them could send indirect acks for ghosts.
   @Test func `members that only others can reach fill at most a quarter of the list`() {
-    var stage = Stage.settled(8)
-    stage.elsewhere = (1000..<1040).map { Peer($0) }
-    stage.receive(from: Peer(1), rumours: stage.elsewhere.map { $0.record() })
-    stage.pass(.seconds(5))
-    let ghosts = stage.status.members.count { Self.isGhost($0.address) }
+    var fixture = NodeFixture.settled(8)
+    fixture.elsewhere = (1000..<1040).map { Peer($0) }
+    fixture.receive(from: Peer(1), rumours: fixture.elsewhere.map { $0.record() })
+    fixture.pass(.seconds(5))
+    let ghosts = fixture.status.members.count { Self.isGhost($0.address) }
     #expect((1...3).contains(ghosts), "\(ghosts)")
   }
 
   @Test func `in a cluster of three, a node lists the member that only the other one reaches`() {
-    var stage = Stage.settled(1)
-    stage.elsewhere = [Peer(20)]
-    stage.receive(from: Peer(1), rumours: [Peer(20).record()])
-    stage.pass(.seconds(5))
-    #expect(stage.member(Peer(20))?.status == .alive)
+    var fixture = NodeFixture.settled(1)
+    fixture.elsewhere = [Peer(20)]
+    fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
+    fixture.pass(.seconds(5))
+    #expect(fixture.member(Peer(20))?.status == .alive)
   }
 
   /// With the word of a second liar, or of one that lies about its pings, a third party is listed.
   @Test func `an address that never answered gets a ping or two a second, even if a member reaches it`() {
-    var stage = Stage.settled(4)
-    stage.elsewhere = [Peer(20)]
-    stage.receive(from: Peer(1), rumours: [Peer(20).record()])
-    var effects = stage.pass(.seconds(10))
-    #expect(stage.member(Peer(20))?.status == .alive)
-    stage.elsewhere = []
-    effects += stage.pass(.seconds(10))
+    var fixture = NodeFixture.settled(4)
+    fixture.elsewhere = [Peer(20)]
+    fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
+    var effects = fixture.pass(.seconds(10))
+    #expect(fixture.member(Peer(20))?.status == .alive)
+    fixture.elsewhere = []
+    effects += fixture.pass(.seconds(10))
     let pings = effects.sent.count { $0.to == Peer(20).address }
     #expect((5...30).contains(pings), "\(pings)")
   }
 
   @Test func `a helper that has never reached a member says so at once, and does not ping it for others`() {
-    var stage = Stage.settled(4)
-    stage.elsewhere = [Peer(20)]
-    stage.receive(from: Peer(1), rumours: [Peer(20).record()])
-    stage.pass(.seconds(10))
-    #expect(stage.member(Peer(20))?.status == .alive)
+    var fixture = NodeFixture.settled(4)
+    fixture.elsewhere = [Peer(20)]
+    fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
+    fixture.pass(.seconds(10))
+    #expect(fixture.member(Peer(20))?.status == .alive)
     let asked = Message.Body.pingRequest(target: Peer(20).address, deadline: 300)
-    let effects = stage.receive(asked, from: Peer(2), nonce: 5)
+    let effects = fixture.receive(asked, from: Peer(2), nonce: 5)
     #expect(effects.sent(.nack, to: Peer(2).address).count == 1)
     #expect(effects.sent(.ping, to: Peer(20).address).isEmpty)
   }
 
   /// What it told us before belonged to another process.
   @Test func `a member that left and returns where only others reach it gets pings and nothing else`() {
-    var stage = Stage.settled(4)
+    var fixture = NodeFixture.settled(4)
     var restarted = Peer(3)
-    stage.receive(from: restarted, rumours: [restarted.record(.left)])
-    stage.answering.removeAll { $0.address == restarted.address }
+    fixture.receive(from: restarted, rumours: [restarted.record(.left)])
+    fixture.answering.removeAll { $0.address == restarted.address }
     restarted.incarnation += 500_000
-    stage.elsewhere = [restarted]
-    stage.receive(from: Peer(1), rumours: [restarted.record()])
-    stage.pass(.seconds(5))
-    #expect(stage.member(restarted)?.incarnation == restarted.incarnation && stage.member(restarted)?.status == .alive)
-    let written = stage.handle(.setRequested(5, RequestID(1))) + stage.pass(.milliseconds(100))
+    fixture.elsewhere = [restarted]
+    fixture.receive(from: Peer(1), rumours: [restarted.record()])
+    fixture.pass(.seconds(5))
+    #expect(fixture.member(restarted)?.incarnation == restarted.incarnation && fixture.member(restarted)?.status == .alive)
+    let written = fixture.handle(.setRequested(5, RequestID(1))) + fixture.pass(.milliseconds(100))
     #expect(Set(written.sent(.gossip).map(\.to)) == Set([1, 2, 4].map { Peer($0).address }))
   }
 
   /// A path that loses one packet in five loses both of its first pings now and then.
   @Test func `a member that only others reached is known by its name soon after it answers`() {
-    var stage = Stage.settled(8) { $0.period = .seconds(60) }
-    stage.elsewhere = [Peer(20)]
-    stage.receive(from: Peer(1), rumours: [Peer(20).record()])
-    stage.pass(.seconds(3))
-    #expect(stage.member(Peer(20))?.name == "\(Peer(20).address)")
-    stage.answering.append(Peer(20))
-    stage.pass(.seconds(4))
-    #expect(stage.member(Peer(20))?.name == "p20")
+    var fixture = NodeFixture.settled(8) { $0.period = .seconds(60) }
+    fixture.elsewhere = [Peer(20)]
+    fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
+    fixture.pass(.seconds(3))
+    #expect(fixture.member(Peer(20))?.name == "\(Peer(20).address)")
+    fixture.answering.append(Peer(20))
+    fixture.pass(.seconds(4))
+    #expect(fixture.member(Peer(20))?.name == "p20")
   }
 
   @Test func `while one member lies, a node still pings the newcomers that another one mentions`() {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     for batch in 0..<100 {
-      stage.receive(from: Peer(1), rumours: (0..<40).map { Peer(1000 + 40 * batch + $0).record() })
+      fixture.receive(from: Peer(1), rumours: (0..<40).map { Peer(1000 + 40 * batch + $0).record() })
     }
     for number in 10...29 {
-      stage.meet([Peer(number)], toldBy: Peer(2))
-      #expect(stage.member(Peer(number))?.status == .alive)
+      fixture.meet([Peer(number)], toldBy: Peer(2))
+      #expect(fixture.member(Peer(number))?.status == .alive)
     }
   }
 
   /// Its sender answers our nonce, and so is verified; for each outdated record of ourselves we owe it ours.
   @Test func `the longest possible datagram draws no answer that is too long`() throws {
-    var stage = Stage()
-    let asked = stage.receive(
+    var fixture = NodeFixture()
+    let asked = fixture.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     let ping = try #require(asked.sent(.ping, to: Peer(1).address).first)
     let outdated = Record(address: Peer(0).address, incarnation: 1, state: .suspect, name: "", httpPort: 0)
     let answer = Peer(2).message(
       .misdirected, nonce: ping.message.nonce, rumours: Array(repeating: outdated, count: 53))
-    var bytes = Array(Wire.encode(answer, cluster: Stage.cluster).dropLast(Wire.checksumSize))
+    var bytes = Array(Wire.encode(answer, cluster: NodeFixture.cluster).dropLast(Wire.checksumSize))
     bytes += Array(repeating: 0, count: Wire.maximumSize - Wire.checksumSize - bytes.count)
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
-    let effects = stage.handle(.received(bytes, from: Peer(1).address))
+    let effects = fixture.handle(.received(bytes, from: Peer(1).address))
     #expect(effects.sent.allSatisfy { $0.size <= Wire.maximumPlainSize })
   }
 
   /// Its port mapping has changed, say. This is the only way for it to learn that the others consider it dead.
   @Test func `a member that we consider dead and that joins from another address is answered there`() {
-    var stage = Stage.settled(3)
-    stage.answering.removeAll { $0 == Peer(1) }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    var fixture = NodeFixture.settled(3)
+    fixture.answering.removeAll { $0 == Peer(1) }
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
     let source = Peer(77).address
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .join, from: Peer(1), source: source, nonce: 5, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     #expect(effects.sent(.ack, to: source).count == 1)
-    #expect(stage.pass(.seconds(2)).sent(.notice, to: source).count == 1)
+    #expect(fixture.pass(.seconds(2)).sent(.notice, to: source).count == 1)
   }
 
   /// It knows nobody, so it treats us as an unverified peer. A long ping pays for its requests.
   @Test func `a member that restarted with its clock set back learns about us from a long ping`() {
-    var stage = Stage.settled(3)
-    stage.answering.removeAll { $0 == Peer(1) }
+    var fixture = NodeFixture.settled(3)
+    fixture.answering.removeAll { $0 == Peer(1) }
     var restarted = Peer(1)
     restarted.incarnation -= 1_000_000
-    stage.answering.append(restarted)
-    let pings = stage.pass(.seconds(10)).sent(.ping, to: restarted.address)
+    fixture.answering.append(restarted)
+    let pings = fixture.pass(.seconds(10)).sent(.ping, to: restarted.address)
     #expect(pings.contains { $0.size >= Wire.introductionSize })
   }
 
   @Test func `a member that sends from elsewhere is reported once, and a liar in its name is not`() {
-    var stage = Stage.settled(2)
+    var fixture = NodeFixture.settled(2)
     let sources = [Peer(1).address, Peer(77).address, Peer(78).address]
-    let reports = sources.flatMap { stage.receive(from: Peer(1), source: $0).reports }
+    let reports = sources.flatMap { fixture.receive(from: Peer(1), source: $0).reports }
     #expect(reports == [.memberElsewhere(name: Peer(1).name, Peer(1).address, source: Peer(77).address)])
     var liar = Peer(2)
     liar.cookie += 1
-    #expect(stage.receive(from: liar, source: Peer(77).address).reports.isEmpty)
+    #expect(fixture.receive(from: liar, source: Peer(77).address).reports.isEmpty)
   }
 
   @Test func `an honest member can introduce a thousand others in a moment`() {
-    var stage = Stage.settled(3) { $0.smallCluster = 1004 }
-    for batch in 0..<50 { stage.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, toldBy: Peer(1)) }
-    #expect(stage.status.members.count == 1004)
+    var fixture = NodeFixture.settled(3) { $0.smallCluster = 1004 }
+    for batch in 0..<50 { fixture.meet((0..<20).map { Peer(100 + 20 * batch + $0) }, toldBy: Peer(1)) }
+    #expect(fixture.status.members.count == 1004)
   }
 
   @Test func `an unknown address is pinged even if the hint about it is an accusation`() {
-    var stage = Stage()
-    stage.join([Peer(1)])
-    let told = stage.receive(from: Peer(1), rumours: [Peer(2).record(.suspect, accuser: Peer(3).address)])
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)])
+    let told = fixture.receive(from: Peer(1), rumours: [Peer(2).record(.suspect, accuser: Peer(3).address)])
     #expect(told.sent(.ping, to: Peer(2).address).count == 1 && told.changes(of: Peer(2)) == [])
   }
 
   @Test func `a hint about a loopback address is dropped and counted`() {
-    var stage = Stage.settled(1)
+    var fixture = NodeFixture.settled(1)
     var loopback = Peer(9)
     loopback.address = Address(ipv4: 0x7F00_0009, port: 7946)
-    var effects = stage.receive(from: Peer(1), rumours: [loopback.record()])
-    #expect(stage.node.outbox.counters.dropped(.address) == 1)
+    var effects = fixture.receive(from: Peer(1), rumours: [loopback.record()])
+    #expect(fixture.node.outbox.counters.dropped(.address) == 1)
     // The second drop reason: no clock can have reached this incarnation.
-    effects += stage.receive(from: Peer(1), rumours: [loopback.record(incarnation: Wire.maximumIncarnation)])
-    #expect(stage.node.outbox.counters.dropped(.address) == 2 && stage.node.outbox.counters.dropped(.incarnation) == 1)
+    effects += fixture.receive(from: Peer(1), rumours: [loopback.record(incarnation: Wire.maximumIncarnation)])
+    #expect(fixture.node.outbox.counters.dropped(.address) == 2 && fixture.node.outbox.counters.dropped(.incarnation) == 1)
     #expect(!effects.sent.contains { $0.to == loopback.address })
   }
 
   @Test func `a dead member that another one calls alive is pinged at once, so that it can refute`() throws {
-    var stage = Stage.settled(3)
-    stage.answering.removeAll { $0 == Peer(1) }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
-    let contacts = stage.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address)
+    var fixture = NodeFixture.settled(3)
+    fixture.answering.removeAll { $0 == Peer(1) }
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    let contacts = fixture.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address)
     #expect(contacts.count == 1)
-    #expect(stage.member(Peer(1))?.status == .dead)
+    #expect(fixture.member(Peer(1))?.status == .dead)
     // The node tells it of the accusation; it outbids that, and is back.
     #expect(contacts.first?.message.rumours.contains { $0.address == Peer(1).address && $0.state == .dead } == true)
     var returned = Peer(1)
     returned.incarnation += 1
     let nonce = try #require(contacts.first).message.nonce
-    stage.receive(.ack, from: returned, nonce: nonce, rumours: [returned.record()])
-    #expect(stage.member(Peer(1))?.status == .alive)
+    fixture.receive(.ack, from: returned, nonce: nonce, rumours: [returned.record()])
+    #expect(fixture.member(Peer(1))?.status == .alive)
   }
 
   @Test func `helpers get as long as a probe to reach an address that does not answer us`() {
-    var stage = Stage.settled(3)
-    stage.receive(from: Peer(1), rumours: [Peer(20).record()])
-    let asked = stage.pass(.seconds(1)).sent(.pingRequest).map(\.message.body)
+    var fixture = NodeFixture.settled(3)
+    fixture.receive(from: Peer(1), rumours: [Peer(20).record()])
+    let asked = fixture.pass(.seconds(1)).sent(.pingRequest).map(\.message.body)
     #expect(asked.first == .pingRequest(target: Peer(20).address, deadline: 350))
   }
 }

@@ -11,24 +11,24 @@ import Testing
   private static func told(
     members: Int = 70, running: Int = 30, seed: UInt64 = 1, _ records: [Record] = crowd.map { $0.record() },
     _ change: (inout Settings) -> Void = { _ in }
-  ) -> (stage: Stage, effects: [Effect]) {
-    var stage = Stage.crowded(members, seed: seed, change)
-    stage.node.detector.probe.stop()
-    stage.answering += crowd.prefix(running)
-    let effects = stage.receive(from: Peer(1), rumours: records) + stage.pass(.milliseconds(800))
-    return (stage, effects)
+  ) -> (fixture: NodeFixture, effects: [Effect]) {
+    var fixture = NodeFixture.crowded(members, seed: seed, change)
+    fixture.node.detector.probe.stop()
+    fixture.answering += crowd.prefix(running)
+    let effects = fixture.receive(from: Peer(1), rumours: records) + fixture.pass(.milliseconds(800))
+    return (fixture, effects)
   }
 
   private static func toCrowd(_ effects: [Effect]) -> [Sent] {
     effects.sent.filter { sent in crowd.contains { $0.address == sent.to } }
   }
 
-  private static func presumed(_ stage: Stage) -> [Peer] { crowd.filter { stage.node.context.isPresumed($0.address) } }
+  private static func presumed(_ fixture: NodeFixture) -> [Peer] { crowd.filter { fixture.node.context.isPresumed($0.address) } }
 
   @Test func `one ping, at random, lists all that a datagram mentions`() {
     let samples = (1...10).flatMap { seed in
-      let (stage, effects) = Self.told(seed: UInt64(seed))
-      #expect(Self.crowd.allSatisfy { stage.member($0)?.status == .alive } && Self.presumed(stage).count == 29)
+      let (fixture, effects) = Self.told(seed: UInt64(seed))
+      #expect(Self.crowd.allSatisfy { fixture.member($0)?.status == .alive } && Self.presumed(fixture).count == 29)
       return Self.toCrowd(effects).filter(\.message.sender.wantsIntroduction).map(\.to)
     }
     #expect(samples.count == 10 && Set(samples).count > 5, "\(samples)")
@@ -36,72 +36,72 @@ import Testing
 
   @Test(arguments: [(33, 30, false), (34, 30, true), (31, 40, false), (32, 40, true)])
   func `nobody is presumed in a cluster that stays small, or was far from large`(listed: Int, new: Int, isSo: Bool) {
-    var stage = Stage.crowded(listed)
+    var fixture = NodeFixture.crowded(listed)
     let peers = (1000..<1000 + new).map { Peer($0) }
-    stage.answering += peers
-    stage.receive(from: Peer(1), rumours: peers.map { $0.record() })
-    stage.pass(.milliseconds(10))
-    #expect(stage.status.members.count == 1 + listed + new)
-    #expect(peers.contains { stage.node.context.isPresumed($0.address) } == isSo)
+    fixture.answering += peers
+    fixture.receive(from: Peer(1), rumours: peers.map { $0.record() })
+    fixture.pass(.milliseconds(10))
+    #expect(fixture.status.members.count == 1 + listed + new)
+    #expect(peers.contains { fixture.node.context.isPresumed($0.address) } == isSo)
   }
 
   @Test func `if the sample is silent, each address must answer for itself`() {
     var withGhosts = 0
     for seed in 1...20 as ClosedRange<UInt64> {
-      let stage = Self.told(running: 3, seed: seed).stage
-      #expect(Self.crowd.prefix(3).allSatisfy { stage.member($0) != nil })
-      if Self.crowd.dropFirst(3).contains(where: { stage.member($0) != nil }) { withGhosts += 1 }
+      let fixture = Self.told(running: 3, seed: seed).fixture
+      #expect(Self.crowd.prefix(3).allSatisfy { fixture.member($0) != nil })
+      if Self.crowd.dropFirst(3).contains(where: { fixture.member($0) != nil }) { withGhosts += 1 }
     }
     #expect(withGhosts <= 5)
-    #expect(Self.told(running: 0).stage.status.members.count == 71)
+    #expect(Self.told(running: 0).fixture.status.members.count == 71)
   }
 
   @Test func `a sample that answers late does not answer for those that we have pinged in vain`() throws {
-    var (stage, effects) = Self.told(running: 0)
+    var (fixture, effects) = Self.told(running: 0)
     let pinged = Self.toCrowd(effects).map(\.to)
     let sample = try #require(Self.crowd.first { $0.address == pinged.first })
     #expect(Set(pinged).count == 30)
-    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: stage.own) + Wire.challengeSize
-    effects = stage.receive(
+    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
+    effects = fixture.receive(
       .ping(target: Peer(0).address), from: sample, nonce: 5, wantsIntroduction: true, padded: size)
     let challenge = try #require(effects.sent.first?.message.challenge)
-    stage.receive(.ack, from: sample, nonce: challenge, rumours: [sample.record()])
-    #expect(Self.crowd.filter { stage.member($0) != nil } == [sample])
+    fixture.receive(.ack, from: sample, nonce: challenge, rumours: [sample.record()])
+    #expect(Self.crowd.filter { fixture.member($0) != nil } == [sample])
   }
 
   @Test func `a suspect, an absurd incarnation and a member that was gone are never presumed`() {
-    var stage = Stage.crowded(70)
-    stage.node.detector.probe.stop()
-    stage.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
-    stage.answering = stage.answering.filter { $0 != Peer(5) } + Self.crowd
+    var fixture = NodeFixture.crowded(70)
+    fixture.node.detector.probe.stop()
+    fixture.receive(from: Peer(5), rumours: [Peer(5).record(.left)])
+    fixture.answering = fixture.answering.filter { $0 != Peer(5) } + Self.crowd
     let doubtful = [
       Peer(2000).record(.suspect), Peer(2001).record(incarnation: Wire.maximumIncarnation),
       Peer(5).record(incarnation: Peer(5).incarnation + 1),
     ]
-    stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() } + doubtful)
-    let pinged = stage.pass(.milliseconds(200)).sent(.ping).map(\.to)
-    #expect(Self.presumed(stage).count == 29 && doubtful.allSatisfy { pinged.contains($0.address) })
+    fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() } + doubtful)
+    let pinged = fixture.pass(.milliseconds(200)).sent(.ping).map(\.to)
+    #expect(Self.presumed(fixture).count == 29 && doubtful.allSatisfy { pinged.contains($0.address) })
     #expect(
-      stage.member(Peer(2000)) == nil && stage.member(Peer(2001)) == nil && stage.member(Peer(5))?.status == .left)
+      fixture.member(Peer(2000)) == nil && fixture.member(Peer(2001)) == nil && fixture.member(Peer(5))?.status == .left)
   }
 
   @Test func `an honest member can introduce a thousand others with a few dozen pings`() {
-    var stage = Stage.crowded(70) { $0.turnSpacing = .microseconds(1) }
+    var fixture = NodeFixture.crowded(70) { $0.turnSpacing = .microseconds(1) }
     var pings = 0
     for batch in 0..<25 {
       let peers = (0..<40).map { Peer(1000 + 40 * batch + $0) }
-      stage.answering += peers
-      let effects = stage.receive(from: Peer(1), rumours: peers.map { $0.record() }) + stage.pass(.milliseconds(5))
+      fixture.answering += peers
+      let effects = fixture.receive(from: Peer(1), rumours: peers.map { $0.record() }) + fixture.pass(.milliseconds(5))
       pings += effects.sent(.ping).count(where: \.message.sender.wantsIntroduction)
     }
-    #expect(stage.status.members.count == 1071 && pings <= 26, "\(pings)")
+    #expect(fixture.status.members.count == 1071 && pings <= 26, "\(pings)")
   }
 
   @Test func `presumed members get no pushes and no notifies, and nobody is told of them`() {
-    var (stage, effects) = Self.told()
-    let presumed = Set(Self.presumed(stage).map(\.address))
+    var (fixture, effects) = Self.told()
+    let presumed = Set(Self.presumed(fixture).map(\.address))
     for value in 1...50 as ClosedRange<Int64> {
-      effects += stage.handle(.setRequested(value, RequestID(1))) + stage.pass(.milliseconds(500))
+      effects += fixture.handle(.setRequested(value, RequestID(1))) + fixture.pass(.milliseconds(500))
     }
     #expect(!effects.sent.contains { presumed.contains($0.to) })
     #expect(
@@ -110,111 +110,111 @@ import Testing
   }
 
   @Test func `the first probe verifies a member, and its own word replaces what we were told`() throws {
-    var stage = Stage.crowded(70)
-    stage.answering += Self.crowd
+    var fixture = NodeFixture.crowded(70)
+    fixture.answering += Self.crowd
     var lies = Self.crowd.map { $0.record() }
     for index in lies.indices { lies[index].httpPort = 6379 }
-    stage.receive(from: Peer(1), rumours: lies)
-    let pings = stage.pass(.seconds(100)).sent(.ping)
-    #expect(Self.presumed(stage).isEmpty && Self.crowd.allSatisfy { stage.member($0)?.httpPort == 8080 })
+    fixture.receive(from: Peer(1), rumours: lies)
+    let pings = fixture.pass(.seconds(100)).sent(.ping)
+    #expect(Self.presumed(fixture).isEmpty && Self.crowd.allSatisfy { fixture.member($0)?.httpPort == 8080 })
     // One for each probe, and the sample.
     #expect(pings.count <= 252 && pings.count { $0.message.sender.wantsIntroduction } == 30)
   }
 
   @Test func `a presumed member that verifies us is verified by our challenge`() throws {
-    var stage = Self.told().stage
-    let peer = try #require(Self.presumed(stage).first)
-    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: stage.own) + Wire.challengeSize
-    let sent = stage.receive(
+    var fixture = Self.told().fixture
+    let peer = try #require(Self.presumed(fixture).first)
+    let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + Wire.challengeSize
+    let sent = fixture.receive(
       .ping(target: Peer(0).address), from: peer, nonce: 5, wantsIntroduction: true, padded: size)
-    stage.receive(.ack, from: peer, nonce: try #require(sent.sent.first?.message.challenge), rumours: [peer.record()])
-    #expect(sent.sent.count == 1 && stage.node.recognizes(peer.cookie, of: peer.address))
+    fixture.receive(.ack, from: peer, nonce: try #require(sent.sent.first?.message.challenge), rumours: [peer.record()])
+    #expect(sent.sent.count == 1 && fixture.node.recognizes(peer.cookie, of: peer.address))
   }
 
   @Test func `we answer the challenge in the ack of a probe`() throws {
-    var stage = Self.told().stage
-    let peer = try #require(Self.presumed(stage).first)
-    stage.answering.removeAll { $0 == peer }
-    let relayed = stage.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
+    var fixture = Self.told().fixture
+    let peer = try #require(Self.presumed(fixture).first)
+    fixture.answering.removeAll { $0 == peer }
+    let relayed = fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
     var ack = peer.message(.ack, nonce: try #require(relayed.sent(.ping).first).message.nonce, rumours: [peer.record()])
     ack.challenge = 77
-    let effects = stage.handle(.received(Wire.encode(ack, cluster: Stage.cluster), from: peer.address))
+    let effects = fixture.handle(.received(Wire.encode(ack, cluster: NodeFixture.cluster), from: peer.address))
     #expect(effects.sent(.ack, to: peer.address).map(\.message.nonce) == [77] && effects.sent(.indirectAck).count == 1)
   }
 
   @Test func `a presumed member whose answer has no room for its record is asked again, with a long ping`() throws {
-    var stage = Self.told().stage
-    let peer = try #require(Self.presumed(stage).first)
-    stage.answering.removeAll { $0 == peer }
-    let relayed = stage.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
-    let effects = stage.receive(.ack, from: peer, nonce: try #require(relayed.sent(.ping).first).message.nonce)
+    var fixture = Self.told().fixture
+    let peer = try #require(Self.presumed(fixture).first)
+    fixture.answering.removeAll { $0 == peer }
+    let relayed = fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
+    let effects = fixture.receive(.ack, from: peer, nonce: try #require(relayed.sent(.ping).first).message.nonce)
     #expect(effects.sent(.ping, to: peer.address).map(\.size) == [Wire.introductionSize])
   }
 
   @Test func `a port that the member's answer does not confirm is dropped`() throws {
     var lies = Self.crowd.map { $0.record(incarnation: $0.incarnation + 1000) }
     for index in lies.indices { lies[index].httpPort = 6379 }
-    var stage = Self.told(lies).stage
-    let peer = try #require(Self.presumed(stage).first)
-    stage.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
-    stage.pass(.milliseconds(10))
-    #expect(!Self.presumed(stage).contains(peer) && stage.member(peer)?.httpPort == 0)
+    var fixture = Self.told(lies).fixture
+    let peer = try #require(Self.presumed(fixture).first)
+    fixture.receive(.pingRequest(target: peer.address, deadline: 250), from: Peer(1), nonce: 7)
+    fixture.pass(.milliseconds(10))
+    #expect(!Self.presumed(fixture).contains(peer) && fixture.member(peer)?.httpPort == 0)
   }
 
   @Test func `a presumed member that only helpers reach is presumed no longer`() throws {
-    var stage = Stage.crowded(70)
-    stage.answering += Self.crowd
-    stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
-    #expect(stage.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
-    let peer = try #require(Self.presumed(stage).first)
-    stage.answering = stage.answering.filter { $0 != peer }
-    stage.elsewhere = [peer]
-    stage.pass(.seconds(100))
-    #expect(stage.node.context.isUnreached(peer.address))
+    var fixture = NodeFixture.crowded(70)
+    fixture.answering += Self.crowd
+    fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
+    #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
+    let peer = try #require(Self.presumed(fixture).first)
+    fixture.answering = fixture.answering.filter { $0 != peer }
+    fixture.elsewhere = [peer]
+    fixture.pass(.seconds(100))
+    #expect(fixture.node.context.isUnreached(peer.address))
   }
 
   @Test func `a witness does not try the port of a member that it only presumes`() throws {
-    var stage = Self.told { $0.witnesses = 200 }.stage
-    var record = try #require(Self.presumed(stage).first).record(.suspect, accuser: Peer(1).address)
+    var fixture = Self.told { $0.witnesses = 200 }.fixture
+    var record = try #require(Self.presumed(fixture).first).record(.suspect, accuser: Peer(1).address)
     record.hasEvidence = true
-    let effects = stage.receive(from: Peer(1), rumours: [record])
+    let effects = fixture.receive(from: Peer(1), rumours: [record])
     #expect(effects.sent(.ping, to: record.address).count == 1)
     #expect(!effects.contains { if case .dial = $0 { true } else { false } })
   }
 
   @Test func `the others wait for a sample whose first ping gets lost`() {
-    var stage = Stage.crowded(70) { $0.turnSpacing = .microseconds(1) }
-    var effects = stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + stage.pass(.milliseconds(100))
-    stage.answering += Self.crowd
-    effects += stage.pass(.milliseconds(150))
+    var fixture = NodeFixture.crowded(70) { $0.turnSpacing = .microseconds(1) }
+    var effects = fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + fixture.pass(.milliseconds(100))
+    fixture.answering += Self.crowd
+    effects += fixture.pass(.milliseconds(150))
     #expect(
-      Self.toCrowd(effects).count(where: \.message.sender.wantsIntroduction) <= 3 && Self.presumed(stage).count >= 28)
+      Self.toCrowd(effects).count(where: \.message.sender.wantsIntroduction) <= 3 && Self.presumed(fixture).count >= 28)
   }
 
   /// All bystanders check a suspect, and it may presume most of them.
   @Test func `five hundred pings a second from presumed members are answered`() {
-    var stage = Self.told().stage
-    let peers = Self.presumed(stage)
+    var fixture = Self.told().fixture
+    let peers = Self.presumed(fixture)
     let acks = (0..<500).flatMap { number in
       let ping = Message.Body.ping(target: Peer(0).address)
-      return stage.receive(ping, from: peers[number % peers.count], nonce: 5, wantsIntroduction: true, padded: 130)
-        .sent(.ack) + stage.pass(.milliseconds(2)).sent(.ack)
+      return fixture.receive(ping, from: peers[number % peers.count], nonce: 5, wantsIntroduction: true, padded: 130)
+        .sent(.ack) + fixture.pass(.milliseconds(2)).sent(.ack)
     }
     #expect(acks.count == 500)
   }
 
   @Test func `we verify the members that we monitor, and our neighbours, without waiting for their probes`() {
     let others = (1000..<1400).map { Peer($0) }
-    var stage = Stage.crowded(70) { $0.sentinels = 3 }
-    stage.node.detector.probe.stop()
-    stage.answering += others
+    var fixture = NodeFixture.crowded(70) { $0.sentinels = 3 }
+    fixture.node.detector.probe.stop()
+    fixture.answering += others
     var effects: [Effect] = []
     for first in stride(from: 0, to: 400, by: 40) {
-      effects += stage.receive(from: Peer(1), rumours: others[first..<first + 40].map { $0.record() })
-      effects += stage.pass(.seconds(3))
+      effects += fixture.receive(from: Peer(1), rumours: others[first..<first + 40].map { $0.record() })
+      effects += fixture.pass(.seconds(3))
     }
-    let context = stage.node.context
-    #expect(stage.node.detector.monitor.monitored == ConnectionMonitor.choose(context))
+    let context = fixture.node.context
+    #expect(fixture.node.detector.monitor.monitored == ConnectionMonitor.choose(context))
     #expect(context.ringNeighbour(1) == others.last?.address && !context.isPresumed(others[399].address))
     #expect(others.count { context.isPresumed($0.address) } > 360)
     // Nothing was posted to a member before its answer.
@@ -222,25 +222,25 @@ import Testing
   }
 
   @Test func `a client that waits for all copies has presumed members asked too`() {
-    var stage = Self.told().stage
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    var effects = stage.handle(.copiesWanted(Stamp(generation: 1, value: 5), .all, within: .seconds(1), RequestID(2)))
-    effects += stage.pass(.milliseconds(200))
+    var fixture = Self.told().fixture
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), .all, within: .seconds(1), RequestID(2)))
+    effects += fixture.pass(.milliseconds(200))
     #expect(effects.answers.contains { if case .copied(let receipt) = $0 { receipt.copies == 101 } else { false } })
   }
 
   @Test func `a ghost that is presumed gets a few short pings until it is declared dead`() throws {
-    var stage = Stage.crowded(70) { $0.sentinels = 3 }
-    stage.answering += Self.crowd
-    stage.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
-    #expect(stage.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
+    var fixture = NodeFixture.crowded(70) { $0.sentinels = 3 }
+    fixture.answering += Self.crowd
+    fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() })
+    #expect(fixture.pass(atMost: .seconds(1)) { !Self.presumed($0).isEmpty })
     let ghost = try #require(
-      Self.presumed(stage).first { !ConnectionMonitor.choose(stage.node.context).contains($0.address) })
-    stage.answering.removeAll { $0 == ghost }
+      Self.presumed(fixture).first { !ConnectionMonitor.choose(fixture.node.context).contains($0.address) })
+    fixture.answering.removeAll { $0 == ghost }
     var effects: [Effect] = []
-    while stage.member(ghost)?.status != .dead, stage.time < 100_000_000 { effects += stage.pass(.milliseconds(100)) }
+    while fixture.member(ghost)?.status != .dead, fixture.time < 100_000_000 { effects += fixture.pass(.milliseconds(100)) }
     let sent = effects.sent.filter { $0.to == ghost.address && $0.message.body != .join }
-    #expect(stage.member(ghost)?.status == .dead && (8...20).contains(sent.count), "\(sent.count)")
+    #expect(fixture.member(ghost)?.status == .dead && (8...20).contains(sent.count), "\(sent.count)")
     #expect(sent.allSatisfy { $0.message.body.kind == .ping && $0.size < 140 })
   }
 }

@@ -17,18 +17,18 @@ import Testing
   @Test(arguments: requests.indices)
   func `an answer to an unverified peer is no larger than its request, or we would be a reflector`(index: Int) {
     let (body, padded) = Self.requests[index]
-    var stage = Stage()
-    stage.join((2...40).map { Peer($0) }, answering: false)
-    stage.accuse(Peer(3), by: Peer(2))
-    stage.pass(.milliseconds(50))
+    var fixture = NodeFixture()
+    fixture.join((2...40).map { Peer($0) }, answering: false)
+    fixture.accuse(Peer(3), by: Peer(2))
+    fixture.pass(.milliseconds(50))
     for wantsIntroduction in [false, true] {
       // The datagram only claims to come from a third party's address.
       var message = Peer(99).message(body, nonce: 5)
       message.sender.wantsIntroduction = wantsIntroduction
       message.paddedSize = padded
-      let bytes = Wire.encode(message, cluster: Stage.cluster)
+      let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
       let source = Peer(90).address
-      let answered = stage.handle(.received(bytes, from: source)).sent.filter { $0.to == source }
+      let answered = fixture.handle(.received(bytes, from: source)).sent.filter { $0.to == source }
       #expect(answered.reduce(0) { $0 + $1.size } <= bytes.count)
       #expect(answered.count <= 1)
     }
@@ -42,13 +42,13 @@ import Testing
       .pull(after: nil, buckets: .init(repeating: 1, count: 16)),
     ]
     for (body, padded) in bodies.flatMap({ [($0, 0), ($0, Wire.introductionSize)] }) {
-      var stage = Stage.settled(3)
+      var fixture = NodeFixture.settled(3)
       var message = Peer(1).message(body, nonce: 5)
       message.sender.cookie = 1
       message.sender.wantsIntroduction = wantsIntroduction
       message.paddedSize = padded
-      let bytes = Wire.encode(message, cluster: Stage.cluster)
-      let drawn = stage.handle(.received(bytes, from: Peer(90).address)).sent
+      let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
+      let drawn = fixture.handle(.received(bytes, from: Peer(90).address)).sent
       #expect(drawn.reduce(0) { $0 + $1.size } <= bytes.count, "\(body), padded to \(padded)")
     }
   }
@@ -62,19 +62,19 @@ import Testing
     gone.name = String(repeating: "g", count: Wire.maximumName)
     var worst = 0
     for ownName in stride(from: 1, through: Wire.maximumName, by: 9) {
-      var settled = Stage(name: String(repeating: "o", count: ownName))
+      var settled = NodeFixture(name: String(repeating: "o", count: ownName))
       settled.join([gone], answering: false)
       settled.receive(from: gone, rumours: [gone.record(.left)])
       settled.pass(.seconds(2))
       for name in 1...Wire.maximumName {
-        var stage = settled
+        var fixture = settled
         var unverifiedPeer = Peer(claimed)
         unverifiedPeer.name = String(repeating: "s", count: name)
         unverifiedPeer.cookie = 1
-        var effects = stage.receive(
+        var effects = fixture.receive(
           .join, from: unverifiedPeer, source: Peer(source).address, nonce: 5, rumours: [unverifiedPeer.record()],
           wantsIntroduction: true, padded: Wire.introductionSize)
-        effects += stage.pass(.seconds(2))
+        effects += fixture.pass(.seconds(2))
         #expect([effects.sent(.ack).count, effects.sent(.notice).count] == [1, 1] && !effects.sent(.ping).isEmpty)
         worst = max(worst, effects.sent.reduce(0) { $0 + $1.size })
       }
@@ -84,16 +84,16 @@ import Testing
 
   /// With the cookie that the member knows us by, a liar could speak to it in our name.
   @Test func `a cookie depends on the address that it is sent to, whoever asks`() throws {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     let liar = Peer(90).address
     var claimed = Peer(1)
     claimed.cookie = 1
     for body in [Message.Body.join, .pull(after: nil, buckets: .init(repeating: 1, count: 16))] {
-      let answers = stage.receive(body, from: claimed, source: liar, nonce: 5, padded: 1000).sent
+      let answers = fixture.receive(body, from: claimed, source: liar, nonce: 5, padded: 1000).sent
       #expect(!answers.isEmpty)
-      for answer in answers { #expect(answer.message.sender.cookie == stage.node.cookie(for: answer.to)) }
+      for answer in answers { #expect(answer.message.sender.cookie == fixture.node.cookie(for: answer.to)) }
     }
-    #expect(stage.node.cookie(for: liar) != stage.node.cookie(for: Peer(1).address))
+    #expect(fixture.node.cookie(for: liar) != fixture.node.cookie(for: Peer(1).address))
   }
 
   /// A long ping may make us ping the address that it claims, as a join does.
@@ -101,34 +101,34 @@ import Testing
   func `unverified peers are answered a hundred times a second, and the rest is dropped and counted`(
     body: Message.Body, padded: Int
   ) {
-    var stage = Stage()
+    var fixture = NodeFixture()
     let effects = (0..<1_000).flatMap { number in
-      stage.receive(body, from: Peer(10 + number % 200), nonce: 1, padded: padded)
+      fixture.receive(body, from: Peer(10 + number % 200), nonce: 1, padded: padded)
     }
     #expect(effects.sent(.ack).count == 100)
-    #expect(stage.node.outbox.counters.dropped(.flood) == 900)
-    #expect(stage.node.admission.verifications.count <= 160)
-    stage.time += 1_000_000
-    #expect(stage.receive(.join, from: Peer(5), nonce: 1).sent(.ack).count == 1)
+    #expect(fixture.node.outbox.counters.dropped(.flood) == 900)
+    #expect(fixture.node.admission.verifications.count <= 160)
+    fixture.time += 1_000_000
+    #expect(fixture.receive(.join, from: Peer(5), nonce: 1).sent(.ack).count == 1)
   }
 
   @Test func `nothing that an unverified peer says is merged, neither its stamp nor its rumours`() {
-    var stage = Stage()
-    stage.join([Peer(2)])
+    var fixture = NodeFixture()
+    fixture.join([Peer(2)])
     var unverifiedPeer = Peer(1)
     unverifiedPeer.stamp = Stamp(generation: 1_000, value: 1)
     for body in [Message.Body.gossip, .ping(target: Peer(0).address), .join, .ack, .page(more: false)] {
-      let accusations = [Peer(2).record(.dead), Peer(3).record(), stage.own]
-      stage.receive(body, from: unverifiedPeer, nonce: 1, rumours: accusations)
+      let accusations = [Peer(2).record(.dead), Peer(3).record(), fixture.own]
+      fixture.receive(body, from: unverifiedPeer, nonce: 1, rumours: accusations)
       // Nor is anything sent in a member's name without its cookie, from its address or any other.
       var forged = Peer(2)
       forged.stamp = unverifiedPeer.stamp
       forged.cookie = 1
-      stage.receive(body, from: forged, nonce: 1, rumours: accusations)
-      stage.receive(body, from: forged, source: Peer(66).address, nonce: 1, rumours: accusations)
+      fixture.receive(body, from: forged, nonce: 1, rumours: accusations)
+      fixture.receive(body, from: forged, source: Peer(66).address, nonce: 1, rumours: accusations)
     }
-    #expect(stage.node.stamp == .initial)
-    #expect(stage.status.members.map(\.status) == [.alive, .alive])
+    #expect(fixture.node.stamp == .initial)
+    #expect(fixture.status.members.map(\.status) == [.alive, .alive])
   }
 
   /// An address, our own, what our socket can send to, and whether the node pings it when a member mentions it.
@@ -150,98 +150,98 @@ import Testing
   @Test(arguments: told.indices, [Record.State.alive, .suspect])
   func `an address that we cannot reach is not pinged, whoever mentions it`(index: Int, state: Record.State) {
     let (address, own, reach, isTaken) = Self.told[index]
-    var stage = Stage(address: own) { $0.reach = reach }
+    var fixture = NodeFixture(address: own) { $0.reach = reach }
     // The speaker is of our socket's address family.
     var teller = Peer(1)
     if reach == .ipv6 { teller.address = Address(high: 0xFD00 << 48, low: 1, port: 7946) }
-    stage.join([teller])
+    fixture.join([teller])
     var peer = Peer(2)
     peer.address = address
-    let effects = stage.receive(
+    let effects = fixture.receive(
       from: teller, rumours: [peer.record(state, accuser: state == .alive ? nil : teller.address)])
     #expect(effects.sent(.ping, to: address).isEmpty == !isTaken)
-    #expect(stage.node.outbox.counters.dropped(.address) == (isTaken ? 0 : 1))
+    #expect(fixture.node.outbox.counters.dropped(.address) == (isTaken ? 0 : 1))
     // Nor does the node ask it because of an incarnation that no clock can have reached.
-    stage.pass(.seconds(5))
+    fixture.pass(.seconds(5))
     let absurd = peer.record(incarnation: 1 << 60)
-    #expect(stage.receive(from: teller, rumours: [absurd]).sent(.ping, to: address).isEmpty == !isTaken)
+    #expect(fixture.receive(from: teller, rumours: [absurd]).sent(.ping, to: address).isEmpty == !isTaken)
   }
 
   @Test func `a node that joins from its own loopback address becomes a member`() {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var peer = Peer(1)
     peer.address = Address(ipv4: 0x7F00_0001, port: 7946)
-    stage.join([peer])
-    #expect(stage.member(peer)?.status == .alive)
+    fixture.join([peer])
+    #expect(fixture.member(peer)?.status == .alive)
     // And then it accepts what others say of it.
-    stage.join([Peer(2)])
-    stage.accuse(peer, by: Peer(2))
-    #expect(stage.member(peer)?.status == .suspect)
+    fixture.join([Peer(2)])
+    fixture.accuse(peer, by: Peer(2))
+    #expect(fixture.member(peer)?.status == .suspect)
   }
 
   @Test func `pings are relayed only between members, or we would ping anyone for anyone`() {
-    var stage = Stage()
-    stage.join([Peer(1)], answering: false)
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)], answering: false)
     let victim = Peer(50).address
-    let refused = stage.node.outbox.counters.dropped(.notMember)
-    let byUnverifiedPeer = stage.receive(.pingRequest(target: Peer(1).address, deadline: 100), from: Peer(9), nonce: 1)
+    let refused = fixture.node.outbox.counters.dropped(.notMember)
+    let byUnverifiedPeer = fixture.receive(.pingRequest(target: Peer(1).address, deadline: 100), from: Peer(9), nonce: 1)
     #expect(byUnverifiedPeer.sent(.ping, to: Peer(1).address).isEmpty)
-    let ofUnverifiedPeer = stage.receive(.pingRequest(target: victim, deadline: 100), from: Peer(1), nonce: 1)
+    let ofUnverifiedPeer = fixture.receive(.pingRequest(target: victim, deadline: 100), from: Peer(1), nonce: 1)
     #expect(ofUnverifiedPeer.sent.filter { $0.to == victim }.isEmpty)
     // The node tells the member that asked, or that would take our silence for its own fault.
     #expect(ofUnverifiedPeer.sent(.nack, to: Peer(1).address).map(\.message.nonce) == [1])
-    #expect(stage.node.outbox.counters.dropped(.notMember) == refused + 1)
+    #expect(fixture.node.outbox.counters.dropped(.notMember) == refused + 1)
   }
 
   @Test func `a ping meant for another process is answered as misdirected`() {
-    var stage = Stage()
-    stage.join([Peer(1)], answering: false)
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)], answering: false)
     for peer in [Peer(1), Peer(9)] {
-      let other = stage.receive(.ping(target: Peer(7).address), from: peer, nonce: 4).sent
+      let other = fixture.receive(.ping(target: Peer(7).address), from: peer, nonce: 4).sent
       #expect(other.filter { $0.message.nonce == 4 }.map(\.message.body) == [.misdirected])
-      let own = stage.receive(.ping(target: Peer(0).address), from: peer, nonce: 4).sent
+      let own = fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 4).sent
       #expect(own.filter { $0.message.nonce == 4 }.map(\.message.body) == [.ack])
     }
   }
 
   @Test func `our own datagrams change nothing when they come back, and are not answered`() {
-    var stage = Stage()
-    stage.join([Peer(1)])
-    stage.pass(.seconds(2))
-    let sent = stage.handle(.setRequested(5, RequestID(1))) + stage.pass(.seconds(2))
-    let before = stage.status.members
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)])
+    fixture.pass(.seconds(2))
+    let sent = fixture.handle(.setRequested(5, RequestID(1))) + fixture.pass(.seconds(2))
+    let before = fixture.status.members
     for case .send(let bytes, _) in sent {
-      let effects = stage.handle(.received(bytes, from: Peer(0).address))
+      let effects = fixture.handle(.received(bytes, from: Peer(0).address))
       #expect(effects.sent.isEmpty)
     }
-    #expect(stage.status.members.map(\.incarnation) == before.map(\.incarnation))
-    #expect(stage.status.members.count == 2)
+    #expect(fixture.status.members.map(\.incarnation) == before.map(\.incarnation))
+    #expect(fixture.status.members.count == 2)
   }
 
   /// An answer with our nonce may come from another address than the one we asked. That does not prove that anybody at
   /// that address wants what we send there.
   @Test func `an answer to our join from an address that we did not ask draws no more bytes than it brought`() {
-    var stage = Stage { $0.seeds = ["seed"] }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
     let peers = (1...6).map { number in
       var peer = Peer(number)
       peer.name = String(repeating: "n", count: 60)
       return peer
     }
-    stage.join(peers)
+    fixture.join(peers)
     // Claims without names, all out of date: for each, it should hear what we hold.
     let claims = peers.dropFirst().map { peer in
       var claim = peer.record(.suspect, incarnation: peer.incarnation - 1)
       claim.name = ""
       return claim
     }
-    let contact = stage.handle(.resolved(seed: 0, [Peer(9).address], failure: nil)).sent(.join)[0]
+    let contact = fixture.handle(.resolved(seed: 0, [Peer(9).address], failure: nil)).sent(.join)[0]
     let elsewhere = Address(ipv4: 0xCB00_7101, port: 40_000)
     // Without its cookie it may be anybody.
     var impostor = peers[0]
     impostor.cookie = 1
     let answer = impostor.message(.ack, nonce: contact.message.nonce, rumours: claims)
-    let size = Wire.encode(answer, cluster: Stage.cluster).count
-    let effects = stage.receive(.ack, from: impostor, source: elsewhere, nonce: contact.message.nonce, rumours: claims)
+    let size = Wire.encode(answer, cluster: NodeFixture.cluster).count
+    let effects = fixture.receive(.ack, from: impostor, source: elsewhere, nonce: contact.message.nonce, rumours: claims)
     let told = effects.sent.filter { $0.to == elsewhere }
     #expect(!told.isEmpty)
     #expect(told.allSatisfy { $0.size <= size }, "\(told.map(\.size)) bytes for \(size)")

@@ -10,16 +10,16 @@ import Testing
   }
 
   @Test func `a newcomer is a member after it acked our nonce at its own address`() throws {
-    var stage = Stage()
-    let asked = stage.receive(
+    var fixture = NodeFixture()
+    let asked = fixture.receive(
       .join, from: Peer(1), nonce: 5, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
-    #expect(stage.member(Peer(1)) == nil)
+    #expect(fixture.member(Peer(1)) == nil)
     let ping = try #require(asked.sent(.ping, to: Peer(1).address).first)
-    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1, rumours: [Peer(1).record()])
-    #expect(stage.member(Peer(1)) == nil)
-    let effects = stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(stage.member(Peer(1))?.status == .alive)
+    fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1, rumours: [Peer(1).record()])
+    #expect(fixture.member(Peer(1)) == nil)
+    let effects = fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
+    #expect(fixture.member(Peer(1))?.status == .alive)
     #expect(
       effects.reports.contains(.memberChanged(name: "p1", Peer(1).address, from: nil, to: .alive, because: .joined)))
   }
@@ -29,19 +29,19 @@ import Testing
   func `a newcomer that advertises a dead address gets a notice and is not listed, even if it pings us`(
     pings: [UInt64]
   ) {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var liar = Peer(1)
     let source = liar.address
     liar.address = Address(ipv4: 0x0A63_6363, port: 7946)
-    var effects = stage.receive(
+    var effects = fixture.receive(
       .join, from: liar, source: source, nonce: 5, rumours: [liar.record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     for nonce in pings {
-      effects += stage.pass(.milliseconds(70))
-      effects += stage.receive(.ping(target: Peer(0).address), from: liar, source: source, nonce: nonce)
+      effects += fixture.pass(.milliseconds(70))
+      effects += fixture.receive(.ping(target: Peer(0).address), from: liar, source: source, nonce: nonce)
     }
-    effects += stage.pass(.seconds(3))
-    #expect(stage.status.members.count == 1)
+    effects += fixture.pass(.seconds(3))
+    #expect(fixture.status.members.count == 1)
     // The node asks at the claimed address as often as the claim pays for, and then tells the address where it came
     // from.
     #expect(effects.sent(.ping, to: liar.address).count == 2)
@@ -74,67 +74,67 @@ import Testing
   }
 
   @Test func `a newcomer that advertises a member's address does not replace it, and gets a notice`() throws {
-    var stage = Stage()
-    stage.join([Peer(1)])
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)])
     var liar = Peer(1)
     liar.incarnation += 77
     liar.name = "liar"
     liar.cookie = 1
-    let contact = stage.receive(
+    let contact = fixture.receive(
       .join, from: liar, source: Peer(2).address, nonce: 5, rumours: [liar.record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     let ping = try #require(contact.sent(.ping, to: Peer(1).address).first)
-    let effects = stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(stage.member(Peer(1))?.name == "p1")
-    #expect(stage.member(Peer(1))?.incarnation == Peer(1).incarnation)
+    let effects = fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
+    #expect(fixture.member(Peer(1))?.name == "p1")
+    #expect(fixture.member(Peer(1))?.incarnation == Peer(1).incarnation)
     #expect(Self.notices(effects).map(\.to) == [Peer(2).address])
     #expect(Self.notices(effects).first?.body == .notice(.taken))
   }
 
   @Test func `a newcomer is told that its address is taken if a ping there is misdirected`() throws {
-    var stage = Stage()
-    let contact = stage.receive(
+    var fixture = NodeFixture()
+    let contact = fixture.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
       wantsIntroduction: true, padded: Wire.introductionSize)
     let ping = try #require(contact.sent(.ping, to: Peer(1).address).first)
-    let effects = stage.receive(.misdirected, from: Peer(3), source: Peer(1).address, nonce: ping.message.nonce)
+    let effects = fixture.receive(.misdirected, from: Peer(3), source: Peer(1).address, nonce: ping.message.nonce)
     #expect(Self.notices(effects).first?.body == .notice(.taken))
-    #expect(stage.member(Peer(1)) == nil)
+    #expect(fixture.member(Peer(1)) == nil)
   }
 
   /// Behind a port mapping its datagrams come from another address than the one at which it answers.
   @Test func `a newcomer that answers at its address itself is not told that it is taken`() throws {
-    var stage = Stage()
-    let contact = stage.receive(
+    var fixture = NodeFixture()
+    let contact = fixture.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
       wantsIntroduction: true, padded: Wire.introductionSize)
     let ping = try #require(contact.sent(.ping, to: Peer(1).address).first)
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .ack, from: Peer(1), source: Peer(2).address, nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(stage.member(Peer(1))?.status == .alive && Self.notices(effects).isEmpty)
+    #expect(fixture.member(Peer(1))?.status == .alive && Self.notices(effects).isEmpty)
   }
 
   @Test func `a newcomer that claims the node's own address gets a notice`() throws {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var impostor = Peer(0)
-    impostor.incarnation = stage.own.incarnation - 5
-    let effects = stage.receive(
+    impostor.incarnation = fixture.own.incarnation - 5
+    let effects = fixture.receive(
       .join, from: impostor, source: Peer(2).address, nonce: 5, rumours: [impostor.record()],
       wantsIntroduction: true, padded: Wire.introductionSize)
     #expect(Self.notices(effects).map(\.to) == [Peer(2).address])
-    #expect(stage.own.incarnation == Stage.wall)
+    #expect(fixture.own.incarnation == NodeFixture.wall)
   }
 
   @Test func `a node reports it when the owner of its address says that the address is taken`() {
     // The notice names our own advertised address as its sender.
-    var stage = Stage { $0.seeds = ["seed"] }
-    let contact = stage.handle(.resolved(seed: 0, [Peer(5).address], failure: nil)).sent(.join)[0]
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    let contact = fixture.handle(.resolved(seed: 0, [Peer(5).address], failure: nil)).sent(.join)[0]
     var owner = Peer(0)
-    owner.incarnation = stage.own.incarnation - 5
-    let effects = stage.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
+    owner.incarnation = fixture.own.incarnation - 5
+    let effects = fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: contact.message.nonce)
     #expect(effects.reports == [.advertisedAddressRefused(by: Peer(5).address, .taken)])
     // A notice that answers no join of ours is ignored.
-    #expect(stage.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99).reports == [])
+    #expect(fixture.receive(.notice(.taken), from: owner, source: Peer(5).address, nonce: 99).reports == [])
   }
 
   @Test func `a claim in a short datagram draws neither a ping nor a notice`() {
@@ -142,58 +142,58 @@ import Testing
       (Message.Body.gossip, 0, false, 0), (.join, 0, false, 0), (.join, Wire.introductionSize, false, 1),
       (.gossip, 0, true, 0),
     ] {
-      var stage = Stage()
+      var fixture = NodeFixture()
       let source = isSelf ? Peer(1).address : Peer(90).address
-      var effects = stage.receive(body, from: Peer(1), source: source, nonce: 5, padded: padded)
-      effects += stage.pass(.seconds(2))
+      var effects = fixture.receive(body, from: Peer(1), source: source, nonce: 5, padded: padded)
+      effects += fixture.pass(.seconds(2))
       #expect(effects.sent(.ping, to: Peer(1).address).count == pings, "\(body) of \(padded) bytes")
       #expect(effects.sent(.notice).count == (padded > 0 ? 1 : 0))
     }
   }
 
   @Test func `a ping to an address that never answered is as long as the answer that we want`() throws {
-    var stage = Stage()
-    let asked = stage.receive(
+    var fixture = NodeFixture()
+    let asked = fixture.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     let ping = try #require(asked.sent(.ping, to: Peer(1).address).first)
     let answer = Peer(1).message(.ack, nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(ping.size == Wire.encode(answer, cluster: Stage.cluster).count)
+    #expect(ping.size == Wire.encode(answer, cluster: NodeFixture.cluster).count)
     // If the record does not fit all the same, the address has earned a longer one.
-    let long = stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce).sent(.ping, to: Peer(1).address)
+    let long = fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce).sent(.ping, to: Peer(1).address)
     #expect(long.map(\.size) == [Wire.introductionSize])
-    stage.receive(.ack, from: Peer(1), nonce: try #require(long.first).message.nonce, rumours: [Peer(1).record()])
-    #expect(stage.member(Peer(1))?.status == .alive)
+    fixture.receive(.ack, from: Peer(1), nonce: try #require(long.first).message.nonce, rumours: [Peer(1).record()])
+    #expect(fixture.member(Peer(1))?.status == .alive)
   }
 
   @Test func `a node that advertises its seed's address finds out that the address is taken`() throws {
-    var stage = Stage { $0.seeds = ["seed"] }
-    let resolved = stage.handle(.resolved(seed: 0, [Peer(0).address], failure: nil))
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    let resolved = fixture.handle(.resolved(seed: 0, [Peer(0).address], failure: nil))
     let contact = try #require(resolved.sent(.join, to: Peer(0).address).first)
-    #expect(stage.status.readiness == nil)
+    #expect(fixture.status.readiness == nil)
     var owner = Peer(0)
-    owner.incarnation = stage.own.incarnation + 5
-    let effects = stage.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
+    owner.incarnation = fixture.own.incarnation + 5
+    let effects = fixture.receive(.notice(.taken), from: owner, source: owner.address, nonce: contact.message.nonce)
     #expect(effects.reports == [.advertisedAddressRefused(by: owner.address, .taken)])
-    #expect(stage.status.readiness == nil)
+    #expect(fixture.status.readiness == nil)
   }
 
   @Test func `a member that restarted is recognised after its first ping`() {
-    var stage = Stage.settled(3)
-    stage.answering[0].cookie = 0xABCD
-    let restarted = stage.answering[0]
-    let first = stage.receive(.ping(target: Peer(0).address), from: restarted, nonce: 5)
+    var fixture = NodeFixture.settled(3)
+    fixture.answering[0].cookie = 0xABCD
+    let restarted = fixture.answering[0]
+    let first = fixture.receive(.ping(target: Peer(0).address), from: restarted, nonce: 5)
     #expect(first.sent.map(\.message.body) == [.ping(target: restarted.address)])
-    stage.pass(.milliseconds(10))
-    #expect(stage.receive(.ping(target: Peer(0).address), from: restarted, nonce: 6).sent(.ack).count == 1)
+    fixture.pass(.milliseconds(10))
+    #expect(fixture.receive(.ping(target: Peer(0).address), from: restarted, nonce: 6).sent(.ack).count == 1)
   }
 
   @Test func `a member that restarts behind a port mapping learns from the first answer that it is accused`() throws {
-    var stage = Stage.settled(3)
-    stage.accuse(Peer(1), by: Peer(2))
+    var fixture = NodeFixture.settled(3)
+    fixture.accuse(Peer(1), by: Peer(2))
     var restarted = Peer(1)
     restarted.cookie = 1
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .join, from: restarted, source: Peer(90).address, nonce: 5, rumours: [restarted.record()],
       wantsIntroduction: true, padded: Wire.introductionSize)
     let answer = try #require(effects.sent(.ack, to: Peer(90).address).first)
@@ -202,75 +202,75 @@ import Testing
 
   /// Our record and the accusation could use up all the bytes that its join pays for.
   @Test func `a member that restarts is pinged at its first join, however long the names are`() {
-    var stage = Stage(name: String(repeating: "s", count: Wire.maximumName))
+    var fixture = NodeFixture(name: String(repeating: "s", count: Wire.maximumName))
     var peer = Peer(1)
     peer.name = String(repeating: "p", count: Wire.maximumName)
-    stage.join([peer], answering: false)
-    #expect(stage.pass(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
+    fixture.join([peer], answering: false)
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(peer)?.status == .dead })
     peer.incarnation = peer.incarnation + 1
     peer.cookie = 1
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .join, from: peer, nonce: 5, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
     #expect(effects.sent(.ping, to: peer.address).count == 1)
   }
 
   @Test func `a silent newcomer is pinged twice in 0.4 s, even by an otherwise idle node`() {
-    var stage = Stage()
-    let first = stage.receive(
+    var fixture = NodeFixture()
+    let first = fixture.receive(
       .join, from: Peer(1), nonce: 1, rumours: [Peer(1).record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     #expect(first.sent(.ping, to: Peer(1).address).count == 1)
-    let line = stage.timeline(.seconds(2))
+    let line = fixture.timeline(.seconds(2))
     #expect(line.filter { ![$0.effect].sent(.ping).isEmpty }.map(\.at) == [200])
     #expect(line.filter { ![$0.effect].sent(.notice).isEmpty }.map(\.at) == [400])
   }
 
   @Test func `a newcomer that restarts while it is verified is admitted without a notice`() throws {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var newer = Peer(1)
-    let contact = stage.receive(
+    let contact = fixture.receive(
       .join, from: newer, nonce: 7, rumours: [newer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
     let ping = try #require(contact.sent(.ping, to: newer.address).first)
     newer.incarnation += 1
-    let answered = stage.receive(.ack, from: newer, nonce: ping.message.nonce, rumours: [newer.record()])
+    let answered = fixture.receive(.ack, from: newer, nonce: ping.message.nonce, rumours: [newer.record()])
     #expect(answered.sent(.notice).isEmpty)
-    #expect(stage.member(newer)?.incarnation == newer.incarnation)
+    #expect(fixture.member(newer)?.incarnation == newer.incarnation)
   }
 
   @Test func `a misdirected answer counts only from the address that was pinged`() throws {
-    var stage = Stage()
-    let contact = stage.receive(
+    var fixture = NodeFixture()
+    let contact = fixture.receive(
       .join, from: Peer(1), source: Peer(2).address, nonce: 5, rumours: [Peer(1).record()],
       wantsIntroduction: true, padded: Wire.introductionSize)
     let ping = try #require(contact.sent(.ping, to: Peer(1).address).first)
     for source in [Peer(3).address, Peer(2).address, Peer(1).address.with(port: 7947)] {
-      let forged = stage.receive(.misdirected, from: Peer(3), source: source, nonce: ping.message.nonce)
+      let forged = fixture.receive(.misdirected, from: Peer(3), source: source, nonce: ping.message.nonce)
       #expect(forged.sent(.notice).isEmpty)
     }
     // Nor does the owner of an address deny itself.
-    #expect(stage.receive(.misdirected, from: Peer(1), nonce: ping.message.nonce).sent(.notice).isEmpty)
-    let real = stage.receive(.misdirected, from: Peer(3), source: Peer(1).address, nonce: ping.message.nonce)
+    #expect(fixture.receive(.misdirected, from: Peer(1), nonce: ping.message.nonce).sent(.notice).isEmpty)
+    let real = fixture.receive(.misdirected, from: Peer(3), source: Peer(1).address, nonce: ping.message.nonce)
     #expect(real.sent(.notice).map(\.to) == [Peer(2).address])
   }
 
   @Test func `a member that sends a newer incarnation is asked for its record at once`() throws {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     var peer = Peer(1)
     peer.incarnation += 1_000
-    let ping = try #require(stage.receive(from: peer).sent(.ping, to: peer.address).first)
+    let ping = try #require(fixture.receive(from: peer).sent(.ping, to: peer.address).first)
     #expect(ping.message.sender.wantsIntroduction)
     // The member must send its record: an incarnation without a name and a port is not one.
-    #expect(stage.member(peer)?.incarnation == Peer(1).incarnation)
-    stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
-    #expect(stage.member(peer)?.incarnation == peer.incarnation)
-    #expect(stage.receive(from: peer).sent(.ping, to: peer.address).isEmpty)
+    #expect(fixture.member(peer)?.incarnation == Peer(1).incarnation)
+    fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+    #expect(fixture.member(peer)?.incarnation == peer.incarnation)
+    #expect(fixture.receive(from: peer).sent(.ping, to: peer.address).isEmpty)
   }
 
   // MARK: Without a node
 
   /// Verifies an address that two senders claim, and returns the notices that go out if nobody answers there.
   private static func notices(after claims: [(source: Address, join: UInt64)]) -> [(to: Address, nonce: UInt64)] {
-    var context = Stage.settled(1).node.context
+    var context = NodeFixture.settled(1).node.context
     var verifications = Verifications()
     for (source, join) in claims {
       let claim = Verifications.Claim(incarnation: 5, source: source, join: join, credit: 300)

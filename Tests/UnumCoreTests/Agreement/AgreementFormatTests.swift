@@ -8,13 +8,13 @@ import Testing
   private static let ballot = Ballot(counter: 7, seat: 1, random: 0x900)
   private static let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
   private static let id = ForwardID(process: 6, number: 1)
-  private static let operations = [AgreedOperation(.read), .init(.set(7)), .init(.add(-1), if: Booth.stamp)]
-  private static let state = Booth.state(size: 1).next(batch: 11)
+  private static let operations = [AgreedOperation(.read), .init(.set(7)), .init(.add(-1), if: VoterFixture.stamp)]
+  private static let state = VoterFixture.state(size: 1).next(batch: 11)
   /// Five voters, and no word that is zero or like another.
   private static let fullest = VoterRecord(identity: 0xFEED, words: [9, 8, 7, 6, 99] + (10..<37).map { $0 })
 
   private static let answer = PollAnswer(
-    nonce: 12, identity: 100, accepted: Booth.ballot, round: 5, highest: ballot, disk: .hung, holdsSeat: true,
+    nonce: 12, identity: 100, accepted: VoterFixture.ballot, round: 5, highest: ballot, disk: .hung, holdsSeat: true,
     isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
 
   private static func forward(_ operations: [AgreedOperation]) -> Forward {
@@ -31,7 +31,7 @@ import Testing
       (.prepare(ballot), [[1], ballotBytes]),
       (.accept(ballot, state), [[2], ballotBytes, stateBytes]),
       (
-        .vote(Booth.record(100, promised: ballot, state)),
+        .vote(VoterFixture.record(100, promised: ballot, state)),
         [[3], words(100), ballotBytes, words(3, 1 << 56), stateBytes]
       ),
       (.vote(VoterRecord(identity: 100)), [[3], words(100, 0, 0, 0, 0), [0], words(0, 0, 0)]),
@@ -44,7 +44,7 @@ import Testing
       ),
       (.forward(forward(operations)), [[8], words(6, 1), forwardingTokenBytes, [0, 0, 7, 208]] + list),
       (
-        .verdict(id, .applied(before: Booth.stamp), forwardingToken),
+        .verdict(id, .applied(before: VoterFixture.stamp), forwardingToken),
         [[9], words(6, 1), [0, 0], words(3, 45), forwardingTokenBytes]
       ),
       (
@@ -68,11 +68,11 @@ import Testing
 
   /// What a node makes of a sound datagram with these bytes for its kind.
   private func decode(_ body: [UInt8]) -> Result<AgreementMessage?, DecodeError> {
-    let frame = Wire.encode(Peer(1).message(.agreement(.forwardingTokenWanted)), cluster: Stage.cluster)
+    let frame = Wire.encode(Peer(1).message(.agreement(.forwardingTokenWanted)), cluster: NodeFixture.cluster)
     var bytes = Array(frame.prefix(Wire.addressOffset + 7)) + UInt16(body.count).bigEndianBytes + body + [0]
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
     return Result { () throws(DecodeError) in
-      if case .agreement(let message) = try Wire.decode(bytes, cluster: Stage.cluster).body { message } else { nil }
+      if case .agreement(let message) = try Wire.decode(bytes, cluster: NodeFixture.cluster).body { message } else { nil }
     }
   }
 
@@ -90,7 +90,7 @@ import Testing
 
   @Test func `the longest messages fit a small datagram, even from an IPv6 address and with a disk's state`() throws {
     let full =
-      Array(repeating: AgreedOperation(.add(.min), if: Booth.stamp), count: 13)
+      Array(repeating: AgreedOperation(.add(.min), if: VoterFixture.stamp), count: 13)
       + Array(repeating: AgreedOperation(.read), count: 21)
     #expect(Wire.size(of: full) == Wire.batchRoom)
     let longest: [AgreementMessage] = [
@@ -102,9 +102,9 @@ import Testing
       var message = Peer(1).message(.agreement(body))
       message.sender.address = Address(high: 0xFD00 << 48, low: 1, port: 7946)
       (message.sender.durability, message.sender.storedGeneration, message.sender.storedHash) = (.storing, 1, 2)
-      let bytes = Wire.encode(message, cluster: Stage.cluster)
+      let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
       #expect(bytes.count <= Wire.safePlainSize && bytes.count == Wire.size(of: message), "\(body)")
-      #expect(try Wire.decode(bytes, cluster: Stage.cluster) == message)
+      #expect(try Wire.decode(bytes, cluster: NodeFixture.cluster) == message)
     }
   }
 
@@ -123,7 +123,7 @@ import Testing
     ]
     let tooMany = Array(repeating: AgreedOperation(.read), count: Wire.batchRoom + 1)
     let wrong: [AgreementMessage] = [
-      .vote(VoterRecord(identity: Seat.vacant)), .vote(Booth.record(100, accepted: Self.ballot)),
+      .vote(VoterRecord(identity: Seat.vacant)), .vote(VoterFixture.record(100, accepted: Self.ballot)),
       .submit(identity: Seat.vacant, Batch(id: 1, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 0, after: 0, operations: [])),
       .submit(identity: 100, Batch(id: 1, after: 0, operations: tooMany)),
@@ -150,13 +150,13 @@ import Testing
   // MARK: The disk
 
   @Test(arguments: [
-    fullest, Booth.record(0xFEED), Booth.record(0xFEED, Booth.state().next(holder: Seat.vacant, batch: 0)),
+    fullest, VoterFixture.record(0xFEED), VoterFixture.record(0xFEED, VoterFixture.state().next(holder: Seat.vacant, batch: 0)),
   ])
   func `a voter's record is read back, and stays when only the stamp is written`(votes: VoterRecord) throws {
     var store = StoreFile(cluster: 1, identityLow: 0xFEED, identityHigh: 2)
     var file = store.image
     for (offset, slot) in [
-      store.next(.initial, .unknown, votes: votes), store.next(Booth.stamp, .unknown), store.again(),
+      store.next(.initial, .unknown, votes: votes), store.next(VoterFixture.stamp, .unknown), store.again(),
     ] {
       file.replaceSubrange(offset..<offset + slot.count, with: slot)
       #expect(try StoreFile.reading(file, cluster: 1).store.last.votes == votes)
@@ -171,7 +171,7 @@ import Testing
       little(SipHash.hash(of: record[...], key: SecretKey(low: 1, high: 2))) + [UInt8](repeating: 0, count: 3584)
     let file = Array(repeatElement(record, count: 6).joined())
     let (store, isDamaged) = try StoreFile.reading(file, cluster: 1)
-    #expect(!isDamaged && store.last.stamp == Booth.stamp && store.last.lineage == Lineage(recent: 5, older: 6))
+    #expect(!isDamaged && store.last.stamp == VoterFixture.stamp && store.last.lineage == Lineage(recent: 5, older: 6))
     // Its identity is 0, which must not pass for a vacant seat.
     #expect(store.last.votes == VoterRecord(identity: 1) && store.image == file)
   }

@@ -192,7 +192,7 @@ import Testing
   }
 
   @Test func `nodes with other voters, or another first stamp, are another cluster`() {
-    let identities = [nil, VoterSet(["a"]), VoterSet(["b"]), VoterSet(["a"], initial: Booth.stamp)].map {
+    let identities = [nil, VoterSet(["a"]), VoterSet(["b"]), VoterSet(["a"], initial: VoterFixture.stamp)].map {
       voters in
       var settings = Settings()
       settings.voters = voters

@@ -4,64 +4,64 @@ import Testing
 
 @Suite struct ProbeTests {
   /// Lets one peer fall silent, and lets time pass until it is probed.
-  private static func untilProbed(_ stage: inout Stage, _ peer: Peer) {
-    stage.answering.removeAll { $0.address == peer.address }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
+  private static func untilProbed(_ fixture: inout NodeFixture, _ peer: Peer) {
+    fixture.answering.removeAll { $0.address == peer.address }
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.node.detector.probe.attempt?.target == peer.address })
     // The first ping went out in this millisecond.
-    stage.time = (stage.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
+    fixture.time = (fixture.node.detector.probe.attempt?.started.microseconds ?? 0) + 1
   }
 
   @Test func `a probe pings at 0, 70, 140 and 210 ms, asks three helpers at 100 and 200 ms, and fails at 350 ms`() {
-    var stage = Stage.settled(6)
-    Self.untilProbed(&stage, Peer(1))
-    let line = stage.timeline(.milliseconds(350))
+    var fixture = NodeFixture.settled(6)
+    Self.untilProbed(&fixture, Peer(1))
+    let line = fixture.timeline(.milliseconds(350))
     #expect(line.filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }.map(\.at) == [70, 140, 210])
     let requests = line.filter { ![$0.effect].sent(.pingRequest).isEmpty }
     #expect(requests.map(\.at) == [100, 100, 100, 200, 200, 200])
     #expect(Set(requests.map { [$0.effect].sent[0].to }).count == 3)
     #expect(line.filter { [$0.effect].changes(of: Peer(1)) == [.suspect] }.map(\.at) == [350])
-    #expect(stage.node.outbox.counters.failedProbes == 1)
+    #expect(fixture.node.outbox.counters.failedProbes == 1)
   }
 
   @Test func `an answer to any of the pings ends the probe`() throws {
     for answered in 0..<4 {
-      var stage = Stage.settled(6)
-      stage.answering.removeAll { $0 == Peer(1) }
-      let line = stage.timeline(.seconds(8))
+      var fixture = NodeFixture.settled(6)
+      fixture.answering.removeAll { $0 == Peer(1) }
+      let line = fixture.timeline(.seconds(8))
       let pings = line.filter { !([$0.effect].sent(.ping, to: Peer(1).address).isEmpty) }
       try #require(pings.count > 4)
       // Once more, up to just after that ping.
-      stage = Stage.settled(6)
-      stage.answering.removeAll { $0 == Peer(1) }
-      stage.pass(.milliseconds(pings[answered].at))
-      stage.receive(.ack, from: Peer(1), nonce: [pings[answered].effect].sent[0].message.nonce)
-      #expect(stage.node.detector.probe.attempt?.target != Peer(1).address)
-      #expect(stage.node.outbox.counters.failedProbes == 0)
+      fixture = NodeFixture.settled(6)
+      fixture.answering.removeAll { $0 == Peer(1) }
+      fixture.pass(.milliseconds(pings[answered].at))
+      fixture.receive(.ack, from: Peer(1), nonce: [pings[answered].effect].sent[0].message.nonce)
+      #expect(fixture.node.detector.probe.attempt?.target != Peer(1).address)
+      #expect(fixture.node.outbox.counters.failedProbes == 0)
     }
   }
 
   @Test func `a helper's indirect ack ends the probe`() throws {
-    var stage = Stage.settled(6)
-    Self.untilProbed(&stage, Peer(1))
-    stage.pass(.milliseconds(99))
-    let request = try #require(stage.pass(.milliseconds(1)).sent(.pingRequest).first)
-    let helper = try #require(stage.answering.first { $0.address == request.to })
+    var fixture = NodeFixture.settled(6)
+    Self.untilProbed(&fixture, Peer(1))
+    fixture.pass(.milliseconds(99))
+    let request = try #require(fixture.pass(.milliseconds(1)).sent(.pingRequest).first)
+    let helper = try #require(fixture.answering.first { $0.address == request.to })
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
     // An ack about another member, or from a member that we did not ask, does not count.
-    stage.receive(.indirectAck(target: Peer(2).address, incarnation: 1), from: helper, nonce: request.message.nonce)
-    #expect(stage.node.detector.probe.attempt?.target == Peer(1).address)
-    stage.receive(ack, from: helper, nonce: request.message.nonce)
-    #expect(stage.node.detector.probe.attempt == nil)
-    #expect(stage.pass(.milliseconds(300)).changes(of: Peer(1)) == [])
+    fixture.receive(.indirectAck(target: Peer(2).address, incarnation: 1), from: helper, nonce: request.message.nonce)
+    #expect(fixture.node.detector.probe.attempt?.target == Peer(1).address)
+    fixture.receive(ack, from: helper, nonce: request.message.nonce)
+    #expect(fixture.node.detector.probe.attempt == nil)
+    #expect(fixture.pass(.milliseconds(300)).changes(of: Peer(1)) == [])
   }
 
   @Test func `every second probe walks in address order, the others through a shuffled round of all`() throws {
-    var stage = Stage.settled(6)
+    var fixture = NodeFixture.settled(6)
     var targets: [Address] = []
     var last: Instant?
     for _ in 0..<40_000 where targets.count < 48 {
-      stage.pass(.milliseconds(1))
-      guard let attempt = stage.node.detector.probe.attempt, attempt.started != last else { continue }
+      fixture.pass(.milliseconds(1))
+      guard let attempt = fixture.node.detector.probe.attempt, attempt.started != last else { continue }
       last = attempt.started
       targets.append(attempt.target)
     }
@@ -86,16 +86,16 @@ import Testing
 
   /// The members probed one after the other at this local health, and where the walk was each time.
   private static func probes(_ count: Int, at health: Int) -> [(target: Address, walk: Address?)] {
-    var stage = Stage.settled(8)
+    var fixture = NodeFixture.settled(8)
     var probes: [(target: Address, walk: Address?)] = []
     // Some ten deadlines lie between two probes.
     for _ in 0..<100 * count where probes.count < count {
       // Each answer would restore a point.
-      stage.node.detector.probe.worsenHealth(by: health - stage.node.detector.probe.localHealth, stage.node.settings)
+      fixture.node.detector.probe.worsenHealth(by: health - fixture.node.detector.probe.localHealth, fixture.node.settings)
       // Up to the next deadline, so that a ping goes out at the end.
-      let effects = stage.pass(.microseconds(max(1, stage.node.nextDeadline.microseconds - stage.time)))
-      let period = stage.now.wall / UInt64(stage.node.settings.period.microseconds)
-      let walk = stage.node.context.members.active(period / 2, after: Peer(0).address)
+      let effects = fixture.pass(.microseconds(max(1, fixture.node.nextDeadline.microseconds - fixture.time)))
+      let period = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)
+      let walk = fixture.node.context.members.active(period / 2, after: Peer(0).address)
       probes += effects.sent(.ping).map { ($0.to, walk) }
     }
     return probes
@@ -115,82 +115,82 @@ import Testing
 
   @Test func `every member is probed within 2n periods, so no crash goes unnoticed for longer`() {
     for peers in [2, 5, 9] {
-      var stage = Stage.settled(peers)
+      var fixture = NodeFixture.settled(peers)
       var asked = Set<Address>()
-      _ = stage.timeline(.milliseconds(800 * peers + 400)).map { [$0.effect].sent(.ping).map { asked.insert($0.to) } }
+      _ = fixture.timeline(.milliseconds(800 * peers + 400)).map { [$0.effect].sent(.ping).map { asked.insert($0.to) } }
       #expect(asked.count == peers)
     }
   }
 
   @Test func `a failed probe leaves local health alone if the helpers answered`() {
-    var stage = Stage.settled(6)
-    Self.untilProbed(&stage, Peer(1))
-    stage.pass(.milliseconds(351))
-    #expect(stage.member(Peer(1))?.status == .suspect)
-    #expect(stage.status.localHealth == 0)
+    var fixture = NodeFixture.settled(6)
+    Self.untilProbed(&fixture, Peer(1))
+    fixture.pass(.milliseconds(351))
+    #expect(fixture.member(Peer(1))?.status == .suspect)
+    #expect(fixture.status.localHealth == 0)
   }
 
   @Test func `silence from helpers that we just heard worsens local health, and slows probes down`() throws {
-    var stage = Stage.settled(3)
-    Self.untilProbed(&stage, Peer(1))
-    let helpers = stage.answering
-    stage.answering = []
-    for helper in helpers { stage.receive(from: helper) }
-    stage.pass(.milliseconds(351))
-    #expect(stage.status.localHealth == 2)
+    var fixture = NodeFixture.settled(3)
+    Self.untilProbed(&fixture, Peer(1))
+    let helpers = fixture.answering
+    fixture.answering = []
+    for helper in helpers { fixture.receive(from: helper) }
+    fixture.pass(.milliseconds(351))
+    #expect(fixture.status.localHealth == 2)
     // The next probe takes three times as long.
-    stage.node.detector.suspicions.removeAll()
-    let begun = stage.pass(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
+    fixture.node.detector.suspicions.removeAll()
+    let begun = fixture.pass(atMost: .seconds(3)) { $0.node.detector.probe.attempt != nil }
     #expect(begun)
-    #expect(stage.node.detector.probe.attempt?.stretch == 3)
+    #expect(fixture.node.detector.probe.attempt?.stretch == 3)
   }
 
   @Test func `silence from helpers that we have not heard for a period leaves local health alone`() {
-    var stage = Stage.settled(3) { $0.indirectPings = [.milliseconds(300)] }
-    stage.answering = []
+    var fixture = NodeFixture.settled(3) { $0.indirectPings = [.milliseconds(300)] }
+    fixture.answering = []
     // At the third failure no helper would be left, which rightly worsens local health.
-    #expect(stage.pass(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
-    #expect(stage.status.localHealth == 0)
+    #expect(fixture.pass(atMost: .seconds(3)) { $0.node.outbox.counters.failedProbes == 2 })
+    #expect(fixture.status.localHealth == 0)
   }
 
   @Test func `an answered probe restores health, one point at a time`() {
-    var stage = Stage.settled(3)
-    stage.node.detector.probe.worsenHealth(by: 3, stage.node.settings)
-    #expect(stage.status.localHealth == 3)
-    #expect(stage.pass(atMost: .seconds(20)) { $0.status.localHealth == 2 })
-    #expect(stage.pass(atMost: .seconds(20)) { $0.status.localHealth == 0 })
-    stage.node.detector.probe.worsenHealth(by: 100, stage.node.settings)
-    #expect(stage.status.localHealth == stage.node.settings.maximumLocalHealth)
+    var fixture = NodeFixture.settled(3)
+    fixture.node.detector.probe.worsenHealth(by: 3, fixture.node.settings)
+    #expect(fixture.status.localHealth == 3)
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.status.localHealth == 2 })
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.status.localHealth == 0 })
+    fixture.node.detector.probe.worsenHealth(by: 100, fixture.node.settings)
+    #expect(fixture.status.localHealth == fixture.node.settings.maximumLocalHealth)
   }
 
   @Test func `the times of a probe follow the measured round trip`() {
-    var stage = Stage.settled(3)
-    let index = stage.node.context.members.index(of: Peer(1).address)!
-    stage.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(210)) } }
-    let stretch = stage.node.context.timeoutMultiplier(for: stage.node.context.members[index])
+    var fixture = NodeFixture.settled(3)
+    let index = fixture.node.context.members.index(of: Peer(1).address)!
+    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(210)) } }
+    let stretch = fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index])
     #expect((3.3...3.4).contains(stretch), "\(stretch)")
     // Its first answers alone say little if all others are quick.
     for number in 1...4 {
-      var newcomer = MemberEntry(record: Peer(2).record(), since: stage.node.context.time)
+      var newcomer = MemberEntry(record: Peer(2).record(), since: fixture.node.context.time)
       for _ in 0..<number { newcomer.answered(after: .milliseconds(140)) }
-      let multiplier = stage.node.context.timeoutMultiplier(for: newcomer)
+      let multiplier = fixture.node.context.timeoutMultiplier(for: newcomer)
       #expect((multiplier > 1.5) == (number == 4), "\(multiplier) after \(number) answers")
     }
     // The node waits for a member on another continent, but not for ever.
-    stage.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .seconds(20)) } }
-    #expect(stage.node.context.timeoutMultiplier(for: stage.node.context.members[index]) == 10)
+    fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .seconds(20)) } }
+    #expect(fixture.node.context.timeoutMultiplier(for: fixture.node.context.members[index]) == 10)
   }
 
   @Test func `a member that returns cancels a probe that began during the partition`() {
-    var stage = Stage.settled(6)
-    Self.untilProbed(&stage, Peer(1))
-    stage.pass(.milliseconds(300))
+    var fixture = NodeFixture.settled(6)
+    Self.untilProbed(&fixture, Peer(1))
+    fixture.pass(.milliseconds(300))
     var peer = Peer(1)
     peer.incarnation += 1
-    stage.receive(from: peer, rumours: [peer.record()])
-    #expect(stage.node.detector.probe.attempt == nil)
-    #expect(stage.pass(.milliseconds(60)).changes(of: peer) == [])
-    #expect(stage.node.outbox.counters.failedProbes == 0)
+    fixture.receive(from: peer, rumours: [peer.record()])
+    #expect(fixture.node.detector.probe.attempt == nil)
+    #expect(fixture.pass(.milliseconds(60)).changes(of: peer) == [])
+    #expect(fixture.node.outbox.counters.failedProbes == 0)
   }
 
   @Test func `one answer that waited in a stopped process's socket stretches no probe for long`() {
@@ -206,12 +206,12 @@ import Testing
   }
 
   @Test func `an answered probe of a slow member does not hold up the next one`() {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     for peer in 1...3 {
-      let index = stage.node.context.members.index(of: Peer(peer).address)!
-      stage.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(700)) } }
+      let index = fixture.node.context.members.index(of: Peer(peer).address)!
+      fixture.node.context.members.observe(at: index) { for _ in 0..<50 { $0.answered(after: .milliseconds(700)) } }
     }
-    let probes = stage.pass(.seconds(4)).sent(.ping).count
+    let probes = fixture.pass(.seconds(4)).sent(.ping).count
     // One in each period, although each had ten times as long.
     #expect((9...12).contains(probes), "\(probes) in 4 s")
   }
@@ -227,76 +227,76 @@ import Testing
   }
 
   @Test func `a helper that could not reach the target at first may still send an indirect ack`() throws {
-    var stage = Stage()
-    stage.join([Peer(1), Peer(2)])
-    stage.pass(.seconds(2))
-    stage.answering.removeAll { $0 == Peer(1) }
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2)])
+    fixture.pass(.seconds(2))
+    fixture.answering.removeAll { $0 == Peer(1) }
     var request: Sent?
-    for _ in 0..<8_000 where request == nil { request = stage.pass(.milliseconds(1)).sent(.pingRequest).first }
+    for _ in 0..<8_000 where request == nil { request = fixture.pass(.milliseconds(1)).sent(.pingRequest).first }
     let nonce = try #require(request).message.nonce
     let ack = Message.Body.indirectAck(target: Peer(1).address, incarnation: Peer(1).incarnation)
-    stage.receive(.nack, from: Peer(2), nonce: nonce)
-    stage.receive(ack, from: Peer(2), nonce: nonce)
-    stage.pass(.milliseconds(300))
-    #expect(stage.status.counters.failedProbes == 0)
-    #expect(stage.member(Peer(1))?.status == .alive)
+    fixture.receive(.nack, from: Peer(2), nonce: nonce)
+    fixture.receive(ack, from: Peer(2), nonce: nonce)
+    fixture.pass(.milliseconds(300))
+    #expect(fixture.status.counters.failedProbes == 0)
+    #expect(fixture.member(Peer(1))?.status == .alive)
   }
 
   @Test func `the next round of probes starts as soon as the last one ends`() {
-    var stage = Stage { $0.probesInOrder = false }
-    stage.join([Peer(1)])
-    stage.pass(.seconds(1))
-    let pings = stage.timeline(.seconds(8)).filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }
+    var fixture = NodeFixture { $0.probesInOrder = false }
+    fixture.join([Peer(1)])
+    fixture.pass(.seconds(1))
+    let pings = fixture.timeline(.seconds(8)).filter { ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }
     #expect(pings.count == 20, "\(pings.map(\.at))")
   }
 
   @Test func `cancelling ends a probe if it names the target or nobody, but not another member`() {
     for (address, isVoided) in [(Peer(1).address, true), (Peer(2).address, false), (nil, true)] as [(Address?, Bool)] {
-      var stage = Stage.settled(1)
-      stage.answering = []
-      #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
-      stage.node.detector.probe.cancel(address)
-      #expect((stage.node.detector.probe.attempt == nil) == isVoided)
+      var fixture = NodeFixture.settled(1)
+      fixture.answering = []
+      #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt != nil })
+      fixture.node.detector.probe.cancel(address)
+      #expect((fixture.node.detector.probe.attempt == nil) == isVoided)
     }
   }
 
   @Test(arguments: [true, false])
   func `a failed probe of an alive member worsens local health, but one of a suspect does not`(isSuspect: Bool) {
-    var stage = Stage.settled(2) {
+    var fixture = NodeFixture.settled(2) {
       $0.helpers = 0
       $0.suspicionMaximum = .seconds(60)
       $0.confirmations = 0
       $0.suspicionMinimum = .seconds(60)
     }
-    stage.answering.removeAll { $0 == Peer(1) }
-    if isSuspect { stage.accuse(Peer(1), by: Peer(2)) }
-    #expect(stage.member(Peer(1))?.status == (isSuspect ? .suspect : .alive))
-    #expect(stage.pass(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
-    #expect(stage.member(Peer(1))?.status == .suspect)
-    #expect(stage.status.localHealth == (isSuspect ? 0 : 1))
+    fixture.answering.removeAll { $0 == Peer(1) }
+    if isSuspect { fixture.accuse(Peer(1), by: Peer(2)) }
+    #expect(fixture.member(Peer(1))?.status == (isSuspect ? .suspect : .alive))
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.status.counters.failedProbes == 1 })
+    #expect(fixture.member(Peer(1))?.status == .suspect)
+    #expect(fixture.status.localHealth == (isSuspect ? 0 : 1))
   }
 
   @Test func `a probe fails at once on a misdirected answer, but only from the target's address`() throws {
-    var stage = Stage.settled(5)
-    stage.answering.removeAll { $0 == Peer(1) }
+    var fixture = NodeFixture.settled(5)
+    fixture.answering.removeAll { $0 == Peer(1) }
     var probing: Sent?
     for _ in 0..<8_000 where probing == nil {
-      probing = stage.pass(.milliseconds(1)).sent(.ping, to: Peer(1).address).first
+      probing = fixture.pass(.milliseconds(1)).sent(.ping, to: Peer(1).address).first
     }
     let nonce = try #require(probing).message.nonce
     for source in [Peer(9).address, Peer(2).address] {
-      stage.receive(.misdirected, from: Peer(9), source: source, nonce: nonce)
-      #expect(stage.member(Peer(1))?.status == .alive)
+      fixture.receive(.misdirected, from: Peer(9), source: source, nonce: nonce)
+      #expect(fixture.member(Peer(1))?.status == .alive)
     }
-    stage.receive(.misdirected, from: Peer(9), source: Peer(1).address, nonce: nonce)
-    #expect(stage.member(Peer(1))?.status == .suspect)
+    fixture.receive(.misdirected, from: Peer(9), source: Peer(1).address, nonce: nonce)
+    #expect(fixture.member(Peer(1))?.status == .suspect)
   }
 
   @Test func `local health is capped at eight, and silent seeds are reported at least every ten minutes`() {
-    var stage = Stage.settled(2)
-    stage.node.detector.probe.worsenHealth(by: 100, stage.node.settings)
-    #expect(stage.status.localHealth == 8)
-    var alone = Stage { $0.seeds = ["seed"] }
+    var fixture = NodeFixture.settled(2)
+    fixture.node.detector.probe.worsenHealth(by: 100, fixture.node.settings)
+    #expect(fixture.status.localHealth == 8)
+    var alone = NodeFixture { $0.seeds = ["seed"] }
     let told = alone.timeline(.seconds(10_000)).filter {
       if case .report(.noSeedAnswered) = $0.effect { true } else { false }
     }.map(\.at)

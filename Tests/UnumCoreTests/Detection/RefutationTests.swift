@@ -4,11 +4,11 @@ import Testing
 
 @Suite struct RefutationTests {
   @Test func `a suspect that restarted behind a port mapping learns of the accusation in the first answer`() throws {
-    var stage = Stage.settled(4)
-    stage.accuse(Peer(2), by: Peer(3))
+    var fixture = NodeFixture.settled(4)
+    fixture.accuse(Peer(2), by: Peer(3))
     var restarted = Peer(2)
     restarted.cookie = 1
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .join, from: restarted, source: Peer(9).address, nonce: 7, rumours: [restarted.record()], wantsIntroduction: true,
       padded: Wire.introductionSize)
     let answer = try #require(effects.sent(.ack, to: Peer(9).address).first)
@@ -106,47 +106,47 @@ import Testing
 
   @Test(arguments: [Record.State.suspect, .dead, .left])
   func `a node refutes any claim against it, and spreads that in its next datagrams`(state: Record.State) {
-    var stage = Stage()
-    stage.join([Peer(1), Peer(2)])
-    stage.pass(.seconds(1))
-    let before = stage.own.incarnation
-    var accusation = stage.own
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2)])
+    fixture.pass(.seconds(1))
+    let before = fixture.own.incarnation
+    var accusation = fixture.own
     accusation.state = state
-    let effects = stage.receive(from: Peer(1), rumours: [accusation])
-    #expect(stage.own.incarnation == before + 1)
-    #expect(stage.own.state == .alive)
-    #expect(effects.told(of: stage.own.address).contains(stage.own))
+    let effects = fixture.receive(from: Peer(1), rumours: [accusation])
+    #expect(fixture.own.incarnation == before + 1)
+    #expect(fixture.own.state == .alive)
+    #expect(effects.told(of: fixture.own.address).contains(fixture.own))
     #expect(effects.reports == [.refuted(state.status, incarnation: before + 1)])
-    #expect(stage.node.outbox.counters.refutations == 1)
+    #expect(fixture.node.outbox.counters.refutations == 1)
     // A suspicion or a death worsens its local health; a goodbye in its name does not.
-    #expect(stage.status.localHealth == (state == .left ? 0 : 1))
+    #expect(fixture.status.localHealth == (state == .left ? 0 : 1))
   }
 
   @Test func `an outdated accusation costs no new incarnation, and is answered with our current record`() {
-    var stage = Stage()
-    stage.join([Peer(1)])
-    stage.pass(.seconds(1))
-    var old = stage.own
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)])
+    fixture.pass(.seconds(1))
+    var old = fixture.own
     old.state = .dead
     old.incarnation -= 1
-    let before = stage.own
-    let effects = stage.receive(from: Peer(1), rumours: [old])
-    #expect(stage.own == before)
+    let before = fixture.own
+    let effects = fixture.receive(from: Peer(1), rumours: [old])
+    #expect(fixture.own == before)
     #expect(effects.sent(.gossip, to: Peer(1).address).first?.message.rumours.first == before)
   }
 
   @Test func `a claim near the highest incarnation is not outbid, so room to refute remains`() {
-    var stage = Stage()
-    stage.join([Peer(1), Peer(2)])
-    let before = stage.own.incarnation
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2)])
+    let before = fixture.own.incarnation
     for claim in [Wire.maximumIncarnation, Wire.maximumIncarnation - 1, Wire.maximumIncarnation / 2] {
-      stage.receive(from: Peer(1), rumours: [Peer(0).record(incarnation: claim)])
-      stage.pass(.seconds(1))
+      fixture.receive(from: Peer(1), rumours: [Peer(0).record(incarnation: claim)])
+      fixture.pass(.seconds(1))
     }
-    #expect(stage.own.incarnation == before)
+    #expect(fixture.own.incarnation == before)
     let accusation = Peer(0).record(.suspect, incarnation: before, accuser: Peer(1).address)
-    stage.receive(from: Peer(1), rumours: [accusation])
-    #expect(stage.own.incarnation == before + 1)
+    fixture.receive(from: Peer(1), rumours: [accusation])
+    #expect(fixture.own.incarnation == before + 1)
   }
 
   @Test func `a node refutes the worst of the claims against it`() {
@@ -179,27 +179,27 @@ import Testing
   }
 
   @Test func `in a fight over its address a node spreads no record of itself until it may outbid`() {
-    var stage = Stage.settled(2)
+    var fixture = NodeFixture.settled(2)
     for _ in 0..<6 {
-      let claim = Peer(0).record(.suspect, incarnation: stage.own.incarnation + 1, accuser: Peer(1).address)
-      stage.receive(from: Peer(1), rumours: [claim])
-      let isOutbid = stage.pass(atMost: .seconds(60)) { $0.own.incarnation > claim.incarnation }
+      let claim = Peer(0).record(.suspect, incarnation: fixture.own.incarnation + 1, accuser: Peer(1).address)
+      fixture.receive(from: Peer(1), rumours: [claim])
+      let isOutbid = fixture.pass(atMost: .seconds(60)) { $0.own.incarnation > claim.incarnation }
       #expect(isOutbid)
     }
     // Our last record has been passed on as often as any news is.
-    stage.pass(.seconds(4))
-    let claim = Peer(0).record(.alive, incarnation: stage.own.incarnation + 1)
-    let effects = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 5, rumours: [claim])
+    fixture.pass(.seconds(4))
+    let claim = Peer(0).record(.alive, incarnation: fixture.own.incarnation + 1)
+    let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 5, rumours: [claim])
     #expect(effects.sent(.ack, to: Peer(1).address).count == 1)
     #expect(effects.told(of: Peer(0).address).isEmpty, "their record outranks it, so it helps nobody")
   }
 
   @Test func `an answer to a suspect carries the accusation to its advertised address, whatever the source`() {
-    var stage = Stage()
-    stage.join([Peer(1), Peer(2)])
-    stage.accuse(Peer(1), by: Peer(2))
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2)])
+    fixture.accuse(Peer(1), by: Peer(2))
     let mapped = Peer(1).address.with(port: 9999)
-    let sent = stage.receive(.ping(target: Peer(0).address), from: Peer(1), source: mapped, nonce: 5, padded: 200).sent
+    let sent = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), source: mapped, nonce: 5, padded: 200).sent
     let accusations = sent.filter { $0.to == Peer(1).address }.flatMap(\.message.rumours)
     #expect(accusations.contains { $0.address == Peer(1).address && $0.state == .suspect })
   }

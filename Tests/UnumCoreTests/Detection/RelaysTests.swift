@@ -6,56 +6,56 @@ import Testing
 
 @Suite struct RelaysTests {
   @Test func `a helper pings the target, and relays the ack with the asker's nonce`() throws {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    stage.answering = []
-    let ping = try #require(stage.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
-    let acks = stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce).sent(.indirectAck)
+    fixture.answering = []
+    let ping = try #require(fixture.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
+    let acks = fixture.receive(.ack, from: Peer(2), nonce: ping.message.nonce).sent(.indirectAck)
     #expect(acks.map(\.to) == [Peer(1).address])
     #expect(acks.map(\.message.nonce) == [77])
     #expect(acks[0].message.body == .indirectAck(target: Peer(2).address, incarnation: Peer(2).incarnation))
   }
 
   @Test func `a helper that considers the target dead sends a nack at once, and no ping`() {
-    var stage = Stage.settled(3)
-    stage.answering.removeAll { $0 == Peer(2) }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
+    var fixture = NodeFixture.settled(3)
+    fixture.answering.removeAll { $0 == Peer(2) }
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(2))?.status == .dead })
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    let sent = stage.receive(request, from: Peer(1), nonce: 77).sent
+    let sent = fixture.receive(request, from: Peer(1), nonce: 77).sent
     #expect(sent.filter { $0.to == Peer(2).address }.isEmpty)
     #expect(sent.filter { $0.message.body == .nack }.map(\.message.nonce) == [77])
   }
 
   @Test func `a helper sends a nack at 80 % of the asker's deadline, and still relays a late ack`() throws {
-    var stage = Stage.settled(3)
-    stage.answering = []
+    var fixture = NodeFixture.settled(3)
+    fixture.answering = []
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 200)
-    let ping = try #require(stage.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
-    let nacks = stage.timeline(.milliseconds(400)).filter { ![$0.effect].sent(.nack).isEmpty }
+    let ping = try #require(fixture.receive(request, from: Peer(1), nonce: 77).sent(.ping, to: Peer(2).address).first)
+    let nacks = fixture.timeline(.milliseconds(400)).filter { ![$0.effect].sent(.nack).isEmpty }
     #expect(nacks.map(\.at) == [160])
     #expect([nacks[0].effect].sent[0].message.nonce == 77)
-    let late = stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
+    let late = fixture.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
     #expect(late.sent(.indirectAck, to: Peer(1).address).count == 1)
   }
 
   @Test func `unanswered relays expire, and make room for later ones`() {
-    var stage = Stage.settled(3)
-    stage.answering.removeAll { $0 == Peer(2) }
+    var fixture = NodeFixture.settled(3)
+    fixture.answering.removeAll { $0 == Peer(2) }
     let request = Message.Body.pingRequest(target: Peer(2).address, deadline: 100)
     func isServed(_ asker: Peer = Peer(1)) -> Bool {
-      let before = stage.status.counters.dropped(.flood)
-      let pings = stage.receive(request, from: asker, nonce: 7).sent(.ping, to: Peer(2).address)
-      return !pings.isEmpty && stage.status.counters.dropped(.flood) == before
+      let before = fixture.status.counters.dropped(.flood)
+      let pings = fixture.receive(request, from: asker, nonce: 7).sent(.ping, to: Peer(2).address)
+      return !pings.isEmpty && fixture.status.counters.dropped(.flood) == before
     }
     // More is a flood. It takes nothing from others, and the node keeps nothing of it for longer than a few seconds.
     let served = (1...400).count { _ in isServed() }
     #expect((20...60).contains(served), "\(served) of 400")
-    stage.pass(.milliseconds(100))
+    fixture.pass(.milliseconds(100))
     #expect(!isServed())
     #expect(isServed(Peer(3)))
     // The node still pings it, or it would have died of its silence by then.
-    stage.answering.append(Peer(2))
-    stage.pass(.seconds(6))
+    fixture.answering.append(Peer(2))
+    fixture.pass(.seconds(6))
     #expect(isServed())
   }
 
@@ -76,7 +76,7 @@ import Testing
   }
 
   @Test func `a helper pings no member on its own behalf, and limits the relays of each member`() {
-    var context = Stage().joined([Peer(1), Peer(2), Peer(3)]).node.context
+    var context = NodeFixture().joined([Peer(1), Peer(2), Peer(3)]).node.context
     var relays = Relays()
     var outbox = Outbox()
     func ask(_ asker: Int, for target: Int) -> DropReason? {
@@ -90,11 +90,11 @@ import Testing
   }
 }
 
-extension Stage {
+extension NodeFixture {
   /// With these as members.
-  fileprivate func joined(_ peers: [Peer]) -> Stage {
-    var stage = self
-    stage.join(peers)
-    return stage
+  fileprivate func joined(_ peers: [Peer]) -> NodeFixture {
+    var fixture = self
+    fixture.join(peers)
+    return fixture
   }
 }

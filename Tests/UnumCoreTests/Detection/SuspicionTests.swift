@@ -109,56 +109,56 @@ import Testing
   }
 
   /// Five peers that answer. Then the first falls silent.
-  private static func silent() -> Stage {
-    var stage = Stage()
-    stage.join((1...5).map { Peer($0) })
-    stage.pass(.seconds(2))
-    stage.answering.removeFirst()
-    return stage
+  private static func silent() -> NodeFixture {
+    var fixture = NodeFixture()
+    fixture.join((1...5).map { Peer($0) })
+    fixture.pass(.seconds(2))
+    fixture.answering.removeFirst()
+    return fixture
   }
 
   /// Milliseconds until the first peer's next change.
-  private static func change(_ stage: inout Stage, to status: MemberStatus) -> Int? {
-    stage.timeline(.seconds(4)).first { [$0.effect].changes(of: Peer(1)) == [status] }?.at
+  private static func change(_ fixture: inout NodeFixture, to status: MemberStatus) -> Int? {
+    fixture.timeline(.seconds(4)).first { [$0.effect].changes(of: Peer(1)) == [status] }?.at
   }
 
   @Test(arguments: [(0, 1_400...1_500), (1, 832...932), (2, 500...600)])
   func `a silent suspect is dead when its time is over`(confirmations: Int, expected: ClosedRange<Int>) throws {
-    var stage = Self.silent()
-    #expect(stage.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
-    for number in 2..<2 + confirmations { stage.accuse(Peer(1), by: Peer(number)) }
-    let died = try #require(Self.change(&stage, to: .dead))
+    var fixture = Self.silent()
+    #expect(fixture.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
+    for number in 2..<2 + confirmations { fixture.accuse(Peer(1), by: Peer(number)) }
+    let died = try #require(Self.change(&fixture, to: .dead))
     #expect(expected.contains(died), "\(died) ms")
-    #expect(stage.node.outbox.counters.deaths == 1)
+    #expect(fixture.node.outbox.counters.deaths == 1)
   }
 
   @Test func `one accuser counts once, however many members pass its accusation on`() throws {
-    var stage = Self.silent()
-    stage.accuse(Peer(1), by: Peer(2))
+    var fixture = Self.silent()
+    fixture.accuse(Peer(1), by: Peer(2))
     var effects: [Effect] = []
     for teller in 3...5 {
-      effects += stage.receive(from: Peer(teller), rumours: [Peer(1).record(.suspect, accuser: Peer(2).address)])
+      effects += fixture.receive(from: Peer(teller), rumours: [Peer(1).record(.suspect, accuser: Peer(2).address)])
     }
-    #expect(stage.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
+    #expect(fixture.node.detector.suspicions[Peer(1).address]?.accusers == [Peer(2).address])
     #expect(effects.told(of: Peer(1).address).allSatisfy { $0.accuser == Peer(2).address })
     // With our own missed pings that makes two, not enough for the shortest time.
-    let died = try #require(Self.change(&stage, to: .dead))
+    let died = try #require(Self.change(&fixture, to: .dead))
     #expect(died > 700, "\(died) ms")
   }
 
   @Test func `a member that accused an earlier incarnation is named as accuser of that one only`() {
-    var stage = Stage { $0.pushes = [] }
-    stage.join((1...5).map { Peer($0) }, answering: false)
-    var effects = stage.accuse(Peer(1), by: Peer(2))
-    #expect(stage.member(Peer(1))?.status == .suspect)
+    var fixture = NodeFixture { $0.pushes = [] }
+    fixture.join((1...5).map { Peer($0) }, answering: false)
+    var effects = fixture.accuse(Peer(1), by: Peer(2))
+    #expect(fixture.member(Peer(1))?.status == .suspect)
     var refuted = Peer(1)
     refuted.incarnation += 1
-    effects += stage.receive(from: refuted, rumours: [refuted.record()])
-    #expect(stage.member(Peer(1))?.status == .alive)
-    effects += stage.accuse(refuted, by: Peer(3))
-    #expect(stage.member(Peer(1))?.status == .suspect)
+    effects += fixture.receive(from: refuted, rumours: [refuted.record()])
+    #expect(fixture.member(Peer(1))?.status == .alive)
+    effects += fixture.accuse(refuted, by: Peer(3))
+    #expect(fixture.member(Peer(1))?.status == .suspect)
     for nonce in 1...30 as ClosedRange<UInt64> {
-      effects += stage.receive(.ping(target: Peer(0).address), from: Peer(4), nonce: nonce)
+      effects += fixture.receive(.ping(target: Peer(0).address), from: Peer(4), nonce: nonce)
     }
     let accusations = effects.told(of: Peer(1).address).filter {
       $0.state == .suspect && $0.incarnation == refuted.incarnation
@@ -168,21 +168,21 @@ import Testing
   }
 
   @Test func `a suspect that answers our pings is never declared dead, whoever accuses it`() {
-    var stage = Stage()
-    stage.join((1...5).map { Peer($0) })
-    for number in 2...4 { stage.accuse(Peer(1), by: Peer(number)) }
-    let effects = stage.pass(.seconds(60))
+    var fixture = NodeFixture()
+    fixture.join((1...5).map { Peer($0) })
+    for number in 2...4 { fixture.accuse(Peer(1), by: Peer(number)) }
+    let effects = fixture.pass(.seconds(60))
     #expect(effects.changes(of: Peer(1)) == [])
-    #expect(stage.member(Peer(1))?.status == .suspect)
+    #expect(fixture.member(Peer(1))?.status == .suspect)
     // Each ping tells it so, so that it can refute.
     #expect(effects.sent(.ping, to: Peer(1).address).allSatisfy { $0.message.rumours.first?.state == .suspect })
   }
 
   @Test func `a node declares a death only after four pings of its own, whatever others say`() throws {
-    var stage = Self.silent()
-    let accused = stage.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
+    var fixture = Self.silent()
+    let accused = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
     #expect(accused.changes(of: Peer(1)) == [.suspect])
-    let line = stage.timeline(.seconds(3))
+    let line = fixture.timeline(.seconds(3))
     let died = try #require(line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }?.at)
     let pings = line.filter { $0.at < died && ![$0.effect].sent(.ping, to: Peer(1).address).isEmpty }
     #expect((500...600).contains(died), "\(died) ms")
@@ -190,72 +190,72 @@ import Testing
   }
 
   @Test func `a node that hears an accusation confirms it after four unanswered pings of its own`() throws {
-    var stage = Self.silent()
+    var fixture = Self.silent()
     let target = Peer(1).address
-    stage.accuse(Peer(1), by: Peer(2))
+    fixture.accuse(Peer(1), by: Peer(2))
     // With a single accuser, the other members would have to wait 1.4 s.
-    let line = stage.timeline(.seconds(2))
+    let line = fixture.timeline(.seconds(2))
     let own = line.first { event in
       [event.effect].told(of: target).contains { $0.state == .suspect && $0.accuser == Peer(0).address }
     }
     let confirmed = try #require(own).at
     #expect((400...500).contains(confirmed), "\(confirmed) ms")
-    #expect(stage.node.outbox.counters.failedProbes <= 1)
+    #expect(fixture.node.outbox.counters.failedProbes <= 1)
     let died = try #require(line.first { [$0.effect].changes(of: Peer(1)) == [.dead] }).at
     #expect(died < 1_100, "\(died) ms")
   }
 
   @Test func `a node that hears an accusation does not confirm it while the suspect answers`() {
-    var stage = Stage()
-    stage.join((1...5).map { Peer($0) })
-    var effects = stage.accuse(Peer(1), by: Peer(2))
-    effects += stage.pass(.seconds(10))
+    var fixture = NodeFixture()
+    fixture.join((1...5).map { Peer($0) })
+    var effects = fixture.accuse(Peer(1), by: Peer(2))
+    effects += fixture.pass(.seconds(10))
     #expect(!effects.told(of: Peer(1).address).contains { $0.accuser == Peer(0).address })
   }
 
   @Test func `a suspect that refutes is alive again at once, and the suspicion is forgotten`() {
-    var stage = Self.silent()
-    #expect(stage.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
+    var fixture = Self.silent()
+    #expect(fixture.pass(atMost: .seconds(5)) { $0.member(Peer(1))?.status == .suspect })
     var peer = Peer(1)
     peer.incarnation += 1
-    #expect(stage.receive(from: peer, rumours: [peer.record()]).changes(of: peer) == [.alive])
-    #expect(stage.node.detector.suspicions.isEmpty)
+    #expect(fixture.receive(from: peer, rumours: [peer.record()]).changes(of: peer) == [.alive])
+    #expect(fixture.node.detector.suspicions.isEmpty)
   }
 
   /// Otherwise a liar could have the whole cluster post to any port of a member's machine.
   @Test(arguments: [Record.State.alive, .suspect, .dead])
   func `the name and port of a new incarnation are taken only from the member itself`(state: Record.State) throws {
     for accusedBefore in [false, true] {
-      var stage = Stage()
-      stage.join((1...5).map { Peer($0) }, answering: false)
-      if accusedBefore { stage.accuse(Peer(1), by: Peer(2)) }
+      var fixture = NodeFixture()
+      fixture.join((1...5).map { Peer($0) }, answering: false)
+      if accusedBefore { fixture.accuse(Peer(1), by: Peer(2)) }
       var peer = Peer(1)
       peer.name = "next"
       peer.incarnation += 1
       var record = peer.record(state, accuser: state == .alive ? nil : Peer(3).address)
       record.httpPort = 9090
-      let effects = stage.receive(from: Peer(3), rumours: [record])
-      let held = try #require(stage.member(peer))
+      let effects = fixture.receive(from: Peer(3), rumours: [record])
+      let held = try #require(fixture.member(peer))
       #expect(held.status == (state == .alive ? .alive : .suspect) && held.incarnation == record.incarnation)
       #expect(held.name == "p1" && held.httpPort == 8080)
       #expect(effects.told(of: peer.address).allSatisfy { $0.name == "p1" && $0.httpPort == 8080 })
       let ping = try #require(effects.sent(.ping, to: peer.address).first { $0.message.sender.wantsIntroduction })
       record.state = .alive
       record.accuser = nil
-      stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [record])
-      #expect(stage.member(peer)?.name == "next" && stage.member(peer)?.httpPort == 9090)
+      fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [record])
+      #expect(fixture.member(peer)?.name == "next" && fixture.member(peer)?.httpPort == 9090)
     }
   }
 
   @Test(arguments: [Record.State.suspect, .dead, .left])
   func `no claim changes a name or a port within one incarnation`(state: Record.State) {
-    var stage = Stage()
-    stage.join((1...5).map { Peer($0) })
+    var fixture = NodeFixture()
+    fixture.join((1...5).map { Peer($0) })
     var record = Peer(1).record(state, accuser: state == .left ? nil : Peer(3).address)
     record.name = "another"
     record.httpPort = 9090
-    stage.receive(from: Peer(3), rumours: [record])
-    let held = stage.member(Peer(1))
+    fixture.receive(from: Peer(3), rumours: [record])
+    let held = fixture.member(Peer(1))
     #expect(held?.status == (state == .left ? .left : .suspect))
     #expect(held?.name == "p1" && held?.httpPort == 8080)
   }

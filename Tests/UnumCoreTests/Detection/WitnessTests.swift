@@ -8,14 +8,14 @@ import Testing
   private static let suspect = Peer(7)
 
   /// A bystander among 200, whose window is 402 ms. It probes nobody meanwhile, and the suspect does not answer it.
-  private static func bystander(seed: UInt64 = 1) -> Stage {
-    var stage = Stage.crowded(200, seed: seed) {
+  private static func bystander(seed: UInt64 = 1) -> NodeFixture {
+    var fixture = NodeFixture.crowded(200, seed: seed) {
       $0.witnesses = 0
       $0.notifyInterval = .seconds(1000)
     }
-    stage.node.detector.probe.stop()
-    stage.answering.removeAll { $0 == suspect }
-    return stage
+    fixture.node.detector.probe.stop()
+    fixture.answering.removeAll { $0 == suspect }
+    return fixture
   }
 
   private static func claim(_ state: Record.State, by accuser: Int = 1, hasEvidence: Bool = false) -> Record {
@@ -25,33 +25,33 @@ import Testing
   }
 
   /// The milliseconds at which the suspect is pinged, and declared dead.
-  private static func watch(_ stage: inout Stage, for time: Duration) -> (pings: [Int], death: Int?) {
-    let all = stage.timeline(time)
+  private static func watch(_ fixture: inout NodeFixture, for time: Duration) -> (pings: [Int], death: Int?) {
+    let all = fixture.timeline(time)
     let death = all.first { [$0.effect].changes(of: suspect) == [.dead] }?.at
     return (all.filter { ![$0.effect].sent(.ping, to: suspect.address).isEmpty }.map(\.at), death)
   }
 
   @Test(arguments: [100, 1000]) func `a member has about eight witnesses at any size`(size: Int) {
-    let stage = Stage.crowded(size)
-    let pressed = (1...20_000).count { Suspicions.isWitness(of: Peer($0).address, stage.node.context) }
+    let fixture = NodeFixture.crowded(size)
+    let pressed = (1...20_000).count { Suspicions.isWitness(of: Peer($0).address, fixture.node.context) }
     #expect((6.5...9.5).contains(Double(pressed * size) / 20_000))
   }
 
   @Test func `a witness presses at once, and needs four pings`() {
-    var stage = Stage.crowded(200) { $0.witnesses = 201 }
-    stage.node.detector.probe.stop()
-    stage.answering.removeAll { $0 == Self.suspect }
-    #expect(stage.receive(from: Peer(1), rumours: [Self.claim(.dead)]).sent(.ping, to: Self.suspect.address).count == 1)
-    let (pings, death) = Self.watch(&stage, for: .milliseconds(550))
+    var fixture = NodeFixture.crowded(200) { $0.witnesses = 201 }
+    fixture.node.detector.probe.stop()
+    fixture.answering.removeAll { $0 == Self.suspect }
+    #expect(fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]).sent(.ping, to: Self.suspect.address).count == 1)
+    let (pings, death) = Self.watch(&fixture, for: .milliseconds(550))
     #expect(pings == [100, 200, 300, 400] && death == 500, "\(pings), \(death ?? 0)")
   }
 
   @Test func `after a verdict each bystander pings once, in a turn of its own, and then declares the death`() throws {
     var turns: [Int] = []
     for seed in 1...20 as ClosedRange<UInt64> {
-      var stage = Self.bystander(seed: seed)
-      stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
-      let (pings, death) = Self.watch(&stage, for: .milliseconds(800))
+      var fixture = Self.bystander(seed: seed)
+      fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)])
+      let (pings, death) = Self.watch(&fixture, for: .milliseconds(800))
       try #require(pings.count == 1)
       #expect(death == max(pings[0] + 350, 500))
       turns.append(pings[0])
@@ -60,46 +60,46 @@ import Testing
   }
 
   @Test func `no verdict kills a member that answers the check`() {
-    var stage = Self.bystander()
-    stage.answering.append(Self.suspect)
-    stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
-    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    var fixture = Self.bystander()
+    fixture.answering.append(Self.suspect)
+    fixture.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
+    let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(death == nil && zip(pings, pings.dropFirst()).allSatisfy { $1 - $0 >= 402 })
   }
 
   @Test func `once a suspect has answered, no later verdict makes one lost ping a death`() {
-    var stage = Self.bystander()
-    stage.answering.append(Self.suspect)
-    stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
-    stage.pass(.milliseconds(500))
-    stage.answering.removeLast()
-    stage.receive(from: Peer(1), rumours: [Self.suspect.record(.dead, incarnation: Self.suspect.incarnation + 9)])
-    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    var fixture = Self.bystander()
+    fixture.answering.append(Self.suspect)
+    fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)])
+    fixture.pass(.milliseconds(500))
+    fixture.answering.removeLast()
+    fixture.receive(from: Peer(1), rumours: [Self.suspect.record(.dead, incarnation: Self.suspect.incarnation + 9)])
+    let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(pings.count == 4 && death != nil, "\(pings)")
   }
 
   @Test func `without a verdict a bystander waits for the witnesses, and then needs four pings`() {
-    var stage = Self.bystander()
-    stage.receive(from: Peer(1), rumours: [Self.claim(.suspect)])
-    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    var fixture = Self.bystander()
+    fixture.receive(from: Peer(1), rumours: [Self.claim(.suspect)])
+    let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(pings.count == 4 && (1400...1802).contains(pings[0]) && death == pings[3] + 350, "\(pings)")
   }
 
   @Test func `three accusers make a bystander check, and a later verdict needs no second ping`() {
-    var stage = Self.bystander()
-    stage.receive(from: Peer(1), rumours: (1...3).map { Self.claim(.suspect, by: $0) })
-    #expect(stage.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.unanswered == 1 })
-    #expect(stage.member(Self.suspect)?.status == .suspect)
-    let effects = stage.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + stage.pass(.milliseconds(150))
+    var fixture = Self.bystander()
+    fixture.receive(from: Peer(1), rumours: (1...3).map { Self.claim(.suspect, by: $0) })
+    #expect(fixture.pass(atMost: .seconds(1)) { $0.node.detector.suspicions[Self.suspect.address]?.unanswered == 1 })
+    #expect(fixture.member(Self.suspect)?.status == .suspect)
+    let effects = fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]) + fixture.pass(.milliseconds(150))
     #expect(effects.changes(of: Self.suspect) == [.dead] && effects.sent(.ping, to: Self.suspect.address).isEmpty)
   }
 
   @Test func `a bystander leaves the port to the witnesses`() throws {
     for seed in 1...10 as ClosedRange<UInt64> {
-      var stage = Self.bystander(seed: seed)
-      stage.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
-      var copy = stage
-      let (pings, death) = Self.watch(&stage, for: .seconds(1))
+      var fixture = Self.bystander(seed: seed)
+      fixture.receive(from: Peer(1), rumours: [Self.claim(.dead, hasEvidence: true)])
+      var copy = fixture
+      let (pings, death) = Self.watch(&fixture, for: .seconds(1))
       #expect(pings.count == 1 && death == max(pings[0] + 350, 500))
       #expect(!copy.pass(.seconds(1)).contains { if case .dial = $0 { true } else { false } })
     }
@@ -107,40 +107,40 @@ import Testing
 
   @Test(arguments: [(60, 400), (200, 800)])
   func `if all answers are slow, a large cluster probes less often`(members: Int, period: Int) {
-    var stage = Stage.crowded(members)
+    var fixture = NodeFixture.crowded(members)
     for second in 1...200 {
-      stage.node.context.members.answered(at: 1, after: .microseconds(124_445), at: start + .seconds(second))
+      fixture.node.context.members.answered(at: 1, after: .microseconds(124_445), at: start + .seconds(second))
     }
-    let pings = stage.timeline(.milliseconds(1300)).filter { ![$0.effect].sent(.ping).isEmpty }.map(\.at)
+    let pings = fixture.timeline(.milliseconds(1300)).filter { ![$0.effect].sent(.ping).isEmpty }.map(\.at)
     #expect(pings.count > 1 && abs(pings[1] - pings[0] - period) <= 1, "\(pings)")
   }
 
   @Test(arguments: [(1000, 402), (124_445, 804)])
   func `if all answers are slow, a large cluster waits longer between pulls`(roundTrip: Int, wait: Int) {
-    var stage = Self.bystander()
+    var fixture = Self.bystander()
     for second in 1...200 {
-      stage.node.context.members.answered(at: 1, after: .microseconds(roundTrip), at: start + .seconds(second))
+      fixture.node.context.members.answered(at: 1, after: .microseconds(roundTrip), at: start + .seconds(second))
     }
-    stage.node.gossip.membersChanged(byArrival: false, stage.node.context)
-    stage.receive(from: Peer(1), digest: 1)
-    let due = stage.node.gossip.antiEntropy.deadline(stage.node.settings) - stage.node.context.time
+    fixture.node.gossip.membersChanged(byArrival: false, fixture.node.context)
+    fixture.receive(from: Peer(1), digest: 1)
+    let due = fixture.node.gossip.antiEntropy.deadline(fixture.node.settings) - fixture.node.context.time
     #expect(abs(Int(due.microseconds / 1000) - wait) <= 1, "\(due)")
   }
 
   @Test func `a bystander whose pings often get lost checks three times`() {
-    var stage = Stage.crowded(200) { $0.witnesses = 0 }
+    var fixture = NodeFixture.crowded(200) { $0.witnesses = 0 }
     // Each probe is answered at its second ping.
-    let peers = stage.answering
+    let peers = fixture.answering
     for _ in 0..<10 {
-      stage.answering = []
-      while stage.pass(.milliseconds(1)).sent(.ping).isEmpty {}
-      stage.answering = peers
-      stage.pass(.milliseconds(100))
+      fixture.answering = []
+      while fixture.pass(.milliseconds(1)).sent(.ping).isEmpty {}
+      fixture.answering = peers
+      fixture.pass(.milliseconds(100))
     }
-    stage.node.detector.probe.stop()
-    stage.answering.removeAll { $0 == Self.suspect }
-    stage.receive(from: Peer(1), rumours: [Self.claim(.dead)])
-    let (pings, death) = Self.watch(&stage, for: .seconds(4))
+    fixture.node.detector.probe.stop()
+    fixture.answering.removeAll { $0 == Self.suspect }
+    fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)])
+    let (pings, death) = Self.watch(&fixture, for: .seconds(4))
     #expect(pings.count == 3 && death != nil, "\(pings)")
   }
 }

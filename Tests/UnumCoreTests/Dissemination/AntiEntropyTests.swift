@@ -4,19 +4,19 @@ import Testing
 
 @Suite struct AntiEntropyTests {
   /// A node with some members, none of which answers by itself. It has sent all its rumours.
-  private static func stage(_ peers: ClosedRange<Int>) -> Stage {
-    var stage = Stage { $0.pushes = [] }
-    stage.join(peers.map { Peer($0) }, answering: true)
-    stage.pass(.seconds(10))
-    return stage
+  private static func fixture(_ peers: ClosedRange<Int>) -> NodeFixture {
+    var fixture = NodeFixture { $0.pushes = [] }
+    fixture.join(peers.map { Peer($0) }, answering: true)
+    fixture.pass(.seconds(10))
+    return fixture
   }
 
   /// The records of all pages that a peer with these members pulls, as long as there are more.
-  private static func pages(_ stage: inout Stage, buckets: [UInt64], padded: Int = 1184) -> [[Record]] {
+  private static func pages(_ fixture: inout NodeFixture, buckets: [UInt64], padded: Int = 1184) -> [[Record]] {
     var pages: [[Record]] = []
     var after: Address?
     while true {
-      let effects = stage.receive(.pull(after: after, buckets: buckets), from: Peer(1), nonce: 9, padded: padded)
+      let effects = fixture.receive(.pull(after: after, buckets: buckets), from: Peer(1), nonce: 9, padded: padded)
       guard let page = effects.sent(.page).first, case .page(let more) = page.message.body else {
         Issue.record("no page came")
         return pages
@@ -30,36 +30,36 @@ import Testing
   }
 
   @Test func `pages hold every member of the differing buckets once, in address order`() {
-    var stage = Self.stage(1...100)
-    let pages = Self.pages(&stage, buckets: .init(repeating: 1, count: 128))
+    var fixture = Self.fixture(1...100)
+    let pages = Self.pages(&fixture, buckets: .init(repeating: 1, count: 128))
     #expect(pages.count > 1)
     // All but the asker, which knows itself.
     #expect(pages.flatMap { $0 }.map(\.address) == ([0] + (2...100)).map { Peer($0).address })
   }
 
   @Test func `a pull from an equal list gets an empty page, however often it was folded`() {
-    var stage = Self.stage(1...20)
+    var fixture = Self.fixture(1...20)
     for count in [128, 64, 32, 16] {
-      #expect(Self.pages(&stage, buckets: stage.node.context.members.buckets(foldedTo: count)) == [[]])
+      #expect(Self.pages(&fixture, buckets: fixture.node.context.members.buckets(foldedTo: count)) == [[]])
     }
   }
 
   @Test(arguments: [128, 64, 32, 16])
   func `small pages hold every member of the differing buckets once, in address order`(count: Int) {
-    var stage = Self.stage(1...100)
-    let pages = Self.pages(&stage, buckets: .init(repeating: 1, count: count), padded: Wire.size(ofPull: count))
+    var fixture = Self.fixture(1...100)
+    let pages = Self.pages(&fixture, buckets: .init(repeating: 1, count: count), padded: Wire.size(ofPull: count))
     #expect(pages.flatMap { $0 }.map(\.address) == ([0] + (2...100)).map { Peer($0).address })
     // One difference brings the members that share its bucket once all are folded, and no others.
-    var theirs = stage.node.context.members.buckets(foldedTo: count)
+    var theirs = fixture.node.context.members.buckets(foldedTo: count)
     let differing = Membership.bucket(of: Peer(30).address) % count
     theirs[differing] &+= 1
     let expected = (2...100).map { Peer($0).address }.filter { Membership.bucket(of: $0) % count == differing }
-    let got = Self.pages(&stage, buckets: theirs, padded: Wire.size(ofPull: count)).flatMap { $0 }.map(\.address)
+    let got = Self.pages(&fixture, buckets: theirs, padded: Wire.size(ofPull: count)).flatMap { $0 }.map(\.address)
     #expect(got.filter { $0 != Peer(0).address } == expected)
   }
 
   @Test func `a folded digest is the sum of the buckets that were folded into it`() {
-    let list = Self.stage(1...60).node.context.members
+    let list = Self.fixture(1...60).node.context.members
     for count in [64, 32, 16] {
       for (bucket, digest) in list.buckets(foldedTo: count).enumerated() {
         let together = (0..<128).filter { $0 % count == bucket }.reduce(0) { $0 &+ list.buckets[$1] }
@@ -69,21 +69,21 @@ import Testing
   }
 
   @Test func `a page holds the differing buckets only`() {
-    var stage = Self.stage(1...60)
-    var buckets = stage.node.context.members.buckets
+    var fixture = Self.fixture(1...60)
+    var buckets = fixture.node.context.members.buckets
     let differing = Membership.bucket(of: Peer(30).address)
     buckets[differing] &+= 1
     let expected = (2...60).map { Peer($0).address }.filter { Membership.bucket(of: $0) == differing }
     #expect(expected.count < 10)
-    let got = Self.pages(&stage, buckets: buckets).flatMap { $0 }.map(\.address)
+    let got = Self.pages(&fixture, buckets: buckets).flatMap { $0 }.map(\.address)
     #expect(got.filter { $0 != Peer(0).address } == expected)
   }
 
   @Test func `a node checks a mismatch that lasts two seconds, and then pulls`() throws {
-    var stage = Self.stage(1...3)
-    stage.digests[Peer(2).address] = 1
-    stage.receive(from: Peer(2))
-    let line = stage.timeline(.seconds(3))
+    var fixture = Self.fixture(1...3)
+    fixture.digests[Peer(2).address] = 1
+    fixture.receive(from: Peer(2))
+    let line = fixture.timeline(.seconds(3))
     let pulls = line.filter { ![$0.effect].sent(.pull).isEmpty }
     let first = try #require(pulls.first)
     #expect((2_000...2_010).contains(first.at), "\(first.at) ms")
@@ -92,42 +92,42 @@ import Testing
   }
 
   @Test func `a node that has just joined does not wait for two seconds before it pulls`() throws {
-    var stage = Stage()
-    stage.join((1...3).map { Peer($0) })
+    var fixture = NodeFixture()
+    fixture.join((1...3).map { Peer($0) })
     // The lists differed while they joined, and a node follows one difference at a time.
-    for peer in stage.answering { stage.receive(from: peer) }
-    stage.digests[Peer(2).address] = 1
-    stage.receive(from: Peer(2))
-    let pull = try #require(stage.timeline(.seconds(3)).first { ![$0.effect].sent(.pull).isEmpty })
+    for peer in fixture.answering { fixture.receive(from: peer) }
+    fixture.digests[Peer(2).address] = 1
+    fixture.receive(from: Peer(2))
+    let pull = try #require(fixture.timeline(.seconds(3)).first { ![$0.effect].sent(.pull).isEmpty })
     #expect((100...1_000).contains(pull.at), "\(pull.at) ms")
   }
 
   @Test func `a mismatch that has ended causes no pull`() {
-    var stage = Self.stage(1...3)
-    stage.receive(from: Peer(2), digest: 1)
-    #expect(stage.pass(.seconds(10)).sent(.pull).isEmpty)
+    var fixture = Self.fixture(1...3)
+    fixture.receive(from: Peer(2), digest: 1)
+    #expect(fixture.pass(.seconds(10)).sent(.pull).isEmpty)
   }
 
   /// A stage that has just sent a pull to peer 2.
-  private static func pulling(_ peers: ClosedRange<Int>) -> (Stage, Sent?) {
-    var stage = stage(peers)
+  private static func pulling(_ peers: ClosedRange<Int>) -> (NodeFixture, Sent?) {
+    var fixture = fixture(peers)
     // By then the node is no longer a newcomer.
-    stage.pass(.seconds(11))
-    stage.digests[Peer(2).address] = 1
+    fixture.pass(.seconds(11))
+    fixture.digests[Peer(2).address] = 1
     // The node probes each of six within 4.8 s, and the difference then lasts for two.
     for _ in 0..<8_000 {
-      if let pull = stage.pass(.milliseconds(1)).sent(.pull).first { return (stage, pull) }
+      if let pull = fixture.pass(.milliseconds(1)).sent(.pull).first { return (fixture, pull) }
     }
-    return (stage, nil)
+    return (fixture, nil)
   }
 
   @Test func `a node merges a page, and asks the same member for the next one`() throws {
-    var (stage, pull) = Self.pulling(1...4)
+    var (fixture, pull) = Self.pulling(1...4)
     let nonce = try #require(pull).message.nonce
     let news = [Peer(50).record(), Peer(51).record()]
-    let page = stage.receive(.page(more: true), from: Peer(2), nonce: nonce, digest: 1, rumours: news)
-    let effects = stage.introduce([Peer(50)], after: page)
-    #expect(stage.member(Peer(50))?.status == .alive && stage.member(Peer(51)) == nil)
+    let page = fixture.receive(.page(more: true), from: Peer(2), nonce: nonce, digest: 1, rumours: news)
+    let effects = fixture.introduce([Peer(50)], after: page)
+    #expect(fixture.member(Peer(50))?.status == .alive && fixture.member(Peer(51)) == nil)
     let next = try #require(effects.sent(.pull).first)
     #expect(next.to == Peer(2).address)
     guard case .pull(let after, _) = next.message.body else { return }
@@ -135,7 +135,7 @@ import Testing
   }
 
   @Test func `the next pull continues after the page's records, whatever the page says about us`() throws {
-    var (stage, pull) = Self.pulling(1...4)
+    var (fixture, pull) = Self.pulling(1...4)
     let nonce = try #require(pull).message.nonce
     // Both come before us in address order, so those between them and us are still to come.
     let page = (1...2).map { number in
@@ -144,9 +144,9 @@ import Testing
       return record
     }
     let accusation = Record(
-      address: Peer(0).address, incarnation: stage.own.incarnation, state: .suspect, name: "self", httpPort: 8080,
+      address: Peer(0).address, incarnation: fixture.own.incarnation, state: .suspect, name: "self", httpPort: 8080,
       accuser: Peer(2).address)
-    let effects = stage.receive(
+    let effects = fixture.receive(
       .page(more: true), from: Peer(2), nonce: nonce, digest: 1, rumours: [accusation] + page)
     let next = try #require(effects.sent(.pull).first)
     guard case .pull(let after, _) = next.message.body else { return }
@@ -155,13 +155,13 @@ import Testing
 
   /// When the next pull may begin after one whose only page has these records.
   private static func wait(after rumours: [Record], stamp: Stamp) throws -> Duration {
-    var (stage, pull) = Self.pulling(1...4)
+    var (fixture, pull) = Self.pulling(1...4)
     let nonce = try #require(pull).message.nonce
     var peer = Peer(2)
     peer.stamp = stamp
-    stage.receive(.page(more: false), from: peer, nonce: nonce, digest: 1, rumours: rumours)
-    #expect(stage.node.stamp == stamp && stage.node.gossip.antiEntropy.pull == nil)
-    return stage.node.gossip.antiEntropy.notBefore - stage.node.context.time
+    fixture.receive(.page(more: false), from: peer, nonce: nonce, digest: 1, rumours: rumours)
+    #expect(fixture.node.stamp == stamp && fixture.node.gossip.antiEntropy.pull == nil)
+    return fixture.node.gossip.antiEntropy.notBefore - fixture.node.context.time
   }
 
   @Test func `a page counts as useful only if it has news of members, whatever its stamp`() throws {
@@ -173,7 +173,7 @@ import Testing
     #expect(try Self.wait(after: [Peer(50).record()], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [Peer(3).record(.left)], stamp: newer) == .seconds(1))
     // Nor does an accusation against us, though we refute it at once. Other news on the same page still counts.
-    let accusation = Peer(0).record(.suspect, incarnation: Stage.wall, accuser: Peer(2).address)
+    let accusation = Peer(0).record(.suspect, incarnation: NodeFixture.wall, accuser: Peer(2).address)
     #expect(try Self.wait(after: [accusation], stamp: newer) == .seconds(2))
     #expect(try Self.wait(after: [accusation, Peer(3).record(.left)], stamp: newer) == .seconds(1))
     // It would be wrong to ask whether the digest moved, because suspicion is outside of it.
@@ -181,9 +181,9 @@ import Testing
   }
 
   @Test func `a node asks three times for a lost page, then tries another peer, and gives up after three`() throws {
-    var (stage, pull) = Self.pulling(1...6)
+    var (fixture, pull) = Self.pulling(1...6)
     var asked = [try #require(pull).to]
-    asked += stage.pass(.milliseconds(2_500)).sent(.pull).map(\.to)
+    asked += fixture.pass(.milliseconds(2_500)).sent(.pull).map(\.to)
     #expect(asked.count == 9)
     for index in stride(from: 0, to: asked.count - 2, by: 3) {
       #expect(Set(asked[index..<index + 3]).count == 1)
@@ -211,51 +211,51 @@ import Testing
 
   @Test func `a dead record of an unknown address is not stored, or tombstones would live for ever`() throws {
     for state in [Record.State.dead, .left] {
-      var (stage, pull) = Self.pulling(1...4)
+      var (fixture, pull) = Self.pulling(1...4)
       let nonce = try #require(pull).message.nonce
-      stage.receive(.page(more: false), from: Peer(2), nonce: nonce, rumours: [Peer(50).record(state)])
-      stage.receive(from: Peer(2), rumours: [Peer(51).record(state)])
-      #expect(stage.member(Peer(50)) == nil && stage.member(Peer(51)) == nil)
+      fixture.receive(.page(more: false), from: Peer(2), nonce: nonce, rumours: [Peer(50).record(state)])
+      fixture.receive(from: Peer(2), rumours: [Peer(51).record(state)])
+      #expect(fixture.member(Peer(50)) == nil && fixture.member(Peer(51)) == nil)
     }
   }
 
   @Test func `dead members are forgotten in time, and their tombstones elsewhere do not bring them back`() {
-    var stage = Stage { $0.tombstoneLifetime = .seconds(60) }
-    stage.join((1...4).map { Peer($0) })
-    stage.answering.removeAll { $0 == Peer(1) }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
-    let effects = stage.pass(.seconds(70))
+    var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(60) }
+    fixture.join((1...4).map { Peer($0) })
+    fixture.answering.removeAll { $0 == Peer(1) }
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    let effects = fixture.pass(.seconds(70))
     #expect(effects.reports.contains(.memberForgotten(name: "p1", Peer(1).address)))
-    stage.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
-    #expect(stage.member(Peer(1)) == nil)
+    fixture.receive(from: Peer(2), rumours: [Peer(1).record(.dead, accuser: Peer(2).address)])
+    #expect(fixture.member(Peer(1)) == nil)
   }
 
   @Test func `a full list evicts its oldest tombstone for a newcomer, but never an active member`() {
-    var stage = Stage { $0.maximumMembers = 4 }
-    stage.join([Peer(1), Peer(2), Peer(3)])
-    stage.meet([Peer(9)], toldBy: Peer(1))
-    #expect(stage.member(Peer(9)) == nil)
-    #expect(stage.node.outbox.counters.dropped(.full) == 1)
-    stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    stage.pass(.milliseconds(10))
-    stage.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
-    stage.meet([Peer(8)], toldBy: Peer(1))
-    #expect(stage.member(Peer(2)) == nil)
-    #expect(stage.member(Peer(8))?.status == .alive && stage.member(Peer(3))?.status == .left)
+    var fixture = NodeFixture { $0.maximumMembers = 4 }
+    fixture.join([Peer(1), Peer(2), Peer(3)])
+    fixture.meet([Peer(9)], toldBy: Peer(1))
+    #expect(fixture.member(Peer(9)) == nil)
+    #expect(fixture.node.outbox.counters.dropped(.full) == 1)
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    fixture.pass(.milliseconds(10))
+    fixture.receive(from: Peer(3), rumours: [Peer(3).record(.left)])
+    fixture.meet([Peer(8)], toldBy: Peer(1))
+    #expect(fixture.member(Peer(2)) == nil)
+    #expect(fixture.member(Peer(8))?.status == .alive && fixture.member(Peer(3))?.status == .left)
   }
 
   @Test func `a page that always says more does not keep us pulling`() {
-    var stage = Self.stage(1...2)
-    stage.digests = [Peer(1).address: 1, Peer(2).address: 1]
+    var fixture = Self.fixture(1...2)
+    fixture.digests = [Peer(1).address: 1, Peer(2).address: 1]
     var effects: [Effect] = []
     var pulls = 0
     for _ in 0..<5_000 {
-      effects += stage.pass(.milliseconds(1))
+      effects += fixture.pass(.milliseconds(1))
       guard let pull = effects.sent(.pull).last else { continue }
       pulls += 1
       // Every peer sends the same record again and again, so the cursor never moves on.
       guard let peer = [Peer(1), Peer(2)].first(where: { $0.address == pull.to }) else { continue }
-      effects = stage.receive(
+      effects = fixture.receive(
         .page(more: true), from: peer, nonce: pull.message.nonce, digest: 1, rumours: [Peer(2).record()])
     }
     #expect(pulls > 0)
@@ -299,11 +299,11 @@ import Testing
   }
 
   @Test func `each pull is counted once`() {
-    var stage = Stage.settled(3)
-    stage.digests[Peer(2).address] = 1
-    let pulls = stage.pass(.seconds(20)).sent(.pull).count
+    var fixture = NodeFixture.settled(3)
+    fixture.digests[Peer(2).address] = 1
+    let pulls = fixture.pass(.seconds(20)).sent(.pull).count
     #expect(pulls > 0)
-    #expect(stage.node.outbox.counters.pulls == UInt64(pulls))
+    #expect(fixture.node.outbox.counters.pulls == UInt64(pulls))
   }
 
   @Test func `an old mismatch does not shorten the backoff after fruitless pulls`() {
@@ -315,43 +315,43 @@ import Testing
   }
 
   @Test func `an unverified peer's pull is answered where it came from, and not at the address that it claims`() {
-    var stage = Stage()
+    var fixture = NodeFixture()
     let buckets = [UInt64](repeating: 1, count: Wire.buckets)
-    let effects = stage.receive(.pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
+    let effects = fixture.receive(.pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
     #expect(effects.sent(.page).map(\.to) == [Peer(77).address])
   }
 
   /// An incoming datagram may be longer than one of ours, by the bytes that are reserved for encryption.
   @Test func `a pull of the maximum size is answered with a page that leaves room for encryption`() {
-    var stage = Stage.settled(60)
+    var fixture = NodeFixture.settled(60)
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.
       var bytes = Wire.encode(
-        Peer(1).message(.pull(after: nil, buckets: .init(repeating: 1, count: 128)), nonce: 3), cluster: Stage.cluster)
+        Peer(1).message(.pull(after: nil, buckets: .init(repeating: 1, count: 128)), nonce: 3), cluster: NodeFixture.cluster)
       bytes.removeLast(4)
       bytes += [UInt8](repeating: 0, count: size - 4 - bytes.count)
       let checksum = Checksum.crc32c(bytes[...])
       bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }
-      let page = stage.handle(.received(bytes, from: Peer(1).address)).sent(.page)
+      let page = fixture.handle(.received(bytes, from: Peer(1).address)).sent(.page)
       #expect(page.count == 1 && page.allSatisfy { $0.size <= Wire.maximumPlainSize && $0.size > 1_000 })
     }
   }
 
   @Test func `a peer that always has more is asked for as many pages as a full list has, and no more`() throws {
-    var stage = Stage { $0.maximumMembers = 8 }
-    stage.join([Peer(1)])
-    stage.digests[Peer(1).address] = 1
+    var fixture = NodeFixture { $0.maximumMembers = 8 }
+    fixture.join([Peer(1)])
+    fixture.digests[Peer(1).address] = 1
     var pages = 0
     for _ in 0..<8_000 {
-      for pull in stage.pass(.milliseconds(1)).sent(.pull) {
+      for pull in fixture.pass(.milliseconds(1)).sent(.pull) {
         guard pages < 50 else { break }
         pages += 1
         // Tombstones of unknown addresses: none is stored, and each comes after the last in address order.
-        stage.receive(
+        fixture.receive(
           .page(more: true), from: Peer(1), nonce: pull.message.nonce, digest: 1,
           rumours: [Peer(1_000 + pages).record(.left)])
       }
-      if pages > 0 && stage.node.gossip.antiEntropy.pull == nil { break }
+      if pages > 0 && fixture.node.gossip.antiEntropy.pull == nil { break }
     }
     #expect(pages == 4)
   }
@@ -359,14 +359,14 @@ import Testing
   @Test func `a last page is complete, even if the asker's accusation takes some of its room`() throws {
     var asker = Peer(1)
     asker.name = String(repeating: "a", count: Wire.maximumName)
-    var accusing = Stage()
+    var accusing = NodeFixture()
     accusing.join([asker] + (2...9).map { Peer($0) })
     accusing.accuse(asker, by: Peer(2))
     var complete = 0
     for size in 300...500 {
-      var stage = accusing
+      var fixture = accusing
       let pull = Message.Body.pull(after: nil, buckets: .init(repeating: 1, count: 16))
-      let page = try #require(stage.receive(pull, from: asker, nonce: 5, padded: size).sent(.page).first).message
+      let page = try #require(fixture.receive(pull, from: asker, nonce: 5, padded: size).sent(.page).first).message
       guard page.body == .page(more: false) else { continue }
       complete += 1
       #expect(page.rumours.count == 10, "in \(size) bytes")

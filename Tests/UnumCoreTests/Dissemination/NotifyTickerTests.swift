@@ -6,11 +6,11 @@ import Testing
 
 @Suite struct NotifyTickerTests {
   @Test func `every two seconds two members and all extra peers are notified over HTTP`() {
-    var stage = Stage { $0.notifyPeers = ["one", "two"] }
-    stage.join((1...5).map { Peer($0) })
-    stage.pass(.seconds(2))
-    _ = stage.handle(.setRequested(7, RequestID(1)))
-    let line = stage.timeline(.seconds(6)).compactMap { at, effect in
+    var fixture = NodeFixture { $0.notifyPeers = ["one", "two"] }
+    fixture.join((1...5).map { Peer($0) })
+    fixture.pass(.seconds(2))
+    _ = fixture.handle(.setRequested(7, RequestID(1)))
+    let line = fixture.timeline(.seconds(6)).compactMap { at, effect in
       if case .notify(let target, let stamp, _) = effect { (at: at, target: target, stamp: stamp) } else { nil }
     }
     #expect(line.count == 12)
@@ -21,7 +21,7 @@ import Testing
   }
 
   @Test func `a member whose port refused is not posted to when its turn to be monitored comes`() {
-    let context = Stage.settled(4).node.context
+    let context = NodeFixture.settled(4).node.context
     for (hasRefused, seed) in [false, true].flatMap({ hasRefused in (1...9).map { (hasRefused, UInt64($0)) } }) {
       var ticker = NotifyTicker(at: context.time)
       var outbox = Outbox()
@@ -41,24 +41,24 @@ import Testing
   }
 
   @Test func `a stamp above the ceiling for unverified peers is posted, and accepted by those that already hold it`() {
-    var stage = Stage.settled(2)
+    var fixture = NodeFixture.settled(2)
     var peer = Peer(1)
-    peer.stamp = Stamp(generation: stage.node.context.ceiling.forUnverifiedPeers + 60_000_000, value: 1)
-    func answers(to stamp: Stamp) -> [Answer] { stage.handle(.notified(stamp, by: "it", RequestID(1))).answers }
-    #expect(answers(to: peer.stamp) == [.aboveCeiling(stage.node.context.ceiling.forUnverifiedPeers)])
-    #expect(stage.receive(from: peer).published == [peer.stamp])
+    peer.stamp = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers + 60_000_000, value: 1)
+    func answers(to stamp: Stamp) -> [Answer] { fixture.handle(.notified(stamp, by: "it", RequestID(1))).answers }
+    #expect(answers(to: peer.stamp) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
+    #expect(fixture.receive(from: peer).published == [peer.stamp])
     #expect(answers(to: peer.stamp) == [.accepted(peer.stamp)])
     let greater = Stamp(generation: peer.stamp.generation, value: 2)
-    #expect(answers(to: greater) == [.aboveCeiling(stage.node.context.ceiling.forUnverifiedPeers)])
-    #expect(Self.notifies(stage.pass(.seconds(2))) == 2)
+    #expect(answers(to: greater) == [.aboveCeiling(fixture.node.context.ceiling.forUnverifiedPeers)])
+    #expect(Self.notifies(fixture.pass(.seconds(2))) == 2)
   }
 
   /// A node whose first peer has died.
-  private static func bereaved(peers: Int) -> Stage {
-    var stage = Stage.settled(peers) { $0.tombstoneLifetime = .seconds(60) }
-    stage.answering.removeFirst()
-    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
-    return stage
+  private static func bereaved(peers: Int) -> NodeFixture {
+    var fixture = NodeFixture.settled(peers) { $0.tombstoneLifetime = .seconds(60) }
+    fixture.answering.removeFirst()
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    return fixture
   }
 
   private static func posts(to peer: Peer, _ effects: [Effect]) -> Int {
@@ -67,48 +67,48 @@ import Testing
 
   @Test(arguments: [(1, 8), (2, 8), (3, 2)])
   func `a dead member is posted to in every fourth round, or in each if active ones are few`(peers: Int, posts: Int) {
-    var stage = Self.bereaved(peers: peers)
-    #expect(Self.posts(to: Peer(1), stage.pass(.seconds(16))) == posts)
+    var fixture = Self.bereaved(peers: peers)
+    #expect(Self.posts(to: Peer(1), fixture.pass(.seconds(16))) == posts)
   }
 
   @Test func `a dead member whose port refused is left alone for ten seconds`() {
-    var stage = Self.bereaved(peers: 2)
-    _ = stage.handle(.connectionRefused(Peer(1).address))
-    #expect(Self.posts(to: Peer(1), stage.pass(.milliseconds(9_999))) == 0)
-    #expect(Self.posts(to: Peer(1), stage.pass(.seconds(2))) == 1)
+    var fixture = Self.bereaved(peers: 2)
+    _ = fixture.handle(.connectionRefused(Peer(1).address))
+    #expect(Self.posts(to: Peer(1), fixture.pass(.milliseconds(9_999))) == 0)
+    #expect(Self.posts(to: Peer(1), fixture.pass(.seconds(2))) == 1)
   }
 
   @Test func `a member that left is not posted to, nor a dead one whose port an active one has`() {
-    var stage = Self.bereaved(peers: 2)
+    var fixture = Self.bereaved(peers: 2)
     var restarted = Peer(7)
     restarted.address = Peer(1).address.with(port: 7947)
-    stage.join([restarted])
-    stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    let effects = stage.pass(.seconds(16))
+    fixture.join([restarted])
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    let effects = fixture.pass(.seconds(16))
     #expect([Peer(1), Peer(2), restarted].map { Self.posts(to: $0, effects) } == [0, 0, 8])
   }
 
   @Test func `a dead member that answers notifies is reported more and more rarely, and stays listed`() {
-    var stage = Self.bereaved(peers: 2)
+    var fixture = Self.bereaved(peers: 2)
     let report = Report.answersOnlyHTTP(name: "p1", Peer(1).address)
     // Whoever asks for a token there may be anybody.
-    for _ in 0..<4 { #expect(stage.handle(.notifyDelivered(Peer(1).address, isTaken: false)).reports.isEmpty) }
+    for _ in 0..<4 { #expect(fixture.handle(.notifyDelivered(Peer(1).address, isTaken: false)).reports.isEmpty) }
     let reported = (1...9).filter { _ in
-      stage.pass(.seconds(20))
-      #expect(stage.handle(.notifyDelivered(Peer(2).address)).reports.isEmpty)
-      return stage.handle(.notifyDelivered(Peer(1).address)).reports.contains(report)
+      fixture.pass(.seconds(20))
+      #expect(fixture.handle(.notifyDelivered(Peer(2).address)).reports.isEmpty)
+      return fixture.handle(.notifyDelivered(Peer(1).address)).reports.contains(report)
     }
-    #expect(reported == [2, 4, 8] && stage.member(Peer(1))?.status == .dead)
+    #expect(reported == [2, 4, 8] && fixture.member(Peer(1))?.status == .dead)
     // A newcomer shows that datagrams get through, so the count starts over.
-    stage.join([Peer(3)])
-    #expect((0..<2).map { _ in stage.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
-    stage.pass(.seconds(70))
-    #expect(stage.member(Peer(1)) == nil)
+    fixture.join([Peer(3)])
+    #expect((0..<2).map { _ in fixture.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
+    fixture.pass(.seconds(70))
+    #expect(fixture.member(Peer(1)) == nil)
   }
 
   @Test func `a node that leaves posts to nobody`() {
-    var stage = Stage.settled(2) { $0.notifyPeers = ["one"] }
-    _ = stage.handle(.leaveRequested)
-    #expect(Self.notifies(stage.pass(.seconds(5))) == 0)
+    var fixture = NodeFixture.settled(2) { $0.notifyPeers = ["one"] }
+    _ = fixture.handle(.leaveRequested)
+    #expect(Self.notifies(fixture.pass(.seconds(5))) == 0)
   }
 }

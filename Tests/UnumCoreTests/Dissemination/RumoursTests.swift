@@ -80,15 +80,15 @@ import Testing
   @Test func `the number of transmissions grows with the logarithm of the cluster`() {
     // 2 * ceil(log2(n + 1)) for a cluster of n with the node itself.
     for (peers, expected) in [(1, 4), (2, 4), (3, 6), (6, 6), (7, 8), (14, 8), (15, 10)] {
-      var stage = Stage { $0.pushes = [] }
-      stage.join((1...peers).map { Peer($0) }, answering: false)
-      stage.node.gossip.rumours = Rumours()
+      var fixture = NodeFixture { $0.pushes = [] }
+      fixture.join((1...peers).map { Peer($0) }, answering: false)
+      fixture.node.gossip.rumours = Rumours()
       let peer = Peer(1)
-      stage.node.gossip.rumours.add(
+      fixture.node.gossip.rumours.add(
         Rumour(address: peer.address, incarnation: peer.incarnation, state: .alive), limit: 100)
       var sent = 0
       for _ in 0..<30 {
-        sent += stage.receive(.ping(target: Peer(0).address), from: peer, nonce: 9).told(of: peer.address).count
+        sent += fixture.receive(.ping(target: Peer(0).address), from: peer, nonce: 9).told(of: peer.address).count
       }
       #expect(sent == expected, "\(peers) peers")
     }

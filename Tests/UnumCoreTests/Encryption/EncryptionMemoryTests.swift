@@ -22,7 +22,7 @@ import Testing
       return true
     }
 
-    func open(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
+    func decrypt(_ datagram: [UInt8], into plain: inout [UInt8]) -> Bool {
       plain += datagram[EncryptedDatagram.bodyOffset...].dropLast(tag.count)
       return datagram.suffix(tag.count).elementsEqual(tag)
     }
@@ -36,11 +36,11 @@ import Testing
   }
 
   private static func makeEncryption(_ boot: UInt64, _ ring: KeyRing<ToyKey>) -> Encryption<ToyKey> {
-    Encryption(ring, cluster: Stage.cluster, boot: BootID(high: boot, low: 0), senders: 4)
+    Encryption(ring, cluster: NodeFixture.cluster, boot: BootID(high: boot, low: 0), senders: 4)
   }
 
   private static func datagram(of encryption: inout Encryption<ToyKey>) throws -> [UInt8] {
-    let encrypted = encryption.encrypt(Wire.encode(Peer(1).message(.gossip), cluster: Stage.cluster), salt: 0)
+    let encrypted = encryption.encrypt(Wire.encode(Peer(1).message(.gossip), cluster: NodeFixture.cluster), salt: 0)
     return try #require(encrypted)
   }
 
@@ -48,7 +48,7 @@ import Testing
     of bytes: [UInt8], by encryption: inout Encryption<ToyKey>, isFromHere: Bool = false, after seconds: Int64 = 0
   ) -> DropReason? {
     do throws(DecodeError) {
-      _ = try encryption.open(bytes, isFromHere: isFromHere, at: Instant(microseconds: seconds * 1_000_000))
+      _ = try encryption.decrypt(bytes, isFromHere: isFromHere, at: Instant(microseconds: seconds * 1_000_000))
       return nil
     } catch { return error.reason }
   }
@@ -79,11 +79,11 @@ import Testing
   }
 
   @Test func `only what answers a request proves its sender`() throws {
-    var stage = Stage.settled(1)
-    stage.answering = []
-    let ping = try #require(stage.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
-    #expect(!stage.receive(from: Peer(1)).contains(.confirmFresh))
-    #expect(stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce).contains(.confirmFresh))
+    var fixture = NodeFixture.settled(1)
+    fixture.answering = []
+    let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
+    #expect(!fixture.receive(from: Peer(1)).contains(.confirmFresh))
+    #expect(fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce).contains(.confirmFresh))
   }
 
   @Test func `a node remembers no more senders than it has room for`() throws {

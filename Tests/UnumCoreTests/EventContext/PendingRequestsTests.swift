@@ -58,19 +58,19 @@ import Testing
   }
 
   @Test func `an answer with a guessed nonce, or from the wrong sender, is refused`() throws {
-    var stage = Stage()
-    stage.join([Peer(1), Peer(2)], answering: false)
-    let before = stage.node.outbox.counters.dropped(.unsolicited)
-    let ping = try #require(stage.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
-    let trip = stage.member(Peer(1))?.roundTrip
-    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1)
-    stage.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
-    stage.receive(.page(more: false), from: Peer(1), nonce: ping.message.nonce)
-    #expect(stage.node.outbox.counters.dropped(.unsolicited) == before + 3)
-    #expect(stage.member(Peer(1))?.roundTrip == trip)
-    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
-    #expect(stage.node.outbox.counters.dropped(.unsolicited) == before + 3)
-    #expect(stage.member(Peer(1))?.roundTrip != trip)
+    var fixture = NodeFixture()
+    fixture.join([Peer(1), Peer(2)], answering: false)
+    let before = fixture.node.outbox.counters.dropped(.unsolicited)
+    let ping = try #require(fixture.pass(.seconds(1)).sent(.ping, to: Peer(1).address).last)
+    let trip = fixture.member(Peer(1))?.roundTrip
+    fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce &+ 1)
+    fixture.receive(.ack, from: Peer(2), nonce: ping.message.nonce)
+    fixture.receive(.page(more: false), from: Peer(1), nonce: ping.message.nonce)
+    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == before + 3)
+    #expect(fixture.member(Peer(1))?.roundTrip == trip)
+    fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce)
+    #expect(fixture.node.outbox.counters.dropped(.unsolicited) == before + 3)
+    #expect(fixture.member(Peer(1))?.roundTrip != trip)
   }
 
   @Test func `a foreign answer is matched to its join by hash, and a bare header by its source`() {

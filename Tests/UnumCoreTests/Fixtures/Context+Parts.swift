@@ -17,7 +17,7 @@ extension Context {
     for index in 0..<members.count { members.observe(at: index) { $0.learn(cookie: 1) } }
     return Context(
       identity: Identity(address: Peer(0).address, name: "p0", httpPort: 8080), settings: settings,
-      now: Now(monotonic: start + time, wall: Stage.wall), members: members)
+      now: Now(monotonic: start + time, wall: NodeFixture.wall), members: members)
   }
 }
 

@@ -51,7 +51,7 @@ struct Harness {
   var change: (inout Settings) -> Void = { _ in }
 
   private func now(_ index: Int) -> Now {
-    let wall = Int64(Stage.wall) + time + hosts[index].clockError
+    let wall = Int64(NodeFixture.wall) + time + hosts[index].clockError
     return Now(monotonic: Instant(microseconds: time), wall: UInt64(max(wall, 1)))
   }
 
@@ -94,7 +94,7 @@ struct Harness {
     settings.seeds = seeds
     settings.sentinels = 0
     change(&settings)
-    let wall = UInt64(max(Int64(Stage.wall) + time + clockError, 1))
+    let wall = UInt64(max(Int64(NodeFixture.wall) + time + clockError, 1))
     let disk = hosts.first { $0.name == name }?.disk
     return Node(
       identity: Identity(address: Harness.address(name), name: name, httpPort: 8080), settings: settings,
@@ -164,7 +164,7 @@ struct Harness {
     var message = message
     let liar = hosts.first { $0.node.identity.address == from && from == message.sender.address }
     message.sender.cookie = liar?.node.cookie(for: Harness.address(name)) ?? 0
-    let bytes = Wire.encode(message, cluster: Stage.cluster)
+    let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
     inFlight.append(Datagram(at: time + 1000, bytes: bytes, from: from, to: Harness.address(name)))
   }
 

@@ -95,7 +95,7 @@ struct Transcript {
   private func text(_ effect: Effect) -> String? {
     switch effect {
     case .send(let bytes, let to):
-      guard let message = try? Wire.decode(bytes, cluster: Stage.cluster) else { return "sends garbage" }
+      guard let message = try? Wire.decode(bytes, cluster: NodeFixture.cluster) else { return "sends garbage" }
       guard shown.contains("send") || shown.contains(message.body.kind.name) else { return nil }
       let records = message.rumours.map(text).joined(separator: ", ")
       return "\(text(message.body)) to \(name(to)), \(text(message.stamp))\(records.isEmpty ? "" : ": ")\(records)"
@@ -203,7 +203,7 @@ struct Transcript {
   }
 
   private func text(_ stamp: Stamp) -> String { "\(stamp.value)@\(stamp.generation)" }
-  private func text(_ incarnation: UInt64) -> String { String(Int64(incarnation) - Int64(Stage.wall)) }
+  private func text(_ incarnation: UInt64) -> String { String(Int64(incarnation) - Int64(NodeFixture.wall)) }
 
   private func name(_ address: Address) -> String {
     harness.hosts.first { $0.node.identity.address == address }?.name ?? address.description

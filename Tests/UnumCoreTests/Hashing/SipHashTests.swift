@@ -47,9 +47,9 @@ import Testing
     var predicted = Generator(seed: Self.state(after: generator.next()))
     #expect(predicted.next() == generator.next())
 
-    var stage = Stage { $0.notifyInterval = .seconds(1000) }
-    stage.join([Peer(1), Peer(2), Peer(3)])
-    let nonces = stage.timeline(.seconds(20)).map(\.effect).sent(.ping).map(\.message.nonce)
+    var fixture = NodeFixture { $0.notifyInterval = .seconds(1000) }
+    fixture.join([Peer(1), Peer(2), Peer(3)])
+    let nonces = fixture.timeline(.seconds(20)).map(\.effect).sent(.ping).map(\.message.nonce)
     #expect(nonces.count > 40)
     for (index, nonce) in nonces.enumerated() {
       var predicted = Generator(seed: Self.state(after: nonce))

@@ -48,156 +48,156 @@ import Testing
 
   @Test(arguments: [[], ["gone"]])
   func `a node looks for the members of its last run, with or without seeds`(seeds: [String]) {
-    var stage = Stage(lastSeen: [LastSeen(address: Peer(3).address, lost: nil)]) { $0.seeds = seeds }
-    #expect(!stage.pass(.seconds(10)).sent(.join, to: Peer(3).address).isEmpty)
+    var fixture = NodeFixture(lastSeen: [LastSeen(address: Peer(3).address, lost: nil)]) { $0.seeds = seeds }
+    #expect(!fixture.pass(.seconds(10)).sent(.join, to: Peer(3).address).isEmpty)
   }
 
   @Test func `a failed first join is retried for ever, after 0.1 to 1 s`() {
-    var stage = Stage { $0.seeds = ["seed"] }
-    #expect(Self.resolves(stage.timeline(.milliseconds(4_600))) == [100, 300, 700, 1200, 1700, 2200, 2700, 3700])
-    let later = stage.pass(.seconds(3_600)).count { if case .resolve = $0 { true } else { false } }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    #expect(Self.resolves(fixture.timeline(.milliseconds(4_600))) == [100, 300, 700, 1200, 1700, 2200, 2700, 3700])
+    let later = fixture.pass(.seconds(3_600)).count { if case .resolve = $0 { true } else { false } }
     #expect(later == 3_600)
   }
 
   @Test func `a node reports after 3 s that no seed answers, and then more and more rarely`() {
-    var stage = Stage { $0.seeds = ["seed"] }
-    let told = stage.pass(.seconds(3_600)).reports.count { if case .noSeedAnswered = $0 { true } else { false } }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    let told = fixture.pass(.seconds(3_600)).reports.count { if case .noSeedAnswered = $0 { true } else { false } }
     #expect((8...16).contains(told), "\(told)")
   }
 
   @Test func `a seed that does not resolve is reported more and more rarely, and never given up`() {
-    var stage = Stage { $0.seeds = ["seed"] }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
     var told = 0
     for _ in 0..<64 {
-      let effects = stage.handle(.resolved(seed: 0, [], failure: "no such host"))
+      let effects = fixture.handle(.resolved(seed: 0, [], failure: "no such host"))
       told += effects.reports.count { $0 == .seedUnresolved(seed: 0, failure: "no such host") }
     }
     #expect(told == 7)
-    #expect(!Self.resolves(stage.timeline(.seconds(2))).isEmpty)
+    #expect(!Self.resolves(fixture.timeline(.seconds(2))).isEmpty)
   }
 
   @Test func `a seed is known by the process that answers, not by the address that was configured`() throws {
-    var stage = Stage { $0.seeds = ["service"] }
+    var fixture = NodeFixture { $0.seeds = ["service"] }
     let service = Address(ipv4: 0x0A63_0001, port: 7946)
-    let contact = try #require(stage.handle(.resolved(seed: 0, [service], failure: nil)).sent(.join).first)
-    let effects = stage.receive(
+    let contact = try #require(fixture.handle(.resolved(seed: 0, [service], failure: nil)).sent(.join).first)
+    let effects = fixture.receive(
       .ack, from: Peer(1), source: service, nonce: contact.message.nonce, rumours: [Peer(1).record()])
     // What it says from another address is not its own word, so the node asks it at its own.
-    #expect(stage.status.members.count == 1)
+    #expect(fixture.status.members.count == 1)
     let ping = try #require(effects.sent(.ping, to: Peer(1).address).first)
-    stage.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
-    #expect(stage.status.members.map(\.address) == [Peer(0).address, Peer(1).address])
+    fixture.receive(.ack, from: Peer(1), nonce: ping.message.nonce, rumours: [Peer(1).record()])
+    #expect(fixture.status.members.map(\.address) == [Peer(0).address, Peer(1).address])
   }
 
   @Test func `a member that died is contacted for ever, one that left is not`() {
-    var stage = Stage { $0.tombstoneLifetime = .seconds(60) }
-    stage.join((1...3).map { Peer($0) })
-    stage.pass(.seconds(2))
-    stage.answering.removeAll { $0 == Peer(1) }
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
-    #expect(stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)]).changes(of: Peer(2)) == [.left])
-    stage.answering.removeAll { $0 == Peer(2) }
-    let times = (0..<3).map { _ in stage.pass(.seconds(15)).sent(.join).map(\.to) }
+    var fixture = NodeFixture { $0.tombstoneLifetime = .seconds(60) }
+    fixture.join((1...3).map { Peer($0) })
+    fixture.pass(.seconds(2))
+    fixture.answering.removeAll { $0 == Peer(1) }
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)]).changes(of: Peer(2)) == [.left])
+    fixture.answering.removeAll { $0 == Peer(2) }
+    let times = (0..<3).map { _ in fixture.pass(.seconds(15)).sent(.join).map(\.to) }
     #expect(times.allSatisfy { $0.contains(Peer(1).address) && !$0.contains(Peer(2).address) })
     // It is forgotten but not given up. That is what heals a partition that lasts longer than any memory.
-    stage.pass(.seconds(60))
-    #expect(stage.member(Peer(1)) == nil)
-    #expect(stage.pass(.seconds(15)).sent(.join).contains { $0.to == Peer(1).address })
+    fixture.pass(.seconds(60))
+    #expect(fixture.member(Peer(1)) == nil)
+    #expect(fixture.pass(.seconds(15)).sent(.join).contains { $0.to == Peer(1).address })
   }
 
   @Test func `a large cluster contacts a long book no more often than a small one`() {
     for (peers, seconds, expected) in [(3, 100, 99...101), (20, 500, 75...125)] {
-      var stage = Stage()
-      stage.join((1...peers + 1).map { Peer($0) })
-      stage.answering.removeAll { $0 == Peer(1) }
-      #expect(stage.pass(atMost: .seconds(60)) { $0.member(Peer(1))?.status == .dead })
-      let contacts = stage.pass(.seconds(Int64(seconds))).sent(.join, to: Peer(1).address).count
+      var fixture = NodeFixture()
+      fixture.join((1...peers + 1).map { Peer($0) })
+      fixture.answering.removeAll { $0 == Peer(1) }
+      #expect(fixture.pass(atMost: .seconds(60)) { $0.member(Peer(1))?.status == .dead })
+      let contacts = fixture.pass(.seconds(Int64(seconds))).sent(.join, to: Peer(1).address).count
       // Each second, with a chance of 4 * entries / alive.
       #expect(expected.contains(contacts), "\(contacts) with \(peers)")
     }
   }
 
   @Test func `a seed whose addresses are all active members is still looked up now and then`() {
-    var stage = Stage { $0.seeds = ["seed"] }
-    let contact = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)).sent(.join)
-    stage.answering = [Peer(1)]
-    stage.receive(.ack, from: Peer(1), nonce: contact[0].message.nonce, rumours: [Peer(1).record()])
-    let resolves = stage.pass(.seconds(200)).count { if case .resolve = $0 { true } else { false } }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    let contact = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)).sent(.join)
+    fixture.answering = [Peer(1)]
+    fixture.receive(.ack, from: Peer(1), nonce: contact[0].message.nonce, rumours: [Peer(1).record()])
+    let resolves = fixture.pass(.seconds(200)).count { if case .resolve = $0 { true } else { false } }
     #expect((8...35).contains(resolves), "\(resolves) in 200 s")
   }
 
   /// A seed that restarts may know nobody, and takes writes after 1.5 s.
   @Test func `a missing seed is contacted every second, however long the book is`() {
     let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
-    var stage = Stage(lastSeen: lost) { $0.seeds = ["seed"] }
-    stage.join([Peer(2), Peer(3)])
-    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    stage.pass(.seconds(2))
-    for _ in 0..<20 { #expect(stage.pass(.seconds(1)).sent(.join, to: Peer(1).address).count == 1) }
+    var fixture = NodeFixture(lastSeen: lost) { $0.seeds = ["seed"] }
+    fixture.join([Peer(2), Peer(3)])
+    _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
+    fixture.pass(.seconds(2))
+    for _ in 0..<20 { #expect(fixture.pass(.seconds(1)).sent(.join, to: Peer(1).address).count == 1) }
   }
 
   @Test func `an address that a seed's name no longer has is no missing seed`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    stage.join([Peer(2)])
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    fixture.join([Peer(2)])
     for (listed, isMissing) in [([Peer(1), Peer(2)], true), ([Peer(2)], false)] {
-      _ = stage.handle(.resolved(seed: 0, listed.map(\.address), failure: nil))
-      stage.pass(.seconds(1))
-      #expect(stage.node.lifecycle.book.knowsOthers(stage.node.context) == isMissing)
+      _ = fixture.handle(.resolved(seed: 0, listed.map(\.address), failure: nil))
+      fixture.pass(.seconds(1))
+      #expect(fixture.node.lifecycle.book.knowsOthers(fixture.node.context) == isMissing)
     }
   }
 
   @Test func `another address of an active member is no missing seed, until that member dies`() throws {
     let lost = (10..<60).map { LastSeen(address: Peer($0).address, lost: nil) }
-    var stage = Stage(lastSeen: lost) { $0.seeds = ["service"] }
-    stage.join([Peer(1), Peer(2)])
-    stage.pass(.seconds(2))
+    var fixture = NodeFixture(lastSeen: lost) { $0.seeds = ["service"] }
+    fixture.join([Peer(1), Peer(2)])
+    fixture.pass(.seconds(2))
     let alias = Peer(77).address
-    let contact = try #require(stage.handle(.resolved(seed: 0, [alias], failure: nil)).sent(.join, to: alias).first)
-    stage.receive(.ack, from: Peer(1), source: alias, nonce: contact.message.nonce)
+    let contact = try #require(fixture.handle(.resolved(seed: 0, [alias], failure: nil)).sent(.join, to: alias).first)
+    fixture.receive(.ack, from: Peer(1), source: alias, nonce: contact.message.nonce)
     // It only has its turn, as one entry in 51.
-    #expect(stage.pass(.seconds(10)).sent(.join, to: alias).count <= 2)
-    stage.answering = [Peer(2)]
-    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
-    #expect(stage.pass(.seconds(10)).sent(.join, to: alias).count >= 10)
+    #expect(fixture.pass(.seconds(10)).sent(.join, to: alias).count <= 2)
+    fixture.answering = [Peer(2)]
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.pass(.seconds(10)).sent(.join, to: alias).count >= 10)
   }
 
   @Test func `a member that dies before it has answered a probe is contacted, too`() {
-    var stage = Stage()
-    stage.join([Peer(1)])
-    stage.elsewhere = [Peer(2)]
-    stage.receive(from: Peer(1), rumours: [Peer(2).record()])
-    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(2)) != nil })
-    stage.elsewhere = []
-    #expect(stage.pass(atMost: .seconds(60)) { $0.member(Peer(2))?.status == .dead })
-    #expect(stage.pass(.seconds(5)).sent(.join, to: Peer(2).address).count == 5)
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)])
+    fixture.elsewhere = [Peer(2)]
+    fixture.receive(from: Peer(1), rumours: [Peer(2).record()])
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(2)) != nil })
+    fixture.elsewhere = []
+    #expect(fixture.pass(atMost: .seconds(60)) { $0.member(Peer(2))?.status == .dead })
+    #expect(fixture.pass(.seconds(5)).sent(.join, to: Peer(2).address).count == 5)
   }
 
   @Test func `a node contacts no unusable seed address, nor itself once it has joined`() {
-    var stage = Stage { $0.seeds = ["seed"] }
-    stage.join([Peer(2)])
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    fixture.join([Peer(2)])
     let addresses = [
       Peer(0).address, Address(ipv4: 0, port: 7946), Address(ipv4: 0xE000_0001, port: 7946),
       Peer(1).address.with(port: 0),
     ]
-    #expect(stage.handle(.resolved(seed: 0, addresses, failure: nil)).sent.isEmpty)
-    #expect(stage.handle(.resolved(seed: 7, [Peer(1).address], failure: nil)).sent.isEmpty)
+    #expect(fixture.handle(.resolved(seed: 0, addresses, failure: nil)).sent.isEmpty)
+    #expect(fixture.handle(.resolved(seed: 7, [Peer(1).address], failure: nil)).sent.isEmpty)
   }
 
   @Test func `a seed address that once led back to this node is still contacted for ever`() throws {
-    var stage = Stage { $0.seeds = ["balancer"] }
+    var fixture = NodeFixture { $0.seeds = ["balancer"] }
     let balancer = Peer(77).address
-    let first = try #require(stage.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join).first)
+    let first = try #require(fixture.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join).first)
     // It comes back to us, from the balancer.
-    _ = stage.handle(.received(Wire.encode(first.message, cluster: Stage.cluster), from: balancer))
-    stage.pass(.seconds(30))
-    #expect(stage.status.readiness == .first)
-    let again = stage.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join, to: balancer)
+    _ = fixture.handle(.received(Wire.encode(first.message, cluster: NodeFixture.cluster), from: balancer))
+    fixture.pass(.seconds(30))
+    #expect(fixture.status.readiness == .first)
+    let again = fixture.handle(.resolved(seed: 0, [balancer], failure: nil)).sent(.join, to: balancer)
     #expect(again.count == 1)
     let nonce = try #require(again.first).message.nonce
-    let met = stage.receive(.ack, from: Peer(3), source: balancer, nonce: nonce, rumours: [Peer(3).record()])
+    let met = fixture.receive(.ack, from: Peer(3), source: balancer, nonce: nonce, rumours: [Peer(3).record()])
     let asked = try #require(met.sent(.ping, to: Peer(3).address).first)
-    stage.receive(.ack, from: Peer(3), nonce: asked.message.nonce, rumours: [Peer(3).record()])
-    #expect(stage.member(Peer(3))?.status == .alive)
+    fixture.receive(.ack, from: Peer(3), nonce: asked.message.nonce, rumours: [Peer(3).record()])
+    #expect(fixture.member(Peer(3))?.status == .alive)
   }
 
   @Test func `members of the last run are restored in the order they were lost, active ones last`() {
@@ -217,34 +217,34 @@ import Testing
   }
 
   @Test func `a node with a disk remembers where each of many members was`() {
-    var stage = Stage()
-    stage.join((1...40).map { Peer($0) })
-    #expect(Set(stage.node.lastSeen.map(\.address)) == Set((1...40).map { Peer($0).address }))
+    var fixture = NodeFixture()
+    fixture.join((1...40).map { Peer($0) })
+    #expect(Set(fixture.node.lastSeen.map(\.address)) == Set((1...40).map { Peer($0).address }))
   }
 
   @Test func `a lost member that answers leaves the address book`() throws {
-    var stage = Stage.settled(2)
-    stage.answering.removeAll { $0 == Peer(1) }
-    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
-    #expect(stage.node.lifecycle.book.gone.map(\.address) == [Peer(1).address])
+    var fixture = NodeFixture.settled(2)
+    fixture.answering.removeAll { $0 == Peer(1) }
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    #expect(fixture.node.lifecycle.book.gone.map(\.address) == [Peer(1).address])
     var returned = Peer(1)
     returned.incarnation += 1_000
     returned.cookie += 1_000
-    stage.join([returned])
-    stage.pass(.seconds(3))
-    #expect(stage.member(returned)?.status == .alive && stage.node.lifecycle.book.gone.isEmpty)
+    fixture.join([returned])
+    fixture.pass(.seconds(3))
+    #expect(fixture.member(returned)?.status == .alive && fixture.node.lifecycle.book.gone.isEmpty)
   }
 
   /// A node that joins again knows only Peer(1)'s address, and hears of it from a member. Peer(1) never answers.
   @Test func `a node that is alive only by hearsay is not listed, and stays in the address book`() throws {
-    var stage = Stage.settled(2) { $0.tombstoneLifetime = .seconds(600) }
-    stage.answering = []
-    stage.time += 700_000_000
-    _ = stage.handle(.timePassed)
-    stage.join([Peer(2)])
-    #expect(stage.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address).count == 1)
-    let effects = stage.pass(.seconds(30))
-    #expect(stage.member(Peer(1)) == nil)
+    var fixture = NodeFixture.settled(2) { $0.tombstoneLifetime = .seconds(600) }
+    fixture.answering = []
+    fixture.time += 700_000_000
+    _ = fixture.handle(.timePassed)
+    fixture.join([Peer(2)])
+    #expect(fixture.receive(from: Peer(2), rumours: [Peer(1).record()]).sent(.ping, to: Peer(1).address).count == 1)
+    let effects = fixture.pass(.seconds(30))
+    #expect(fixture.member(Peer(1)) == nil)
     #expect(!effects.sent(.join, to: Peer(1).address).isEmpty)
   }
 

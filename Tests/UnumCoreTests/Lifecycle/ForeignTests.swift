@@ -10,23 +10,23 @@ import Testing
 @Suite struct ForeignTests {
   private static let seed = Peer(1)
   /// The answer of a node of another version.
-  private static let otherVersion = Header(version: 9, cluster: Stage.cluster).bytes
+  private static let otherVersion = Header(version: 9, cluster: NodeFixture.cluster).bytes
 
   /// A node whose only seed is peer 1 and has just been looked up.
-  private static func stage(_ change: (inout Settings) -> Void = { _ in }) -> Stage {
-    var stage = Stage {
+  private static func fixture(_ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+    var fixture = NodeFixture {
       $0.seeds = ["seed"]
       change(&$0)
     }
-    _ = stage.handle(.resolved(seed: 0, [seed.address], failure: nil))
-    return stage
+    _ = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil))
+    return fixture
   }
 
   /// The seed sends this now, and then every second for so long.
   @discardableResult
-  private static func receive(_ bytes: [UInt8], on stage: inout Stage, seconds: Int = 0) -> [Effect] {
-    (0..<seconds).reduce(stage.handle(.received(bytes, from: seed.address))) { effects, _ in
-      effects + stage.pass(.seconds(1)) + stage.handle(.received(bytes, from: seed.address))
+  private static func receive(_ bytes: [UInt8], on fixture: inout NodeFixture, seconds: Int = 0) -> [Effect] {
+    (0..<seconds).reduce(fixture.handle(.received(bytes, from: seed.address))) { effects, _ in
+      effects + fixture.pass(.seconds(1)) + fixture.handle(.received(bytes, from: seed.address))
     }
   }
 
@@ -41,55 +41,55 @@ import Testing
   func `a node whose seed cannot be understood is never ready, and takes no writes`(
     _ bytes: [UInt8], _ why: IncompatiblePeer.Why
   ) {
-    var stage = Self.stage()
-    #expect(stage.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
-    let effects = Self.receive(bytes, on: &stage)
+    var fixture = Self.fixture()
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers.isEmpty, "it waits for the value")
+    let effects = Self.receive(bytes, on: &fixture)
     #expect(Self.reports(effects) == [why])
     #expect(
       effects.answers == [.notReady(.heldBack(IncompatiblePeer(why, Self.seed.address)))], "the write that waited")
     #expect(effects.contains(.readiness(.heldBack(IncompatiblePeer(why, Self.seed.address)))))
-    let later = Self.receive(bytes, on: &stage, seconds: 100)
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(why, Self.seed.address)))
+    let later = Self.receive(bytes, on: &fixture, seconds: 100)
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(why, Self.seed.address)))
     #expect(!later.reports.contains { if case .ready = $0 { true } else { false } })
     #expect(
-      stage.handle(.setRequested(2, RequestID(2))).answers == [
+      fixture.handle(.setRequested(2, RequestID(2))).answers == [
         .notReady(.heldBack(IncompatiblePeer(why, Self.seed.address)))
       ])
-    let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
+    let ack = fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isAuthoritative) == [false], "its stamp is not authoritative")
   }
 
   @Test func `a node becomes ready only when a peer that it understands is authoritative for a stamp`() {
-    var stage = Self.stage()
-    Self.receive(Self.otherVersion, on: &stage)
+    var fixture = Self.fixture()
+    Self.receive(Self.otherVersion, on: &fixture)
     var newcomer = Peer(2)
     newcomer.isAuthoritative = false
-    stage.join([newcomer])
-    Self.receive(Self.otherVersion, on: &stage, seconds: 20)
-    #expect(!stage.node.readinessState.isReadyInAnyWay, "two newcomers know nothing either")
+    fixture.join([newcomer])
+    Self.receive(Self.otherVersion, on: &fixture, seconds: 20)
+    #expect(!fixture.node.readinessState.isReadyInAnyWay, "two newcomers know nothing either")
     var member = Peer(3)
     member.stamp = Stamp(generation: 5, value: 7)
-    stage.join([member])
-    #expect(stage.node.readinessState == .ready(.synchronised))
-    #expect(stage.node.stamp == member.stamp)
-    _ = stage.handle(.received(Self.otherVersion, from: Self.seed.address))
-    #expect(stage.node.readinessState == .ready(.synchronised), "its seeds are upgraded before it")
+    fixture.join([member])
+    #expect(fixture.node.readinessState == .ready(.synchronised))
+    #expect(fixture.node.stamp == member.stamp)
+    _ = fixture.handle(.received(Self.otherVersion, from: Self.seed.address))
+    #expect(fixture.node.readinessState == .ready(.synchronised), "its seeds are upgraded before it")
   }
 
   @Test func `a node that went on alone stays ready, and says what it goes on without`() {
-    var stage = Self.stage()
-    stage.pass(.seconds(4))
-    let effects = Self.receive(Self.otherVersion, on: &stage)
+    var fixture = Self.fixture()
+    fixture.pass(.seconds(4))
+    let effects = Self.receive(Self.otherVersion, on: &fixture)
     #expect(effects.reports == [.goesOn(without: IncompatiblePeer(.version(9), Self.seed.address))])
-    #expect(stage.node.readinessState == .ready(.alone))
+    #expect(fixture.node.readinessState == .ready(.alone))
   }
 
   @Test
   func `a node with a value from its disk goes on beside seeds of another version, and one from a notify does not`() {
     let kept = Stamp(generation: 7, value: 5)
-    var restored = Stage(restored: kept) { $0.seeds = ["seed"] }
+    var restored = NodeFixture(restored: kept) { $0.seeds = ["seed"] }
     _ = restored.handle(.resolved(seed: 0, [Self.seed.address], failure: nil))
-    var notified = Self.stage()
+    var notified = Self.fixture()
     Self.receive(Self.otherVersion, on: &notified)
     _ = notified.handle(.notified(kept, by: "client", RequestID(1)))
     Self.receive(Self.otherVersion, on: &restored, seconds: 2)
@@ -101,11 +101,11 @@ import Testing
   }
 
   @Test func `only seeds hold a node back, and the operator can turn that off`() {
-    var stage = Self.stage()
-    for _ in 0..<2 { _ = stage.handle(.received(Self.otherVersion, from: Peer(2).address)) }
-    stage.pass(.seconds(4))
-    #expect(stage.node.readinessState == .ready(.alone))
-    var alone = Self.stage { $0.startsAlone = true }
+    var fixture = Self.fixture()
+    for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
+    fixture.pass(.seconds(4))
+    #expect(fixture.node.readinessState == .ready(.alone))
+    var alone = Self.fixture { $0.startsAlone = true }
     // The seed answers each join like this.
     var told: [Report] = []
     for _ in 0..<3 {
@@ -118,70 +118,70 @@ import Testing
   }
 
   @Test func `a seed that answers from another of its addresses counts too, if it repeats what we asked`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     let elsewhere = Peer(2).address
-    let asked = Self.datagrams(stage.pass(.seconds(1)), to: Self.seed.address)
+    let asked = Self.datagrams(fixture.pass(.seconds(1)), to: Self.seed.address)
     let other = Header(cluster: Hash.of("other"))
     for request in [[1, 2, 3], []] as [[UInt8]] {
-      _ = stage.handle(.received(other.answer(to: request), from: elsewhere))
+      _ = fixture.handle(.received(other.answer(to: request), from: elsewhere))
     }
-    #expect(stage.node.readinessState == .starting, "these answer nothing")
-    _ = stage.handle(.received(other.answer(to: asked[1]), from: elsewhere))
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(.cluster, Self.seed.address)))
+    #expect(fixture.node.readinessState == .starting, "these answer nothing")
+    _ = fixture.handle(.received(other.answer(to: asked[1]), from: elsewhere))
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.cluster, Self.seed.address)))
     // It is replaced by one that we understand, which advertises that other address.
-    let contact = stage.pass(.seconds(2)).sent(.join).last { $0.to == Self.seed.address }
+    let contact = fixture.pass(.seconds(2)).sent(.join).last { $0.to == Self.seed.address }
     var replaced = Peer(2)
     replaced.isAuthoritative = false
-    _ = stage.receive(.ack, from: replaced, source: Self.seed.address, nonce: contact?.message.nonce ?? 0)
-    stage.pass(.seconds(3))
-    #expect(stage.node.readinessState.isReadyInAnyWay)
+    _ = fixture.receive(.ack, from: replaced, source: Self.seed.address, nonce: contact?.message.nonce ?? 0)
+    fixture.pass(.seconds(3))
+    #expect(fixture.node.readinessState.isReadyInAnyWay)
   }
 
   @Test func `a damaged datagram of our own cluster is no obstacle`() {
-    var stage = Self.stage()
-    var damaged = Wire.encode(Self.seed.message(.gossip), cluster: Stage.cluster)
+    var fixture = Self.fixture()
+    var damaged = Wire.encode(Self.seed.message(.gossip), cluster: NodeFixture.cluster)
     damaged[5] ^= 1
-    for _ in 0..<2 { _ = stage.handle(.received(damaged, from: Self.seed.address)) }
+    for _ in 0..<2 { _ = fixture.handle(.received(damaged, from: Self.seed.address)) }
     damaged[0] = 3
-    for _ in 0..<2 { _ = stage.handle(.received(damaged, from: Self.seed.address)) }
-    #expect(stage.node.readinessState == .starting)
-    #expect(stage.status.counters.dropped(.corrupted) == 2)
+    for _ in 0..<2 { _ = fixture.handle(.received(damaged, from: Self.seed.address)) }
+    #expect(fixture.node.readinessState == .starting)
+    #expect(fixture.status.counters.dropped(.corrupted) == 2)
   }
 
   @Test func `an obstacle counts for ten seconds, and its seed is asked every second meanwhile`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     var member = Peer(2)
     member.isAuthoritative = false
-    stage.join([member])
-    stage.pass(.milliseconds(2_900))
-    Self.receive(Self.otherVersion, on: &stage)
-    #expect(stage.pass(.milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Self.seed.address)))
-    stage.pass(.milliseconds(1))
-    #expect(stage.node.readinessState == .ready(.synchronised))
+    fixture.join([member])
+    fixture.pass(.milliseconds(2_900))
+    Self.receive(Self.otherVersion, on: &fixture)
+    #expect(fixture.pass(.milliseconds(9_999)).sent(.join, to: Self.seed.address).count >= 10)
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Self.seed.address)))
+    fixture.pass(.milliseconds(1))
+    #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
   @Test func `an obstacle is reported at once, and then more and more rarely`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     var times: [Int64] = []
     for second in 0..<600 {
-      let effects = stage.handle(.received(Self.otherVersion, from: Self.seed.address))
+      let effects = fixture.handle(.received(Self.otherVersion, from: Self.seed.address))
       if !Self.reports(effects).isEmpty { times.append(Int64(second)) }
-      stage.pass(.seconds(1))
+      fixture.pass(.seconds(1))
     }
     #expect(times == [0, 10, 30, 70, 150, 310])
   }
 
   @Test func `a seed of another version is reported as silent only once it is gone`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     var reports: [Report] = []
     for _ in 0..<60 {
-      reports += stage.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
-      reports += stage.pass(.seconds(1)).reports
+      reports += fixture.handle(.received(Self.otherVersion, from: Self.seed.address)).reports
+      reports += fixture.pass(.seconds(1)).reports
     }
     let isSilence = { (report: Report) in if case .noSeedAnswered = report { true } else { false } }
     #expect(!reports.contains(where: isSilence))
-    #expect(stage.pass(.seconds(60)).reports.contains(where: isSilence))
+    #expect(fixture.pass(.seconds(60)).reports.contains(where: isSilence))
   }
 
   private static let names = ["a", "b", "c"]
@@ -243,64 +243,64 @@ import Testing
   }
 
   @Test func `a seed that we understand after all is no longer an obstacle, but the others still are`() {
-    var stage = Stage { $0.seeds = ["one", "two"] }
-    for number in 0..<2 { _ = stage.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
-    for number in [1, 2, 1] { _ = stage.handle(.received(Self.otherVersion, from: Peer(number).address)) }
+    var fixture = NodeFixture { $0.seeds = ["one", "two"] }
+    for number in 0..<2 { _ = fixture.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
+    for number in [1, 2, 1] { _ = fixture.handle(.received(Self.otherVersion, from: Peer(number).address)) }
     var seeds = [Peer(1), Peer(2)]
     for index in seeds.indices { seeds[index].isAuthoritative = false }
-    stage.join([seeds[0]])
-    stage.pass(.seconds(5))
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Peer(2).address)))
-    stage.join([seeds[1]])
-    #expect(stage.node.readinessState == .starting)
-    stage.pass(.seconds(3))
-    #expect(stage.node.readinessState == .ready(.synchronised))
+    fixture.join([seeds[0]])
+    fixture.pass(.seconds(5))
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Peer(2).address)))
+    fixture.join([seeds[1]])
+    #expect(fixture.node.readinessState == .starting)
+    fixture.pass(.seconds(3))
+    #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
   @Test func `an obstacle counts again when a later one is gone`() {
-    var stage = Stage { $0.seeds = ["one", "two"] }
-    for number in 0..<2 { _ = stage.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
-    for number in [2, 1, 2, 2] { _ = stage.handle(.received(Self.otherVersion, from: Peer(number).address)) }
+    var fixture = NodeFixture { $0.seeds = ["one", "two"] }
+    for number in 0..<2 { _ = fixture.handle(.resolved(seed: number, [Peer(number + 1).address], failure: nil)) }
+    for number in [2, 1, 2, 2] { _ = fixture.handle(.received(Self.otherVersion, from: Peer(number).address)) }
     var replaced = Peer(2)
     replaced.isAuthoritative = false
-    stage.join([replaced])
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Peer(1).address)))
+    fixture.join([replaced])
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.version(9), Peer(1).address)))
   }
 
   @Test func `a node that waits for a held-back member goes on when that member is no longer held back`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     var member = Peer(3)
     member.isAuthoritative = false
     member.isHeldBack = true
-    let effects = stage.join([member])
+    let effects = fixture.join([member])
     #expect(effects.contains(.readiness(.heldBack(IncompatiblePeer(.heldBack, member.address)))))
-    stage.pass(.seconds(10))
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(.heldBack, member.address)))
+    fixture.pass(.seconds(10))
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.heldBack, member.address)))
     // It saw no such seed itself, so it says nothing, or two would wait for each other for ever.
     member.isHeldBack = false
-    let ack = stage.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)
+    let ack = fixture.receive(.ping(target: Peer(0).address), from: member, nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isHeldBack) == [false])
-    stage.answering = [member]
-    stage.pass(.seconds(3))
-    #expect(stage.node.readinessState == .ready(.synchronised))
+    fixture.answering = [member]
+    fixture.pass(.seconds(3))
+    #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 
   @Test func `a node that a seed holds back says so in its datagrams, and a forged flag is ignored`() {
-    var held = Self.stage()
+    var held = Self.fixture()
     Self.receive(Self.otherVersion, on: &held)
     let ack = held.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1).sent(.ack)
     #expect(ack.map(\.message.sender.isHeldBack) == [true])
     var forged = Peer(4).message(.gossip)
     forged.sender.isHeldBack = true
-    var other = Self.stage()
-    _ = other.handle(.received(Wire.encode(forged, cluster: Stage.cluster), from: Peer(9).address))
+    var other = Self.fixture()
+    _ = other.handle(.received(Wire.encode(forged, cluster: NodeFixture.cluster), from: Peer(9).address))
     other.pass(.seconds(4))
     #expect(other.node.readinessState == .ready(.alone))
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {
-    var first = Stage()
-    var alone = Self.stage()
+    var first = NodeFixture()
+    var alone = Self.fixture()
     alone.pass(.seconds(4))
     var newcomer = Peer(3)
     newcomer.isAuthoritative = false
@@ -333,6 +333,6 @@ import Testing
   }
 }
 
-extension ReadinessState {
+extension DetailedNodeState {
   fileprivate var isReadyInAnyWay: Bool { if case .ready = self { true } else { false } }
 }

@@ -7,41 +7,41 @@ import Testing
     effects.compactMap { if case .left(let confirmed) = $0 { confirmed } else { nil } }
   }
 
-  private static func stage(_ peers: Int, answering: Bool = true) -> Stage {
-    var stage = Stage()
-    if peers > 0 { stage.join((1...peers).map { Peer($0) }, answering: answering) }
-    stage.pass(.milliseconds(300))
-    return stage
+  private static func fixture(_ peers: Int, answering: Bool = true) -> NodeFixture {
+    var fixture = NodeFixture()
+    if peers > 0 { fixture.join((1...peers).map { Peer($0) }, answering: answering) }
+    fixture.pass(.milliseconds(300))
+    return fixture
   }
 
   @Test func `a node that is alone leaves at once`() {
-    var stage = Self.stage(0)
-    #expect(Self.left(stage.handle(.leaveRequested)) == [0])
+    var fixture = Self.fixture(0)
+    #expect(Self.left(fixture.handle(.leaveRequested)) == [0])
   }
 
   @Test func `a node that knows only dead members leaves at once`() {
-    var stage = Self.stage(1)
-    stage.answering = []
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
-    #expect(Self.left(stage.handle(.leaveRequested)) == [0])
+    var fixture = Self.fixture(1)
+    fixture.answering = []
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(Peer(1))?.status == .dead })
+    #expect(Self.left(fixture.handle(.leaveRequested)) == [0])
   }
 
   @Test(arguments: [(1, 1), (2, 2), (3, 3), (8, 3)])
   func `a node has left once three members, or all if there are fewer, confirm it`(peers: Int, confirmed: Int) {
-    var stage = Self.stage(peers)
-    let first = stage.handle(.leaveRequested)
+    var fixture = Self.fixture(peers)
+    let first = fixture.handle(.leaveRequested)
     #expect(Self.left(first) == [])
     #expect(first.sent(.ping).count == min(peers, 4))
-    #expect(first.sent(.ping).allSatisfy { $0.message.rumours.first == stage.own && stage.own.state == .left })
-    let rest = stage.timeline(.milliseconds(20))
+    #expect(first.sent(.ping).allSatisfy { $0.message.rumours.first == fixture.own && fixture.own.state == .left })
+    let rest = fixture.timeline(.milliseconds(20))
     #expect(rest.compactMap { Self.left([$0.effect]).first } == [confirmed])
   }
 
   @Test func `a member that confirms the goodbye repeatedly counts once, and is not told again`() {
-    var stage = Self.stage(3)
-    stage.answering = [Peer(1)]
-    var effects = stage.handle(.leaveRequested)
-    let rest = stage.timeline(.seconds(3))
+    var fixture = Self.fixture(3)
+    fixture.answering = [Peer(1)]
+    var effects = fixture.handle(.leaveRequested)
+    let rest = fixture.timeline(.seconds(3))
     effects += rest.map(\.effect)
     #expect(
       rest.compactMap { entry in Self.left([entry.effect]).first.map { [entry.at, $0] } } == [[1_000, 1]])
@@ -50,17 +50,17 @@ import Testing
   }
 
   @Test func `an answer to a ping from before the goodbye does not confirm it`() throws {
-    var stage = Self.stage(1, answering: false)
-    let asked = try #require(stage.pass(.milliseconds(500)).sent(.ping, to: Peer(1).address).last)
-    #expect(Self.left(stage.handle(.leaveRequested)) == [])
-    #expect(Self.left(stage.receive(.ack, from: Peer(1), nonce: asked.message.nonce)) == [])
-    #expect(Self.left(stage.pass(.seconds(3))) == [0])
+    var fixture = Self.fixture(1, answering: false)
+    let asked = try #require(fixture.pass(.milliseconds(500)).sent(.ping, to: Peer(1).address).last)
+    #expect(Self.left(fixture.handle(.leaveRequested)) == [])
+    #expect(Self.left(fixture.receive(.ack, from: Peer(1), nonce: asked.message.nonce)) == [])
+    #expect(Self.left(fixture.pass(.seconds(3))) == [0])
   }
 
   @Test func `a node that nobody hears says goodbye ten times, and stops after a second`() {
-    var stage = Self.stage(5, answering: false)
-    var effects = stage.handle(.leaveRequested)
-    let rest = stage.timeline(.seconds(3))
+    var fixture = Self.fixture(5, answering: false)
+    var effects = fixture.handle(.leaveRequested)
+    let rest = fixture.timeline(.seconds(3))
     #expect(rest.filter { !Self.left([$0.effect]).isEmpty }.map(\.at) == [1_000])
     effects += rest.filter { $0.at <= 1_000 }.map(\.effect)
     #expect(effects.sent(.ping).count == 40)
@@ -68,65 +68,65 @@ import Testing
   }
 
   @Test func `a goodbye carries the last stamp, and says not ready`() {
-    var stage = Self.stage(3)
-    stage.pass(.seconds(2))
-    _ = stage.handle(.setRequested(9, RequestID(1)))
-    let effects = stage.handle(.leaveRequested)
+    var fixture = Self.fixture(3)
+    fixture.pass(.seconds(2))
+    _ = fixture.handle(.setRequested(9, RequestID(1)))
+    let effects = fixture.handle(.leaveRequested)
     #expect(effects.sent(.ping).allSatisfy { $0.message.stamp == Stamp(generation: 1, value: 9) })
     #expect(effects.sent.allSatisfy { !$0.message.sender.isAuthoritative })
-    #expect(stage.status.isLeaving)
+    #expect(fixture.status.isLeaving)
   }
 
   @Test func `a leaving node outbids accusations with left, not with alive`() {
-    var stage = Self.stage(3, answering: false)
-    _ = stage.handle(.leaveRequested)
-    var accusation = stage.own
+    var fixture = Self.fixture(3, answering: false)
+    _ = fixture.handle(.leaveRequested)
+    var accusation = fixture.own
     accusation.state = .suspect
-    let before = stage.own
+    let before = fixture.own
     // At the same incarnation, left already outranks the accusation, so the node only tells the accuser.
-    #expect(stage.receive(from: Peer(1), rumours: [accusation]).told(of: before.address).contains(before))
+    #expect(fixture.receive(from: Peer(1), rumours: [accusation]).told(of: before.address).contains(before))
     accusation.incarnation += 5
-    stage.receive(from: Peer(1), rumours: [accusation])
-    stage.pass(.milliseconds(900))
-    #expect(stage.own.state == .left)
-    #expect(stage.own.incarnation == accusation.incarnation + 1)
+    fixture.receive(from: Peer(1), rumours: [accusation])
+    fixture.pass(.milliseconds(900))
+    #expect(fixture.own.state == .left)
+    #expect(fixture.own.incarnation == accusation.incarnation + 1)
   }
 
   @Test func `a leaving node accuses nobody, contacts nobody and notifies nobody`() {
-    var stage = Self.stage(3, answering: false)
-    _ = stage.handle(.leaveRequested)
-    let effects = stage.pass(.seconds(20))
+    var fixture = Self.fixture(3, answering: false)
+    _ = fixture.handle(.leaveRequested)
+    let effects = fixture.pass(.seconds(20))
     #expect(effects.reports.allSatisfy { if case .memberChanged = $0 { false } else { true } })
     #expect(effects.sent(.join).isEmpty)
     #expect(!effects.contains { if case .notify = $0 { true } else { false } })
   }
 
   @Test func `asking twice to leave leaves once`() {
-    var stage = Self.stage(1)
-    _ = stage.handle(.leaveRequested)
-    _ = stage.handle(.leaveRequested)
-    #expect(Self.left(stage.pass(.seconds(3))) == [1])
+    var fixture = Self.fixture(1)
+    _ = fixture.handle(.leaveRequested)
+    _ = fixture.handle(.leaveRequested)
+    #expect(Self.left(fixture.pass(.seconds(3))) == [1])
   }
 
   @Test func `a leaving node whose list is full keeps its own record`() {
-    var stage = Stage { $0.maximumMembers = 5 }
-    stage.join((1...4).map { Peer($0) }, answering: false)
-    _ = stage.handle(.leaveRequested)
-    stage.meet([Peer(9)], toldBy: Peer(1))
-    #expect(stage.own.state == .left)
-    #expect(stage.member(Peer(9)) == nil)
-    #expect(stage.status.counters.dropped(.full) == 1)
+    var fixture = NodeFixture { $0.maximumMembers = 5 }
+    fixture.join((1...4).map { Peer($0) }, answering: false)
+    _ = fixture.handle(.leaveRequested)
+    fixture.meet([Peer(9)], toldBy: Peer(1))
+    #expect(fixture.own.state == .left)
+    #expect(fixture.member(Peer(9)) == nil)
+    #expect(fixture.status.counters.dropped(.full) == 1)
   }
 
   @Test func `a node that accuses a member that said goodbye hears of the goodbye`() {
-    var stage = Self.stage(3, answering: false)
-    stage.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+    var fixture = Self.fixture(3, answering: false)
+    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
     for state in [Record.State.suspect, .dead] {
-      let effects = stage.receive(from: Peer(2), rumours: [Peer(1).record(state, accuser: Peer(3).address)])
+      let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(state, accuser: Peer(3).address)])
       #expect(effects.sent(.gossip, to: Peer(2).address).first?.message.rumours.first == Peer(1).record(.left))
     }
     // A member that already knows is not told again.
-    let effects = stage.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
+    let effects = fixture.receive(from: Peer(2), rumours: [Peer(1).record(.left)])
     #expect(effects.sent(.gossip, to: Peer(2).address).isEmpty)
   }
 }

@@ -12,58 +12,58 @@ import Testing
   }
 
   @Test func `a node that hears nobody accuses nobody`() {
-    var stage = Stage.settled(3)
-    stage.pass(.milliseconds(10))
-    stage.answering = []
-    #expect(Self.accusations(stage.pass(.seconds(20))) == [])
+    var fixture = NodeFixture.settled(3)
+    fixture.pass(.milliseconds(10))
+    fixture.answering = []
+    #expect(Self.accusations(fixture.pass(.seconds(20))) == [])
   }
 
   /// A join may come through a seed's address, while the one that we advertise leads nowhere.
   @Test func `a node that hears only joins accuses no other member`() {
-    var stage = Stage.settled(3)
-    stage.pass(.milliseconds(10))
-    stage.answering = []
+    var fixture = NodeFixture.settled(3)
+    fixture.pass(.milliseconds(10))
+    fixture.answering = []
     var effects: [Effect] = []
     for _ in 0..<50 {
-      effects += stage.receive(.join, from: Peer(1), nonce: 1, padded: Wire.introductionSize)
-      effects += stage.pass(.milliseconds(200))
+      effects += fixture.receive(.join, from: Peer(1), nonce: 1, padded: Wire.introductionSize)
+      effects += fixture.pass(.milliseconds(200))
     }
     #expect(effects.changes(of: Peer(2)).contains(.suspect))
     #expect(Self.accusations(effects).allSatisfy { $0.address == Peer(1).address })
   }
 
   @Test func `a node that hears again does not spread what it thought while it was deaf`() {
-    var stage = Stage.settled(3)
-    stage.pass(.milliseconds(10))
-    stage.answering = []
-    stage.pass(.seconds(20))
-    let ack = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).filter {
+    var fixture = NodeFixture.settled(3)
+    fixture.pass(.milliseconds(10))
+    fixture.answering = []
+    fixture.pass(.seconds(20))
+    let ack = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).filter {
       ![$0].sent(.ack).isEmpty
     }
     #expect(Self.accusations(ack).map(\.address) == [Peer(1).address])
   }
 
   @Test func `a node that hears one member accuses the others`() {
-    var stage = Stage.settled(3)
-    stage.answering = [Peer(1)]
-    let accused = Self.accusations(stage.pass(.seconds(20))).map(\.address)
+    var fixture = NodeFixture.settled(3)
+    fixture.answering = [Peer(1)]
+    let accused = Self.accusations(fixture.pass(.seconds(20))).map(\.address)
     #expect(Set(accused) == [Peer(2).address, Peer(3).address])
   }
 
   @Test func `a dead member that sends from elsewhere returns only by answering at its address`() throws {
-    var stage = Stage.settled(2)
-    stage.answering = [Peer(2)]
-    #expect(stage.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
+    var fixture = NodeFixture.settled(2)
+    fixture.answering = [Peer(2)]
+    #expect(fixture.pass(atMost: .seconds(20)) { $0.member(Peer(1))?.status == .dead })
     var peer = Peer(1)
     peer.incarnation += 1
-    var effects = stage.receive(from: peer, source: Self.new.address, rumours: [peer.record()])
-    effects += stage.receive(
+    var effects = fixture.receive(from: peer, source: Self.new.address, rumours: [peer.record()])
+    effects += fixture.receive(
       .ping(target: Peer(0).address), from: peer, source: Self.new.address, nonce: 1, rumours: [peer.record()],
       padded: Wire.introductionSize)
-    effects += stage.pass(.milliseconds(100))
+    effects += fixture.pass(.milliseconds(100))
     #expect(effects.changes(of: peer) == [])
     let ping = try #require(effects.sent(.ping, to: peer.address).last)
-    let answered = stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+    let answered = fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
     #expect(answered.changes(of: peer) == [.alive])
   }
 
@@ -91,21 +91,21 @@ import Testing
 
   @Test(arguments: 1...5)
   func `a node that moves to the address of a former member does not suspect itself`(member: Int) {
-    var stage = Stage.settled(5)
-    stage.answering = []
-    _ = stage.handle(.moved(to: Identity(address: Peer(member).address, name: "self", httpPort: 8080)))
-    #expect(stage.pass(.seconds(20)).changes(of: Peer(member)).isEmpty)
-    #expect(stage.own.state == .alive)
+    var fixture = NodeFixture.settled(5)
+    fixture.answering = []
+    _ = fixture.handle(.moved(to: Identity(address: Peer(member).address, name: "self", httpPort: 8080)))
+    #expect(fixture.pass(.seconds(20)).changes(of: Peer(member)).isEmpty)
+    #expect(fixture.own.state == .alive)
   }
 
   @Test func `a node does not move to its own address, to an unusable one, or while it leaves`() {
-    var stage = Stage.settled(2)
+    var fixture = NodeFixture.settled(2)
     for address in [Peer(0).address, Address(ipv4: 0, port: 7946)] {
-      _ = stage.handle(.moved(to: Identity(address: address, name: "self", httpPort: 8080)))
+      _ = fixture.handle(.moved(to: Identity(address: address, name: "self", httpPort: 8080)))
     }
-    #expect(stage.status.members.count == 3)
-    _ = stage.handle(.leaveRequested)
-    _ = stage.handle(.moved(to: Self.new))
-    #expect(stage.node.identity.address == Peer(0).address)
+    #expect(fixture.status.members.count == 3)
+    _ = fixture.handle(.leaveRequested)
+    _ = fixture.handle(.moved(to: Self.new))
+    #expect(fixture.node.identity.address == Peer(0).address)
   }
 }

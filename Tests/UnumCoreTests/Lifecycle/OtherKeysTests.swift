@@ -8,10 +8,10 @@ import Testing
   private static let seed = Peer(1)
 
   /// A node whose only seed has just been looked up, and does not answer.
-  private static func stage() -> Stage {
-    var stage = Stage { $0.seeds = ["seed"] }
-    _ = stage.handle(.resolved(seed: 0, [seed.address], failure: nil))
-    return stage
+  private static func fixture() -> NodeFixture {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    _ = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil))
+    return fixture
   }
 
   private static let reasons: [(DropReason, IncompatiblePeer.Why)] = [(.encrypted, .otherKey), (.unencrypted, .noKey)]
@@ -19,54 +19,54 @@ import Testing
   @Test(arguments: reasons) func `a node that starts beside members with another key waits`(
     _ reason: DropReason, _ why: IncompatiblePeer.Why
   ) {
-    var stage = Self.stage()
-    stage.pass(.seconds(1))
-    _ = stage.handle(.dropped(reason, from: Self.seed.address))
+    var fixture = Self.fixture()
+    fixture.pass(.seconds(1))
+    _ = fixture.handle(.dropped(reason, from: Self.seed.address))
     let obstacle = IncompatiblePeer(why, Self.seed.address)
-    #expect(stage.node.readinessState == .heldBack(obstacle))
-    #expect(stage.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.heldBack(obstacle))])
+    #expect(fixture.node.readinessState == .heldBack(obstacle))
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.notReady(.heldBack(obstacle))])
     // The seed is there, and goes on.
     for _ in 0..<20 {
-      stage.pass(.seconds(9))
-      _ = stage.handle(.dropped(reason, from: Self.seed.address))
+      fixture.pass(.seconds(9))
+      _ = fixture.handle(.dropped(reason, from: Self.seed.address))
     }
-    #expect(stage.node.readinessState == .heldBack(obstacle))
-    #expect(stage.node.outbox.counters.dropped(reason) == 21)
+    #expect(fixture.node.readinessState == .heldBack(obstacle))
+    #expect(fixture.node.outbox.counters.dropped(reason) == 21)
   }
 
   @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
     _ reason: DropReason, _ why: IncompatiblePeer.Why
   ) {
-    var stage = Self.stage()
-    stage.pass(.seconds(11))
-    for _ in 0..<100 { _ = stage.handle(.dropped(reason, from: Self.seed.address)) }
-    #expect(stage.node.readinessState == .ready(.alone))
-    #expect(stage.handle(.setRequested(1, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 1))])
+    var fixture = Self.fixture()
+    fixture.pass(.seconds(11))
+    for _ in 0..<100 { _ = fixture.handle(.dropped(reason, from: Self.seed.address)) }
+    #expect(fixture.node.readinessState == .ready(.alone))
+    #expect(fixture.handle(.setRequested(1, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 1))])
   }
 
   /// As when one of many has a wrong key, or somebody forges the address of a seed that is down.
   @Test(arguments: [false, true])
   func `a member ends the wait for a seed with another key only if it is authoritative`(isAuthoritative: Bool) {
-    var stage = Self.stage()
-    _ = stage.handle(.dropped(.encrypted, from: Self.seed.address))
+    var fixture = Self.fixture()
+    _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
     var other = Peer(2)
     other.isAuthoritative = isAuthoritative
-    stage.join([other])
+    fixture.join([other])
     for _ in 0..<20 {
-      stage.pass(.seconds(1))
-      _ = stage.handle(.dropped(.encrypted, from: Self.seed.address))
+      fixture.pass(.seconds(1))
+      _ = fixture.handle(.dropped(.encrypted, from: Self.seed.address))
     }
-    let heldBack = ReadinessState.heldBack(IncompatiblePeer(.otherKey, Self.seed.address))
-    #expect(stage.node.readinessState == (isAuthoritative ? .ready(.synchronised) : heldBack))
+    let heldBack = DetailedNodeState.heldBack(IncompatiblePeer(.otherKey, Self.seed.address))
+    #expect(fixture.node.readinessState == (isAuthoritative ? .ready(.synchronised) : heldBack))
   }
 
   /// A join is longer than the datagram that caused it, and the address may be forged.
   @Test func `a seed with another key is contacted once a second, and an unverified peer never`() {
-    var stage = Self.stage()
-    stage.pass(.seconds(11))
+    var fixture = Self.fixture()
+    fixture.pass(.seconds(11))
     func contacts(_ address: Address) -> Int {
       (0..<50).reduce(0) { count, _ in
-        count + stage.handle(.dropped(.encrypted, from: address)).sent.count { $0.to == address }
+        count + fixture.handle(.dropped(.encrypted, from: address)).sent.count { $0.to == address }
       }
     }
     #expect(contacts(Self.seed.address) == 1)
@@ -74,12 +74,12 @@ import Testing
   }
 
   @Test func `a seed that left and returns with another key is contacted, and an active one is not`() {
-    var stage = Self.stage()
-    stage.join([Self.seed])
-    stage.pass(.seconds(2))
+    var fixture = Self.fixture()
+    fixture.join([Self.seed])
+    fixture.pass(.seconds(2))
     let unreadable = Event.dropped(.encrypted, from: Self.seed.address)
-    #expect(stage.handle(unreadable).sent(.join).isEmpty)
-    stage.receive(from: Self.seed, rumours: [Self.seed.record(.left)])
-    #expect(stage.handle(unreadable).sent(.join, to: Self.seed.address).count == 1)
+    #expect(fixture.handle(unreadable).sent(.join).isEmpty)
+    fixture.receive(from: Self.seed, rumours: [Self.seed.record(.left)])
+    #expect(fixture.handle(unreadable).sent(.join, to: Self.seed.address).count == 1)
   }
 }

@@ -6,14 +6,14 @@ import Testing
   private static let told = Report.advertisedAddressRefused(by: Peer(1).address, .unreachable)
 
   /// A node that lists a member, which has answered its join but does not ping it.
-  private static func stage() -> Stage {
-    var stage = Stage { $0.seeds = ["seed"] }
-    stage.join([Peer(1)])
-    return stage
+  private static func fixture() -> NodeFixture {
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    fixture.join([Peer(1)])
+    return fixture
   }
 
   /// Lets time pass, with a member that acks each join, and says 0.6 s later that nobody is at our address.
-  private static func refused(_ stage: inout Stage, for duration: Duration, _ why: RefusedAddress = .unreachable)
+  private static func refused(_ fixture: inout NodeFixture, for duration: Duration, _ why: RefusedAddress = .unreachable)
     -> [(at: Int, effect: Effect)]
   {
     var notices: [(at: Int, nonce: UInt64)] = []
@@ -21,11 +21,11 @@ import Testing
     var millisecond = 0
     var end = Int(duration.microseconds / 1000)
     while millisecond < end {
-      let quiet = min(stage.quietMilliseconds, (notices.first?.at ?? end) - millisecond, end - millisecond)
+      let quiet = min(fixture.quietMilliseconds, (notices.first?.at ?? end) - millisecond, end - millisecond)
       millisecond += quiet
-      var effects = stage.pass(.milliseconds(quiet))
+      var effects = fixture.pass(.milliseconds(quiet))
       while notices.first?.at == millisecond {
-        effects += stage.receive(.notice(why), from: Peer(1), nonce: notices.removeFirst().nonce)
+        effects += fixture.receive(.notice(why), from: Peer(1), nonce: notices.removeFirst().nonce)
       }
       for sent in effects.sent(.join, to: Peer(1).address) {
         notices.append((millisecond + 600, sent.message.nonce))
@@ -36,125 +36,125 @@ import Testing
   }
 
   @Test func `a notice that follows the ack of the same join counts, but only once`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     let nonces = (0..<2).map { _ in
-      stage.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
+      fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0].message.nonce
     }
-    for nonce in nonces { stage.receive(.ack, from: Peer(2), nonce: nonce) }
-    for _ in 0..<3 { #expect(stage.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[0]).reports == []) }
-    let effects = stage.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[1])
+    for nonce in nonces { fixture.receive(.ack, from: Peer(2), nonce: nonce) }
+    for _ in 0..<3 { #expect(fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[0]).reports == []) }
+    let effects = fixture.receive(.notice(.unreachable), from: Peer(2), nonce: nonces[1])
     #expect(effects.reports == [.advertisedAddressRefused(by: Peer(2).address, .unreachable)])
     #expect(effects.contains(.readiness(.unreachable(.unreachable, by: Peer(2).address))))
-    #expect(stage.status.counters.addressNotices == 2)
+    #expect(fixture.status.counters.addressNotices == 2)
     // A notice that answers no join of ours is ignored.
-    #expect(stage.receive(.notice(.taken), from: Peer(2), nonce: 99).reports == [])
+    #expect(fixture.receive(.notice(.taken), from: Peer(2), nonce: 99).reports == [])
   }
 
   @Test func `a node that no member reaches says so within three seconds, and then more and more rarely`() {
-    var stage = Self.stage()
-    let line = Self.refused(&stage, for: .seconds(600))
+    var fixture = Self.fixture()
+    let line = Self.refused(&fixture, for: .seconds(600))
     let told = line.filter { $0.effect == .report(Self.told) }.map { $0.at / 1_000 }
     #expect(told.first.map { $0 < 3 } ?? false)
     let gaps = zip(told.dropFirst(), told).map { $0 - $1 }
     #expect(zip(gaps, [5, 10, 20, 40, 80, 160]).allSatisfy { ($1...$1 + 6).contains($0) }, "\(gaps)")
     #expect(gaps.count == 6)
-    #expect(stage.status.addressProblem == .unreachable)
-    #expect(stage.node.readinessState == .unreachable(.unreachable, by: Peer(1).address))
-    #expect(stage.status.counters.addressNotices > 100)
+    #expect(fixture.status.addressProblem == .unreachable)
+    #expect(fixture.node.readinessState == .unreachable(.unreachable, by: Peer(1).address))
+    #expect(fixture.status.counters.addressNotices > 100)
   }
 
   /// Members that do not list a node take no stamp from its datagrams.
   @Test func `a node that no member reaches refuses writes until one does`() {
-    var stage = Self.stage()
-    _ = Self.refused(&stage, for: .seconds(4))
-    let refused = stage.handle(.setRequested(5, RequestID(1)))
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    let refused = fixture.handle(.setRequested(5, RequestID(1)))
     #expect(refused.answers == [.notReady(.unreachable(.unreachable, by: Peer(1).address))])
-    #expect(stage.node.stamp == .initial)
-    stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
-    #expect(stage.handle(.setRequested(6, RequestID(2))).answers == [.accepted(Stamp(generation: 1, value: 6))])
+    #expect(fixture.node.stamp == .initial)
+    fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
+    #expect(fixture.handle(.setRequested(6, RequestID(2))).answers == [.accepted(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `a member's ping clears the address problem at once, and the node reports that`() {
-    var stage = Self.stage()
-    _ = Self.refused(&stage, for: .seconds(4))
-    #expect(stage.status.addressProblem == .unreachable)
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    #expect(fixture.status.addressProblem == .unreachable)
     // An unverified peer's ping does not, nor a ping meant for another node, nor one in the member's name without its
     // cookie.
-    stage.receive(.ping(target: Peer(0).address), from: Peer(9), nonce: 1)
-    stage.receive(.ping(target: Peer(5).address), from: Peer(1), nonce: 1)
+    fixture.receive(.ping(target: Peer(0).address), from: Peer(9), nonce: 1)
+    fixture.receive(.ping(target: Peer(5).address), from: Peer(1), nonce: 1)
     var impostor = Peer(1)
     impostor.cookie = 1
-    stage.receive(.ping(target: Peer(0).address), from: impostor, nonce: 1)
+    fixture.receive(.ping(target: Peer(0).address), from: impostor, nonce: 1)
     // A join also goes to a seed's address, which need not be the one that we advertise.
-    stage.receive(.join, from: Peer(1), nonce: 1, wantsIntroduction: true, padded: Wire.introductionSize)
-    #expect(stage.status.addressProblem == .unreachable)
-    let effects = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
+    fixture.receive(.join, from: Peer(1), nonce: 1, wantsIntroduction: true, padded: Wire.introductionSize)
+    #expect(fixture.status.addressProblem == .unreachable)
+    let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1)
     #expect(effects.reports == [.advertisedAddressReached(by: Peer(1).address)])
-    let state = stage.status.readiness.map { ReadinessState.ready($0) }
+    let state = fixture.status.readiness.map { DetailedNodeState.ready($0) }
     #expect(effects.contains { if case .readiness(let told) = $0 { told == state } else { false } })
-    #expect(stage.status.addressProblem == nil)
-    #expect(stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).reports == [])
+    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).reports == [])
     // If the address is refused again, the node reports that at once.
-    stage.pass(.seconds(6))
-    let again = Self.refused(&stage, for: .seconds(15)).filter { $0.effect == .report(Self.told) }
+    fixture.pass(.seconds(6))
+    let again = Self.refused(&fixture, for: .seconds(15)).filter { $0.effect == .report(Self.told) }
     #expect(!again.isEmpty)
   }
 
   @Test func `a node that moves leaves its address problem behind`() {
-    var stage = Self.stage()
-    _ = Self.refused(&stage, for: .seconds(4))
-    #expect(stage.status.addressProblem == .unreachable)
-    _ = stage.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
-    #expect(stage.status.addressProblem == nil)
-    #expect(stage.handle(.setRequested(6, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 6))])
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    #expect(fixture.status.addressProblem == .unreachable)
+    _ = fixture.handle(.moved(to: Identity(address: Peer(99).address, name: "self", httpPort: 8080)))
+    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.handle(.setRequested(6, RequestID(1))).answers == [.accepted(Stamp(generation: 1, value: 6))])
   }
 
   @Test func `an address problem ends half a minute after the last notice`() {
-    var stage = Self.stage()
-    _ = Self.refused(&stage, for: .seconds(4))
-    stage.answering = []
-    let line = stage.timeline(.seconds(40))
+    var fixture = Self.fixture()
+    _ = Self.refused(&fixture, for: .seconds(4))
+    fixture.answering = []
+    let line = fixture.timeline(.seconds(40))
     let ended = line.first { $0.effect == .report(.advertisedAddressReached(by: nil)) }?.at ?? 0
     #expect((25_000...36_000).contains(ended), "\(ended)")
     #expect(line.contains { if case .readiness(.ready) = $0.effect { $0.at >= ended } else { false } })
-    #expect(stage.status.addressProblem == nil)
+    #expect(fixture.status.addressProblem == nil)
   }
 
   @Test func `a node that other members ping ignores one that cannot reach it`() {
-    var stage = Self.stage()
-    stage.join([Peer(2)])
+    var fixture = Self.fixture()
+    fixture.join([Peer(2)])
     for _ in 0..<40 {
-      stage.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1)
-      let contact = stage.handle(.resolved(seed: 0, [Peer(3).address], failure: nil)).sent(.join)[0]
-      stage.receive(.notice(.unreachable), from: Peer(3), nonce: contact.message.nonce)
-      #expect(stage.pass(.milliseconds(400)).sent(.join, to: Peer(1).address).isEmpty)
+      fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 1)
+      let contact = fixture.handle(.resolved(seed: 0, [Peer(3).address], failure: nil)).sent(.join)[0]
+      fixture.receive(.notice(.unreachable), from: Peer(3), nonce: contact.message.nonce)
+      #expect(fixture.pass(.milliseconds(400)).sent(.join, to: Peer(1).address).isEmpty)
     }
-    #expect(stage.status.addressProblem == nil)
-    #expect(stage.status.counters.addressNotices == 40)
+    #expect(fixture.status.addressProblem == nil)
+    #expect(fixture.status.counters.addressNotices == 40)
   }
 
   @Test func `a single notice of an unreachable address is ignored, but one of a taken address counts`() {
     for (why, isBelieved) in [(RefusedAddress.unreachable, false), (.taken, true)] {
-      var stage = Self.stage()
-      let contact = stage.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
-      let effects = stage.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
+      var fixture = Self.fixture()
+      let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
+      let effects = fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
       #expect(effects.reports.isEmpty == !isBelieved)
-      #expect(stage.status.addressProblem == (isBelieved ? why : nil))
+      #expect(fixture.status.addressProblem == (isBelieved ? why : nil))
     }
   }
 
   @Test(arguments: [RefusedAddress.unreachable, .taken])
   func `one liar among the members that list us is ignored, however often it sends a notice`(why: RefusedAddress) {
-    var stage = Self.stage()
-    stage.join([Peer(2)])
+    var fixture = Self.fixture()
+    fixture.join([Peer(2)])
     var refusals = 0
     var unready = 0
     for _ in 1...60_000 {
-      for sent in stage.pass(.milliseconds(1)).sent(.join, to: Peer(1).address) {
-        stage.receive(.notice(why), from: Peer(1), nonce: sent.message.nonce)
+      for sent in fixture.pass(.milliseconds(1)).sent(.join, to: Peer(1).address) {
+        fixture.receive(.notice(why), from: Peer(1), nonce: sent.message.nonce)
         refusals += 1
       }
-      if stage.status.addressProblem != nil { unready += 1 }
+      if fixture.status.addressProblem != nil { unready += 1 }
     }
     #expect(refusals > 1 && unready == 0, "\(refusals) refusals, unready for \(unready) ms")
   }
@@ -170,7 +170,7 @@ import Testing
       reachability.answered(by: Peer(1).address)
       let listing = reachability.listing()
       #expect((listing != nil) == (number == 3))
-      reachability.looked(asking: true, at: at(5))
+      reachability.checked(asking: true, at: at(5))
     }
   }
 
@@ -210,31 +210,31 @@ import Testing
   }
 
   @Test func `a node that is alone or leaving does not check its address`() {
-    var stage = Stage()
-    #expect(stage.pass(.seconds(30)).sent(.join).isEmpty)
-    stage.join([Peer(1)])
-    _ = stage.handle(.leaveRequested)
-    #expect(stage.pass(.seconds(30)).sent(.join).isEmpty)
-    #expect(stage.node.readinessState == .leaving)
+    var fixture = NodeFixture()
+    #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
+    fixture.join([Peer(1)])
+    _ = fixture.handle(.leaveRequested)
+    #expect(fixture.pass(.seconds(30)).sent(.join).isEmpty)
+    #expect(fixture.node.readinessState == .leaving)
   }
 
   @Test func `a node that no member pings sends at most one join every five seconds`() {
-    var stage = Self.stage()
-    let contacts = stage.timeline(.seconds(60)).filter { ![$0.effect].sent(.join, to: Peer(1).address).isEmpty }
+    var fixture = Self.fixture()
+    let contacts = fixture.timeline(.seconds(60)).filter { ![$0.effect].sent(.join, to: Peer(1).address).isEmpty }
     #expect((5...14).contains(contacts.count), "\(contacts.map(\.at))")
   }
 
   @Test func `readiness is published at each change, and only then`() {
-    var stage = Stage { $0.seeds = ["seed"] }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
     let said = { (effects: [Effect]) in
       effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
     }
-    #expect(stage.node.readinessState == .starting)
-    #expect(said(stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))) == [])
-    #expect(said(stage.pass(.seconds(4))) == [.ready(.alone)])
-    #expect(said(stage.pass(.seconds(4))) == [])
-    #expect(said(stage.handle(.leaveRequested)) == [.leaving])
-    #expect(said(stage.pass(.seconds(4))) == [])
+    #expect(fixture.node.readinessState == .starting)
+    #expect(said(fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))) == [])
+    #expect(said(fixture.pass(.seconds(4))) == [.ready(.alone)])
+    #expect(said(fixture.pass(.seconds(4))) == [])
+    #expect(said(fixture.handle(.leaveRequested)) == [.leaving])
+    #expect(said(fixture.pass(.seconds(4))) == [])
   }
 
   @Test func `a node first checks its advertised address after a second`() {
@@ -246,7 +246,7 @@ import Testing
     var gaps: [Int64] = []
     for _ in 1...6 {
       let due = reachability.deadline
-      reachability.looked(asking: true, at: due)
+      reachability.checked(asking: true, at: due)
       gaps.append((reachability.deadline - due).microseconds / 1_000_000)
     }
     #expect(gaps == [1, 1, 1, 5, 5, 5])

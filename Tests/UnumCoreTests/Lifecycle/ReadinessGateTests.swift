@@ -7,16 +7,16 @@ import Testing
   private static let stored = Stamp(generation: 1, value: 7)
 
   /// A node with so many seeds, none of which has been looked up.
-  private static func stage(seeds: Int) -> Stage { Stage { $0.seeds = (0..<seeds).map { "seed\($0)" } } }
+  private static func fixture(seeds: Int) -> NodeFixture { NodeFixture { $0.seeds = (0..<seeds).map { "seed\($0)" } } }
 
   /// A node whose only seed has just been looked up, and is silent.
-  private static func lookedUp(restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }) -> Stage {
-    var stage = Stage(restored: restored) {
+  private static func lookedUp(restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+    var fixture = NodeFixture(restored: restored) {
       $0.seeds = ["seed"]
       change(&$0)
     }
-    _ = stage.handle(.resolved(seed: 0, [seed.address], failure: nil))
-    return stage
+    _ = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil))
+    return fixture
   }
 
   /// A peer that still waits itself.
@@ -26,33 +26,33 @@ import Testing
     return peer
   }
 
-  private static func expectReady(_ stage: inout Stage, _ readiness: Readiness, after milliseconds: Int) {
-    #expect(Self.readiness(stage.pass(.milliseconds(milliseconds - 1))) == [])
-    #expect(Self.readiness(stage.pass(.milliseconds(1))) == [readiness])
+  private static func expectReady(_ fixture: inout NodeFixture, _ readiness: Connectivity, after milliseconds: Int) {
+    #expect(Self.readiness(fixture.pass(.milliseconds(milliseconds - 1))) == [])
+    #expect(Self.readiness(fixture.pass(.milliseconds(1))) == [readiness])
   }
 
-  private static func readiness(_ effects: [Effect]) -> [Readiness] {
+  private static func readiness(_ effects: [Effect]) -> [Connectivity] {
     effects.reports.compactMap { if case .ready(let readiness) = $0 { readiness } else { nil } }
   }
 
   @Test func `a node without seeds is ready at once`() {
-    #expect(Self.stage(seeds: 0).status.readiness == .first)
+    #expect(Self.fixture(seeds: 0).status.readiness == .first)
   }
 
   /// Others may know it from before its start, and bring the cluster's value; until then a joiner must not start from
   /// (0, 42).
   @Test func `a node without seeds is authoritative for its value after 1.5 s, or once it hears a node that is`() {
-    var stage = Self.stage(seeds: 0)
-    let early = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
+    var fixture = Self.fixture(seeds: 0)
+    let early = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
     #expect(early.map(\.message.sender.isAuthoritative) == [false])
-    stage.pass(.milliseconds(1_499))
-    let late = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 2).sent(.ack)
+    fixture.pass(.milliseconds(1_499))
+    let late = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 2).sent(.ack)
     #expect(late.map(\.message.sender.isAuthoritative) == [false])
-    stage.pass(.milliseconds(1))
-    let over = stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack)
+    fixture.pass(.milliseconds(1))
+    let over = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 3).sent(.ack)
     #expect(over.map(\.message.sender.isAuthoritative) == [true])
 
-    var other = Self.stage(seeds: 0)
+    var other = Self.fixture(seeds: 0)
     other.join([Peer(1)])
     let told = other.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 4).sent(.ack)
     #expect(told.map(\.message.sender.isAuthoritative) == [true])
@@ -60,11 +60,11 @@ import Testing
 
   /// Two newcomers must not start each other with (0, 42) while a node that knows the value is slow.
   @Test func `a node with seeds is authoritative for its value after 3 s, even if it has met all of them`() {
-    var stage = Self.lookedUp()
-    stage.join([Self.newcomer(1)])
+    var fixture = Self.lookedUp()
+    fixture.join([Self.newcomer(1)])
     let isAuthoritative = [2_999, 1].flatMap { wait in
-      stage.pass(.milliseconds(wait))
-      return stage.receive(.ping(target: Peer(0).address), from: Self.newcomer(1), nonce: 1).sent(.ack)
+      fixture.pass(.milliseconds(wait))
+      return fixture.receive(.ping(target: Peer(0).address), from: Self.newcomer(1), nonce: 1).sent(.ack)
     }
     #expect(isAuthoritative.map(\.message.sender.isAuthoritative) == [false, true])
   }
@@ -92,106 +92,106 @@ import Testing
   /// A balanced address may lead to this node now, and to the cluster next time.
   @Test(arguments: [Peer(0).address, Peer(77).address])
   func `a node that is its own only seed waits like any other, and is then the first`(address: Address) throws {
-    var stage = Self.stage(seeds: 1)
-    let contact = try #require(stage.handle(.resolved(seed: 0, [address], failure: nil)).sent(.join).first)
-    _ = stage.handle(.received(Wire.encode(contact.message, cluster: Stage.cluster), from: Peer(0).address))
-    Self.expectReady(&stage, .first, after: 3_000)
-    #expect(!stage.pass(.seconds(10)).reports.contains { if case .noSeedAnswered = $0 { true } else { false } })
+    var fixture = Self.fixture(seeds: 1)
+    let contact = try #require(fixture.handle(.resolved(seed: 0, [address], failure: nil)).sent(.join).first)
+    _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: Peer(0).address))
+    Self.expectReady(&fixture, .first, after: 3_000)
+    #expect(!fixture.pass(.seconds(10)).reports.contains { if case .noSeedAnswered = $0 { true } else { false } })
   }
 
   @Test func `a node with seeds is ready at the first stamp from a ready peer, but not from a new one`() throws {
-    var stage = Self.stage(seeds: 1)
+    var fixture = Self.fixture(seeds: 1)
     var peer = Self.seed
     peer.isAuthoritative = false
-    let contact = try #require(stage.handle(.resolved(seed: 0, [peer.address], failure: nil)).sent(.join).first)
-    let first = stage.receive(.ack, from: peer, nonce: contact.message.nonce, rumours: [peer.record()])
+    let contact = try #require(fixture.handle(.resolved(seed: 0, [peer.address], failure: nil)).sent(.join).first)
+    let first = fixture.receive(.ack, from: peer, nonce: contact.message.nonce, rumours: [peer.record()])
     #expect(Self.readiness(first) == [])
-    #expect(stage.status.members.count == 2)
+    #expect(fixture.status.members.count == 2)
     peer.isAuthoritative = true
     peer.stamp = Stamp(generation: 9, value: 9)
-    let second = stage.receive(from: peer)
+    let second = fixture.receive(from: peer)
     #expect(Self.readiness(second) == [.synchronised])
-    #expect(stage.node.stamp == peer.stamp)
+    #expect(fixture.node.stamp == peer.stamp)
   }
 
   @Test(arguments: [nil, "no such host"])
   func `a node waits for three seconds from the end of the slowest first look-up`(failure: String?) {
-    var stage = Self.stage(seeds: 2)
-    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    #expect(Self.readiness(stage.pass(.seconds(10))) == [])
-    _ = stage.handle(.resolved(seed: 1, failure == nil ? [Peer(2).address] : [], failure: failure))
-    stage.pass(.seconds(1))
-    _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
-    Self.expectReady(&stage, .alone, after: 2_000)
-    #expect(Self.readiness(stage.pass(.seconds(10))) == [])
+    var fixture = Self.fixture(seeds: 2)
+    _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
+    #expect(Self.readiness(fixture.pass(.seconds(10))) == [])
+    _ = fixture.handle(.resolved(seed: 1, failure == nil ? [Peer(2).address] : [], failure: failure))
+    fixture.pass(.seconds(1))
+    _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil))
+    Self.expectReady(&fixture, .alone, after: 2_000)
+    #expect(Self.readiness(fixture.pass(.seconds(10))) == [])
   }
 
   @Test(arguments: [false, true]) func `a node waits for 30 s at most`(isLookedUp: Bool) {
-    var stage = Self.stage(seeds: 1)
-    stage.pass(.seconds(29))
-    if isLookedUp { _ = stage.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)) }
-    Self.expectReady(&stage, .alone, after: 1_000)
+    var fixture = Self.fixture(seeds: 1)
+    fixture.pass(.seconds(29))
+    if isLookedUp { _ = fixture.handle(.resolved(seed: 0, [Peer(1).address], failure: nil)) }
+    Self.expectReady(&fixture, .alone, after: 1_000)
   }
 
   @Test(arguments: [[], ["seed"]])
   func `a node that holds generation 0 waits until it has met a majority`(seeds: [String]) {
-    var stage = Self.lookedUp {
+    var fixture = Self.lookedUp {
       $0.size = 5
       $0.seeds = seeds
     }
-    #expect(stage.node.readinessState == .starting)
-    #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-    let waited = stage.pass(.seconds(60))
+    #expect(fixture.node.readinessState == .starting)
+    #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
+    let waited = fixture.pass(.seconds(60))
     #expect(waited.reports.count { $0 == .withoutMajority(met: 1, needed: 3) } == 1)
     #expect(waited.answers == [.notReady(.withoutMajority(met: 1, needed: 3))])
-    stage.join([Self.newcomer(2)])
-    #expect(stage.handle(.setRequested(7, RequestID(2))).answers == [.notReady(.withoutMajority(met: 2, needed: 3))])
-    #expect(Self.readiness(stage.join([Self.newcomer(3)])) == [.synchronised])
+    fixture.join([Self.newcomer(2)])
+    #expect(fixture.handle(.setRequested(7, RequestID(2))).answers == [.notReady(.withoutMajority(met: 2, needed: 3))])
+    #expect(Self.readiness(fixture.join([Self.newcomer(3)])) == [.synchronised])
     // Readiness is never taken back.
-    stage.answering = []
-    stage.pass(.seconds(30))
-    #expect(stage.node.readinessState == .ready(.alone))
+    fixture.answering = []
+    fixture.pass(.seconds(30))
+    #expect(fixture.node.readinessState == .ready(.alone))
   }
 
   @Test func `a majority does not shorten the wait, and a member that is authoritative needs none`() {
-    var stage = Self.lookedUp { $0.size = 3 }
-    stage.join([Self.newcomer(2)])
-    Self.expectReady(&stage, .synchronised, after: 3_000)
+    var fixture = Self.lookedUp { $0.size = 3 }
+    fixture.join([Self.newcomer(2)])
+    Self.expectReady(&fixture, .synchronised, after: 3_000)
     var told = Self.lookedUp { $0.size = 5 }
     #expect(Self.readiness(told.join([Peer(2)])) == [.synchronised])
   }
 
   /// It may lose the majority again, and readiness is never taken back.
   @Test func `a node without seeds that has met a majority is not ready before its wait is over`() {
-    var stage = Stage { $0.size = 3 }
-    #expect(Self.readiness(stage.join([Self.newcomer(2)])) == [])
-    Self.expectReady(&stage, .synchronised, after: 1_500)
+    var fixture = NodeFixture { $0.size = 3 }
+    #expect(Self.readiness(fixture.join([Self.newcomer(2)])) == [])
+    Self.expectReady(&fixture, .synchronised, after: 1_500)
   }
 
   @Test(arguments: [[], ["seed"]])
   func `a node with a value and a size waits for a majority, for a minute at most`(seeds: [String]) {
-    var stage = Self.lookedUp(restored: Self.stored) {
+    var fixture = Self.lookedUp(restored: Self.stored) {
       $0.size = 3
       $0.seeds = seeds
     }
-    #expect(stage.pass(.seconds(10)).reports.contains(.withoutMajority(met: 1, needed: 2)))
-    #expect(stage.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
-    var joined = stage
+    #expect(fixture.pass(.seconds(10)).reports.contains(.withoutMajority(met: 1, needed: 2)))
+    #expect(fixture.handle(.setRequested(8, RequestID(1))).answers == [.notReady(.withoutMajority(met: 1, needed: 2))])
+    var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
-    Self.expectReady(&stage, seeds.isEmpty ? .first : .alone, after: 50_000)
+    Self.expectReady(&fixture, seeds.isEmpty ? .first : .alone, after: 50_000)
   }
 
   @Test func `it waits without limit while a seed has another key, unless a majority has ours`() {
-    var stage = Self.lookedUp(restored: Self.stored) { $0.size = 3 }
+    var fixture = Self.lookedUp(restored: Self.stored) { $0.size = 3 }
     for _ in 0..<100 {
-      _ = stage.handle(.dropped(.unencrypted, from: Self.seed.address))
-      #expect(Self.readiness(stage.pass(.seconds(2))) == [])
+      _ = fixture.handle(.dropped(.unencrypted, from: Self.seed.address))
+      #expect(Self.readiness(fixture.pass(.seconds(2))) == [])
     }
-    #expect(stage.node.readinessState == .heldBack(IncompatiblePeer(.noKey, Self.seed.address)))
-    var joined = stage
+    #expect(fixture.node.readinessState == .heldBack(IncompatiblePeer(.noKey, Self.seed.address)))
+    var joined = fixture
     #expect(Self.readiness(joined.join([Self.newcomer(2)])) == [.synchronised])
     // The seed has stopped.
-    Self.expectReady(&stage, .alone, after: 8_000)
+    Self.expectReady(&fixture, .alone, after: 8_000)
   }
 
   @Test func `a node needs no majority without a size, with --alone, or in a cluster of one`() {
@@ -207,7 +207,7 @@ import Testing
       },
       Self.lookedUp { $0.size = 1 },
     ]
-    for var stage in stages { Self.expectReady(&stage, .alone, after: 3_000) }
+    for var fixture in stages { Self.expectReady(&fixture, .alone, after: 3_000) }
     var notified = Self.lookedUp { $0.size = 3 }
     notified.pass(.seconds(5))
     let effects = notified.handle(.notified(Stamp(generation: 1, value: 7), by: "it", RequestID(1)))
@@ -216,13 +216,13 @@ import Testing
   }
 
   @Test func `a ready node says what its value is worth at present, and reports only the first time`() {
-    var stage = Stage()
-    var effects = stage.join([Peer(1)])
-    stage.answering = []
-    effects += stage.pass(.seconds(20))
+    var fixture = NodeFixture()
+    var effects = fixture.join([Peer(1)])
+    fixture.answering = []
+    effects += fixture.pass(.seconds(20))
     let said = effects.compactMap { if case .readiness(let state) = $0 { state } else { nil } }
     #expect(said == [.ready(.synchronised), .ready(.alone)] && Self.readiness(effects) == [])
-    #expect(stage.status.readiness == .alone)
+    #expect(fixture.status.readiness == .alone)
   }
 
   @Test(arguments: [0, 1])
@@ -231,77 +231,77 @@ import Testing
       seeds: Int
     ) throws
   {
-    var stage = Self.stage(seeds: seeds)
-    stage.pass(.milliseconds(100))
-    #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-    #expect(stage.handle(.setRequested(8, RequestID(2))).answers.isEmpty)
+    var fixture = Self.fixture(seeds: seeds)
+    fixture.pass(.milliseconds(100))
+    #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
+    #expect(fixture.handle(.setRequested(8, RequestID(2))).answers.isEmpty)
     var peer = Self.seed
     peer.stamp = Stamp(generation: 1_000, value: 1)
-    let effects = stage.join([peer])
+    let effects = fixture.join([peer])
     let stamps = [Stamp(generation: 1_001, value: 7), Stamp(generation: 1_002, value: 8)]
     #expect(effects.answers == stamps.map { .accepted($0) })
     #expect(effects.published == [peer.stamp] + stamps)
   }
 
   @Test func `a write that waits is accepted after 3 s if no seed answers, and later ones never wait`() {
-    var stage = Self.lookedUp()
-    #expect(stage.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
-    #expect(stage.pass(.milliseconds(2_999)).answers.isEmpty)
-    #expect(stage.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 1, value: 7))])
-    #expect(stage.handle(.setRequested(8, RequestID(2))).answers == [.accepted(Stamp(generation: 2, value: 8))])
+    var fixture = Self.lookedUp()
+    #expect(fixture.handle(.setRequested(7, RequestID(1))).answers.isEmpty)
+    #expect(fixture.pass(.milliseconds(2_999)).answers.isEmpty)
+    #expect(fixture.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 1, value: 7))])
+    #expect(fixture.handle(.setRequested(8, RequestID(2))).answers == [.accepted(Stamp(generation: 2, value: 8))])
   }
 
   @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
-    var stage = Self.stage(seeds: 1)
+    var fixture = Self.fixture(seeds: 1)
     for request in 1...2 as ClosedRange<UInt64> {
-      _ = stage.handle(.setRequested(7, RequestID(request)))
-      #expect(stage.pass(.milliseconds(3_999)).answers.isEmpty)
-      #expect(stage.pass(.milliseconds(1)).answers == [.notReady(.starting)])
+      _ = fixture.handle(.setRequested(7, RequestID(request)))
+      #expect(fixture.pass(.milliseconds(3_999)).answers.isEmpty)
+      #expect(fixture.pass(.milliseconds(1)).answers == [.notReady(.starting)])
     }
-    #expect(stage.join([Peer(1)]).answers.isEmpty && stage.node.stamp == .initial)
+    #expect(fixture.join([Peer(1)]).answers.isEmpty && fixture.node.stamp == .initial)
   }
 
   @Test func `a stamp from a peer that is not ready releases no waiting write`() {
-    var stage = Self.stage(seeds: 1)
-    _ = stage.handle(.setRequested(7, RequestID(1)))
+    var fixture = Self.fixture(seeds: 1)
+    _ = fixture.handle(.setRequested(7, RequestID(1)))
     var peer = Self.seed
     peer.isAuthoritative = false
-    #expect(stage.join([peer]).answers.isEmpty)
+    #expect(fixture.join([peer]).answers.isEmpty)
     peer.isAuthoritative = true
-    #expect(stage.receive(from: peer).answers == [.accepted(Stamp(generation: 1, value: 7))])
+    #expect(fixture.receive(from: peer).answers == [.accepted(Stamp(generation: 1, value: 7))])
   }
 
   @Test func `writes beyond the waiting limit are told to retry`() {
-    var stage = Stage { $0.maximumWaitingWrites = 2 }
-    _ = stage.handle(.setRequested(1, RequestID(1)))
-    _ = stage.handle(.setRequested(2, RequestID(2)))
-    #expect(stage.handle(.setRequested(3, RequestID(3))).answers == [.overloaded])
-    #expect(stage.pass(.seconds(2)).answers.count == 2)
+    var fixture = NodeFixture { $0.maximumWaitingWrites = 2 }
+    _ = fixture.handle(.setRequested(1, RequestID(1)))
+    _ = fixture.handle(.setRequested(2, RequestID(2)))
+    #expect(fixture.handle(.setRequested(3, RequestID(3))).answers == [.overloaded])
+    #expect(fixture.pass(.seconds(2)).answers.count == 2)
   }
 
   @Test func `a notify never waits, and a write that waits goes on top of it`() {
-    var stage = Self.stage(seeds: 0)
-    _ = stage.handle(.setRequested(7, RequestID(1)))
+    var fixture = Self.fixture(seeds: 0)
+    _ = fixture.handle(.setRequested(7, RequestID(1)))
     let stamp = Stamp(generation: 5, value: 5)
-    #expect(stage.handle(.notified(stamp, by: "go", RequestID(2))).answers == [.accepted(stamp)])
-    #expect(stage.pass(.seconds(2)).answers == [.accepted(Stamp(generation: 6, value: 7))])
+    #expect(fixture.handle(.notified(stamp, by: "go", RequestID(2))).answers == [.accepted(stamp)])
+    #expect(fixture.pass(.seconds(2)).answers == [.accepted(Stamp(generation: 6, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {
-    var stage = Stage { $0.seeds = ["seed"] }
+    var fixture = NodeFixture { $0.seeds = ["seed"] }
     var seed = Peer(1)
     /// The seed answers our latest join.
-    func answered(_ stage: inout Stage, _ effects: [Effect]) throws {
+    func answered(_ fixture: inout NodeFixture, _ effects: [Effect]) throws {
       let contact = try #require(effects.sent(.join, to: seed.address).last)
-      stage.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])
+      fixture.receive(.ack, from: seed, nonce: contact.message.nonce, rumours: [seed.record()])
     }
-    let effects = stage.handle(.resolved(seed: 0, [seed.address], failure: nil)) + stage.pass(.milliseconds(10))
-    seed.stamp = Stamp(generation: stage.node.context.ceiling.forMembers + 60_000_000, value: 1)
-    try answered(&stage, effects)
-    #expect(stage.node.outbox.counters.dropped(.stamp) == 1)
-    #expect(stage.node.readinessState == .starting)
+    let effects = fixture.handle(.resolved(seed: 0, [seed.address], failure: nil)) + fixture.pass(.milliseconds(10))
+    seed.stamp = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
+    try answered(&fixture, effects)
+    #expect(fixture.node.outbox.counters.dropped(.stamp) == 1)
+    #expect(fixture.node.readinessState == .starting)
     seed.stamp = Stamp(generation: 7, value: 70)
-    stage.receive(from: seed)
-    #expect(stage.node.readinessState == .ready(.synchronised))
+    fixture.receive(from: seed)
+    #expect(fixture.node.readinessState == .ready(.synchronised))
   }
 }

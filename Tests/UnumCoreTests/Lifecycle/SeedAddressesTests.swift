@@ -75,21 +75,21 @@ import Testing
   private func contacts(_ effects: [Effect]) -> [Address] { effects.sent(.join).map(\.to) }
 
   @Test func `one look-up never sends more than a few datagrams, however many addresses it gives`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    let joining = contacts(stage.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    let joining = contacts(fixture.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
     #expect(joining.count == 16 && Set(joining).count == 16)
-    stage.join([Peer(900)])
-    let joined = contacts(stage.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
+    fixture.join([Peer(900)])
+    let joined = contacts(fixture.handle(.resolved(seed: 0, addresses(1...500), failure: nil)))
     // Many have not had a turn yet.
     #expect(joined.count == 16)
   }
 
   @Test func `all addresses of a name are tried soon after the start, and then a few at a time`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    stage.join([Peer(900)])
-    var tried = contacts(stage.handle(.resolved(seed: 0, addresses(1...250), failure: nil)))
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    fixture.join([Peer(900)])
+    var tried = contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil)))
     for _ in 0..<15 {
-      let more = contacts(stage.pass(.milliseconds(100)))
+      let more = contacts(fixture.pass(.milliseconds(100)))
       // Its own timer, the seed's turn, and the answers to both.
       #expect(more.count <= 16 + 16 + 4)
       tried += more
@@ -99,62 +99,62 @@ import Testing
     // for. After that it tries four at each look-up, at each turn, and each second because they are missing.
     for round in 1...50 {
       let others = addresses(round * 1000...round * 1000 + 250)
-      tried += contacts(stage.handle(.resolved(seed: 0, others, failure: nil)) + stage.pass(.seconds(2)))
+      tried += contacts(fixture.handle(.resolved(seed: 0, others, failure: nil)) + fixture.pass(.seconds(2)))
     }
     #expect(tried.count > 1000 && tried.count < 1024 + 16 + 50 * 5 * 4, "\(tried.count)")
-    #expect(contacts(stage.handle(.resolved(seed: 0, addresses(1...250), failure: nil))).count == 4)
+    #expect(contacts(fixture.handle(.resolved(seed: 0, addresses(1...250), failure: nil))).count == 4)
   }
 
   @Test func `a node whose seed resolves to 40 addresses eventually tries the last one`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    stage.join((1...20).map { Peer($0) })
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    fixture.join((1...20).map { Peer($0) })
     var tried: Set<Address> = []
     for _ in 0..<5 {
-      tried.formUnion(contacts(stage.handle(.resolved(seed: 0, addresses(1...40), failure: nil))))
+      tried.formUnion(contacts(fixture.handle(.resolved(seed: 0, addresses(1...40), failure: nil))))
     }
     #expect(tried == Set(addresses(21...40)))
   }
 
   @Test func `a failed look-up contacts the last known addresses`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    #expect(contacts(stage.handle(.resolved(seed: 0, [], failure: "no such host"))).isEmpty)
-    #expect(contacts(stage.handle(.resolved(seed: 0, addresses(1...3), failure: nil))).count == 3)
-    #expect(contacts(stage.handle(.resolved(seed: 0, [], failure: "no such host"))).sorted() == addresses(1...3))
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    #expect(contacts(fixture.handle(.resolved(seed: 0, [], failure: "no such host"))).isEmpty)
+    #expect(contacts(fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))).count == 3)
+    #expect(contacts(fixture.handle(.resolved(seed: 0, [], failure: "no such host"))).sorted() == addresses(1...3))
     // Nor do addresses at which nobody can be reached.
     let impossible = [Address(ipv4: 0xE000_0001, port: 7946)]
-    #expect(contacts(stage.handle(.resolved(seed: 0, impossible, failure: nil))).sorted() == addresses(1...3))
+    #expect(contacts(fixture.handle(.resolved(seed: 0, impossible, failure: nil))).sorted() == addresses(1...3))
   }
 
   @Test func `a name that resolves to new addresses is tried at both the old and the new`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    _ = stage.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
-    let both = contacts(stage.handle(.resolved(seed: 0, addresses(4...6), failure: nil)))
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
+    let both = contacts(fixture.handle(.resolved(seed: 0, addresses(4...6), failure: nil)))
     #expect(both.sorted() == addresses(1...6))
   }
 
   @Test func `while a look-up hangs the last known addresses are contacted`() {
-    var stage = Stage { $0.seeds = ["service"] }
-    stage.pass(.milliseconds(10))
-    _ = stage.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    fixture.pass(.milliseconds(10))
+    _ = fixture.handle(.resolved(seed: 0, addresses(1...3), failure: nil))
     // The next one is requested at 100 ms and never answered; the one after at 300 ms.
-    #expect(contacts(stage.pass(.milliseconds(280))).isEmpty)
-    #expect(contacts(stage.pass(.milliseconds(20))).sorted() == addresses(1...3))
+    #expect(contacts(fixture.pass(.milliseconds(280))).isEmpty)
+    #expect(contacts(fixture.pass(.milliseconds(20))).sorted() == addresses(1...3))
   }
 
   @Test func `a node is the first only if every address of its seed leads back to itself`() {
     for others in [0, 1] {
-      var stage = Stage { $0.seeds = ["service"] }
+      var fixture = NodeFixture { $0.seeds = ["service"] }
       let own = addresses(1...40)
-      let met = contacts(stage.handle(.resolved(seed: 0, own + addresses(50...50).prefix(others), failure: nil)))
+      let met = contacts(fixture.handle(.resolved(seed: 0, own + addresses(50...50).prefix(others), failure: nil)))
       #expect(met.count == 16)
       for _ in 0..<6 {
-        for contact in stage.handle(.resolved(seed: 0, [], failure: "no answer")).sent(.join)
+        for contact in fixture.handle(.resolved(seed: 0, [], failure: "no answer")).sent(.join)
         where contact.to != Peer(50).address {
-          _ = stage.handle(.received(Wire.encode(contact.message, cluster: Stage.cluster), from: contact.to))
+          _ = fixture.handle(.received(Wire.encode(contact.message, cluster: NodeFixture.cluster), from: contact.to))
         }
       }
-      stage.pass(.seconds(3))
-      #expect(stage.status.readiness == (others == 0 ? .first : .alone))
+      fixture.pass(.seconds(3))
+      #expect(fixture.status.readiness == (others == 0 ? .first : .alone))
     }
   }
 
@@ -172,14 +172,14 @@ import Testing
 
   @Test func `all addresses of a seed are asked`() {
     let addresses = (1...12).map { Peer($0).address }
-    var stage = Stage { $0.seeds = ["service"] }
-    var asked = Set(stage.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
+    var fixture = NodeFixture { $0.seeds = ["service"] }
+    var asked = Set(fixture.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
     var looked = 1
     for _ in 0..<30_000 where asked.count < addresses.count {
-      for effect in stage.pass(.milliseconds(1)) {
+      for effect in fixture.pass(.milliseconds(1)) {
         if case .resolve = effect {
           looked += 1
-          asked.formUnion(stage.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
+          asked.formUnion(fixture.handle(.resolved(seed: 0, addresses, failure: nil)).sent(.join).map(\.to))
         }
       }
     }

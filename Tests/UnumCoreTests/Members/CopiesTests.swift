@@ -8,14 +8,14 @@ import Testing
   private static let written = Stamp(generation: 1, value: 7)
 
   /// A node that holds a write, and three members. It knows that the first holds it too.
-  private static func stage() -> Stage {
-    var stage = Stage { $0.pushes = [] }
-    stage.join([Peer(1), Peer(2), Peer(3)], answering: false)
-    stage.pass(.milliseconds(1_600))
-    _ = stage.handle(.setRequested(7, RequestID(1)))
-    stage.time += 10
-    stage.receive(from: current())
-    return stage
+  private static func fixture() -> NodeFixture {
+    var fixture = NodeFixture { $0.pushes = [] }
+    fixture.join([Peer(1), Peer(2), Peer(3)], answering: false)
+    fixture.pass(.milliseconds(1_600))
+    _ = fixture.handle(.setRequested(7, RequestID(1)))
+    fixture.time += 10
+    fixture.receive(from: current())
+    return fixture
   }
 
   private static func current() -> Peer {
@@ -25,64 +25,64 @@ import Testing
   }
 
   @Test func `a late datagram does not roll back what we know of a member's copy`() {
-    var stage = Self.stage()
-    stage.receive(from: Peer(1))
-    #expect(stage.member(Peer(1))?.convergence == .current)
-    #expect(stage.member(Peer(1))?.stamp == Self.written)
+    var fixture = Self.fixture()
+    fixture.receive(from: Peer(1))
+    #expect(fixture.member(Peer(1))?.convergence == .current)
+    #expect(fixture.member(Peer(1))?.stamp == Self.written)
   }
 
   @Test func `the copy of an earlier incarnation does not count for the next`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     var restarted = Peer(1)
     restarted.incarnation += 1_000
-    stage.receive(from: Peer(2), rumours: [restarted.record()])
-    #expect(stage.member(Peer(1))?.incarnation == restarted.incarnation)
-    #expect(stage.member(Peer(1))?.convergence == .unheard)
+    fixture.receive(from: Peer(2), rumours: [restarted.record()])
+    #expect(fixture.member(Peer(1))?.incarnation == restarted.incarnation)
+    #expect(fixture.member(Peer(1))?.convergence == .unheard)
     // The network held this up.
-    stage.receive(from: Self.current())
-    #expect(stage.member(Peer(1))?.convergence == .unheard)
-    stage.receive(from: restarted)
-    #expect(stage.member(Peer(1))?.convergence == .behind)
+    fixture.receive(from: Self.current())
+    #expect(fixture.member(Peer(1))?.convergence == .unheard)
+    fixture.receive(from: restarted)
+    #expect(fixture.member(Peer(1))?.convergence == .behind)
   }
 
   @Test func `the copy of an incarnation that is not listed yet does not count for the listed one`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     var restarted = Peer(2)
     restarted.incarnation += 1_000
     restarted.stamp = Self.written
-    stage.receive(from: restarted)
-    #expect(stage.member(Peer(2))?.incarnation == Peer(2).incarnation)
-    #expect(stage.member(Peer(2))?.convergence == .unheard)
+    fixture.receive(from: restarted)
+    #expect(fixture.member(Peer(2))?.incarnation == Peer(2).incarnation)
+    #expect(fixture.member(Peer(2))?.convergence == .unheard)
   }
 
   /// Behind a port mapping it answers from an address at which it cannot be asked.
   @Test func `a member that answers from elsewhere gets the newer stamp at the address we pinged`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     let elsewhere = Address(ipv4: 0xCB00_7101, port: 40_000)
-    guard let asked = stage.pass(.milliseconds(450)).sent(.ping).last,
+    guard let asked = fixture.pass(.milliseconds(450)).sent(.ping).last,
       let peer = (1...3).map({ Peer($0) }).first(where: { $0.address == asked.to })
     else {
       Issue.record("no member is probed")
       return
     }
-    let effects = stage.receive(.ack, from: peer, source: elsewhere, nonce: asked.message.nonce)
+    let effects = fixture.receive(.ack, from: peer, source: elsewhere, nonce: asked.message.nonce)
     #expect(effects.sent(.gossip, to: peer.address).count == 1)
     #expect(effects.sent.allSatisfy { $0.to != elsewhere })
-    #expect(stage.member(peer)?.lastHeard == .zero)
+    #expect(fixture.member(peer)?.lastHeard == .zero)
   }
 
   @Test func `a stamp that another process sends in a member's name does not count as its copy`() {
-    var stage = Self.stage()
+    var fixture = Self.fixture()
     // Another process now has this address, and answers as if it were this member.
-    stage.accuse(Peer(3), by: Peer(2))
-    let effects = stage.pass(.seconds(6))
+    fixture.accuse(Peer(3), by: Peer(2))
+    let effects = fixture.pass(.seconds(6))
     guard let contact = effects.sent(.join, to: Peer(3).address).last else {
       Issue.record("a dead member is not contacted")
       return
     }
     var false2 = Peer(2)
     false2.stamp = Self.written
-    stage.receive(.ack, from: false2, source: Peer(3).address, nonce: contact.message.nonce)
-    #expect(stage.member(Peer(2))?.convergence != .current)
+    fixture.receive(.ack, from: false2, source: Peer(3).address, nonce: contact.message.nonce)
+    #expect(fixture.member(Peer(2))?.convergence != .current)
   }
 }

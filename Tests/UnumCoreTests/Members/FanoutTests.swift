@@ -20,34 +20,34 @@ import Testing
   private static let rollout = (0..<220).map { $0.isMultiple(of: 11) ? Record.State.alive : .left }
 
   @Test func `after a rollout a write goes to four members, and a probe has three helpers`() throws {
-    var stage = Stage.crowded(220) { $0.smallCluster = 0 }
-    let peers = stage.answering
+    var fixture = NodeFixture.crowded(220) { $0.smallCluster = 0 }
+    let peers = fixture.answering
     for start in stride(from: 1, to: 220, by: 20) {
       let some = peers[start..<min(start + 20, 220)]
-      stage.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
+      fixture.receive(from: peers[0], rumours: some.filter { !$0.lives }.map { $0.record(.left) })
     }
-    stage.answering = peers.filter(\.lives)
-    #expect(stage.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
-    #expect(stage.node.context.members.activeCount == 21 && stage.node.context.members.count == 221)
+    fixture.answering = peers.filter(\.lives)
+    #expect(fixture.pass(atMost: .seconds(120)) { $0.node.gossip.rumours.count == 0 })
+    #expect(fixture.node.context.members.activeCount == 21 && fixture.node.context.members.count == 221)
     var pushed = [Int]()
     var helpers = [Int]()
     for value in 0..<40 {
-      let effects = stage.handle(.setRequested(Int64(value), RequestID(UInt64(value))))
+      let effects = fixture.handle(.setRequested(Int64(value), RequestID(UInt64(value))))
       pushed.append(Set(effects.sent.map(\.to)).count)
-      stage.pass(.milliseconds(500))
+      fixture.pass(.milliseconds(500))
     }
     #expect(pushed == Array(repeating: 4, count: 40))
     // For a while nobody answers but the helpers, and the members that they ping are alive.
     for _ in 0..<20 {
-      stage.pass(.seconds(1))
-      let answering = stage.answering
-      stage.answering = []
+      fixture.pass(.seconds(1))
+      let answering = fixture.answering
+      fixture.answering = []
       var asked: [Address] = []
-      for _ in 0..<700 where asked.count < 3 { asked += stage.pass(.milliseconds(1)).sent(.pingRequest).map(\.to) }
+      for _ in 0..<700 where asked.count < 3 { asked += fixture.pass(.milliseconds(1)).sent(.pingRequest).map(\.to) }
       helpers.append(Set(asked).count)
-      stage.answering = answering
-      stage.pass(.milliseconds(400))
-      stage.node.detector.suspicions.removeAll()
+      fixture.answering = answering
+      fixture.pass(.milliseconds(400))
+      fixture.node.detector.suspicions.removeAll()
     }
     #expect(helpers == Array(repeating: 3, count: 20))
   }

@@ -5,7 +5,7 @@ import Testing
 @testable import UnumCore
 
 @Suite struct RetentionTests {
-  private static let ceiling = Stage.wall
+  private static let ceiling = NodeFixture.wall
 
   /// We have left, at the start. Peer 1 is alive, peer 2 died after 20 s, and peer 3 left after 10 s.
   private static func members(incarnationOfDead incarnation: UInt64 = ceiling) -> Membership {
@@ -27,10 +27,10 @@ import Testing
 
   @Test func `a full list evicts its oldest tombstone, but never an active member or this node`() {
     var members = Self.members()
-    #expect(Self.retention(capacity: 5).makePlace(in: &members) && members.count == 4)
-    #expect(Self.retention(capacity: 4).makePlace(in: &members) && Self.names(members) == ["p0", "p1", "p2"])
-    #expect(Self.retention(capacity: 3).makePlace(in: &members) && Self.names(members) == ["p0", "p1"])
-    #expect(!Self.retention(capacity: 2).makePlace(in: &members) && members.count == 2)
+    #expect(Self.retention(capacity: 5).makeRoom(in: &members) && members.count == 4)
+    #expect(Self.retention(capacity: 4).makeRoom(in: &members) && Self.names(members) == ["p0", "p1", "p2"])
+    #expect(Self.retention(capacity: 3).makeRoom(in: &members) && Self.names(members) == ["p0", "p1"])
+    #expect(!Self.retention(capacity: 2).makeRoom(in: &members) && members.count == 2)
   }
 
   @Test func `each tombstone expires after its own lifetime, and our own record never does`() {

@@ -84,19 +84,19 @@ import Testing
   }
 
   @Test func `slow answers stretch the timeouts for unmeasured members, and the wait for a page`() {
-    var stage = Stage.settled(2)
-    let index = stage.node.context.members.index(of: Peer(1).address)!
+    var fixture = NodeFixture.settled(2)
+    let index = fixture.node.context.members.index(of: Peer(1).address)!
     for second in 1...50 {
-      stage.node.context.members.answered(
-        at: index, after: .milliseconds(400), at: stage.node.context.time + .seconds(second))
+      fixture.node.context.members.answered(
+        at: index, after: .milliseconds(400), at: fixture.node.context.time + .seconds(second))
     }
     let unverifiedPeer = MemberEntry(record: Peer(9).record(), since: start)
-    #expect(stage.node.context.timeoutMultiplier(for: unverifiedPeer) > 2)
+    #expect(fixture.node.context.timeoutMultiplier(for: unverifiedPeer) > 2)
     // The node also waits longer for a page from a slow member.
-    var antiEntropy = AntiEntropy(at: start, stage.node.settings)
+    var antiEntropy = AntiEntropy(at: start, fixture.node.settings)
     var outbox = Outbox()
-    antiEntropy.met(Peer(1).address, stage.node.context, into: &outbox)
-    let wait = antiEntropy.pull.map { $0.due - stage.node.context.time } ?? .zero
+    antiEntropy.met(Peer(1).address, fixture.node.context, into: &outbox)
+    let wait = antiEntropy.pull.map { $0.due - fixture.node.context.time } ?? .zero
     #expect(wait > .milliseconds(400), "\(wait)")
   }
 }

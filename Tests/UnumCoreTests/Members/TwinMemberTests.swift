@@ -20,7 +20,7 @@ private struct Said {
   private static let third = Peer(3)
   private static let unverifiedPeer = Peer(9)
   private static let first = Int(subject.incarnation)
-  private static let limit = Int(Stage.wall) + TwinValue.day
+  private static let limit = Int(NodeFixture.wall) + TwinValue.day
 
   private static func state(_ number: Int) -> Record.State {
     [Record.State.alive, .suspect, .dead, .left][number]
@@ -44,45 +44,45 @@ private struct Said {
   }
 
   /// A node with two members, besides the one about which it holds this: nothing, or a state at the first incarnation.
-  private static func stage(holding state: Int?) -> (Stage, TwinMember) {
-    var stage = Stage()
-    stage.join([sayer, third])
-    stage.pass(.seconds(1))
-    guard let state else { return (stage, TwinMember(held: nil)) }
-    stage.join([subject], answering: false)
+  private static func fixture(holding state: Int?) -> (NodeFixture, TwinMember) {
+    var fixture = NodeFixture()
+    fixture.join([sayer, third])
+    fixture.pass(.seconds(1))
+    guard let state else { return (fixture, TwinMember(held: nil)) }
+    fixture.join([subject], answering: false)
     switch state {
-    case 1: stage.accuse(subject, by: sayer)
-    case 2: #expect(stage.pass(atMost: .seconds(10)) { $0.member(subject)?.status == .dead })
-    case 3: stage.receive(from: subject, rumours: [subject.record(.left)])
+    case 1: fixture.accuse(subject, by: sayer)
+    case 2: #expect(fixture.pass(atMost: .seconds(10)) { $0.member(subject)?.status == .dead })
+    case 3: fixture.receive(from: subject, rumours: [subject.record(.left)])
     default: break
     }
-    return (stage, TwinMember(held: TwinClaim(incarnation: first, state: state)))
+    return (fixture, TwinMember(held: TwinClaim(incarnation: first, state: state)))
   }
 
   /// How a node lists a member, as the twin has it.
-  private static func held(_ peer: Peer, by stage: Stage) -> TwinClaim? {
+  private static func held(_ peer: Peer, by fixture: NodeFixture) -> TwinClaim? {
     let number: [MemberStatus: Int] = [.alive: 0, .suspect: 1, .dead: 2, .left: 3, .replaced: 2]
-    return stage.member(peer).flatMap { member in
+    return fixture.member(peer).flatMap { member in
       number[member.status].map { TwinClaim(incarnation: Int(member.incarnation), state: $0) }
     }
   }
 
-  private static func say(_ said: Said, of about: Peer, to stage: inout Stage) -> [Effect] {
+  private static func say(_ said: Said, of about: Peer, to fixture: inout NodeFixture) -> [Effect] {
     var peer =
       [TwinSender.itself: subject, .member: sayer, .unverifiedPeer: unverifiedPeer][said.sayer] ?? unverifiedPeer
     if said.sayer == .itself { peer.incarnation = UInt64(said.claim.incarnation) }
     let record = about.record(
       state(said.claim.state), incarnation: UInt64(said.claim.incarnation), accuser: said.accuser)
-    return stage.receive(from: peer, rumours: [record])
+    return fixture.receive(from: peer, rumours: [record])
   }
 
   /// Makes the claim to both; nil if they agree on everything that the design decides.
-  private static func difference(_ said: Said, _ stage: inout Stage, _ twin: inout TwinMember, isFirst: Bool) -> String?
+  private static func difference(_ said: Said, _ fixture: inout NodeFixture, _ twin: inout TwinMember, isFirst: Bool) -> String?
   {
     let before = twin
     let reply = twin.merge(said.claim, from: said.sayer, limit: limit)
-    let effects = say(said, of: subject, to: &stage)
-    let held = held(subject, by: stage)
+    let effects = say(said, of: subject, to: &fixture)
+    let held = held(subject, by: fixture)
     if held != twin.held { return "held \(String(describing: before.held)), \(said): \(String(describing: held))" }
     let told = effects.sent.filter { $0.to == sayer.address }.flatMap(\.message.rumours).contains {
       $0.address == subject.address && Int($0.incarnation) == twin.held?.incarnation
@@ -98,18 +98,18 @@ private struct Said {
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
   func `a node and its twin hold the same record of a member after any two claims`(state: Int?) {
     let said = Self.all(incarnations: (0...3).map { Self.first - 1 + $0 }, sayers: TwinSender.allCases)
-    let start = Self.stage(holding: state)
+    let start = Self.fixture(holding: state)
     #expect(Self.held(Self.subject, by: start.0) == start.1.held)
     for one in said {
-      var (stage, twin) = start
-      if let difference = Self.difference(one, &stage, &twin, isFirst: true) {
+      var (fixture, twin) = start
+      if let difference = Self.difference(one, &fixture, &twin, isFirst: true) {
         Issue.record("\(difference)")
         continue
       }
       for other in said {
-        var stage = stage
+        var fixture = fixture
         var twin = twin
-        if let difference = Self.difference(other, &stage, &twin, isFirst: false) {
+        if let difference = Self.difference(other, &fixture, &twin, isFirst: false) {
           Issue.record("after \(one): \(difference)")
         }
       }
@@ -121,83 +121,83 @@ private struct Said {
     let borders = [Self.limit, Self.limit + 1_100_000, 1 << 60, 1 << 62]
     for said in Self.all(incarnations: borders, sayers: TwinSender.allCases) {
       // Our clock goes on a second or more until the case is reached: the second border is clear of that.
-      var (stage, twin) = Self.stage(holding: state)
-      let limit = Int(stage.now.wall) + TwinValue.day
+      var (fixture, twin) = Self.fixture(holding: state)
+      let limit = Int(fixture.now.wall) + TwinValue.day
       if said.claim.incarnation > Self.limit, said.claim.incarnation <= limit { continue }
-      if let difference = Self.difference(said, &stage, &twin, isFirst: true) { Issue.record("\(difference)") }
+      if let difference = Self.difference(said, &fixture, &twin, isFirst: true) { Issue.record("\(difference)") }
     }
   }
 
   @Test(arguments: [nil, 0, 1, 2, 3] as [Int?])
   func `a node and its twin hold the same record of a member that acks our nonce`(state: Int?) throws {
     for incarnation in (0...3).map({ Self.first - 1 + $0 }) {
-      var (stage, twin) = Self.stage(holding: state)
+      var (fixture, twin) = Self.fixture(holding: state)
       var peer = Self.subject
       peer.incarnation = UInt64(incarnation)
-      let asked = stage.receive(
+      let asked = fixture.receive(
         .join, from: peer, nonce: 1, rumours: [peer.record()], wantsIntroduction: true, padded: Wire.introductionSize)
       if twin.held != nil {
         // A member that has answered us before needs no nonce.
         _ = twin.merge(TwinClaim(incarnation: incarnation, state: 0), from: .itself, limit: Self.limit)
       } else {
-        #expect(Self.held(peer, by: stage) == twin.held)
+        #expect(Self.held(peer, by: fixture) == twin.held)
         let ping = try #require(asked.sent(.ping, to: peer.address).first)
-        stage.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+        fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
         twin.acks(incarnation)
       }
-      #expect(Self.held(peer, by: stage) == twin.held, "acked \(incarnation - Self.first)")
+      #expect(Self.held(peer, by: fixture) == twin.held, "acked \(incarnation - Self.first)")
     }
   }
 
   @Test func `a node and its twin have the same incarnation after any two claims about the node`() {
-    let own = Int(Stage.wall)
+    let own = Int(NodeFixture.wall)
     let said = Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member, .unverifiedPeer])
-    var (start, _) = Self.stage(holding: nil)
+    var (start, _) = Self.fixture(holding: nil)
     start.pass(.seconds(1))
     for one in said {
-      var stage = start
+      var fixture = start
       var twin = TwinSelf(incarnation: own)
-      _ = Self.say(one, of: Peer(0), to: &stage)
+      _ = Self.say(one, of: Peer(0), to: &fixture)
       twin.merge(one.claim, from: one.sayer)
-      #expect(stage.own.incarnation == UInt64(twin.incarnation), "\(one)")
+      #expect(fixture.own.incarnation == UInt64(twin.incarnation), "\(one)")
       for other in said {
-        var stage = stage
+        var fixture = fixture
         var twin = twin
-        _ = Self.say(other, of: Peer(0), to: &stage)
+        _ = Self.say(other, of: Peer(0), to: &fixture)
         twin.merge(other.claim, from: other.sayer)
         // "At most once a period, doubling": a second outbidding may be a period or two away.
-        stage.pass(.milliseconds(900))
-        if stage.own.incarnation != UInt64(twin.incarnation) || stage.own.state != .alive {
-          Issue.record("\(one), \(other): \(stage.own), the twin has \(twin.incarnation)")
+        fixture.pass(.milliseconds(900))
+        if fixture.own.incarnation != UInt64(twin.incarnation) || fixture.own.state != .alive {
+          Issue.record("\(one), \(other): \(fixture.own), the twin has \(twin.incarnation)")
         }
       }
     }
   }
 
   @Test func `a leaving node outbids claims about itself with a left record`() {
-    var (start, _) = Self.stage(holding: nil)
+    var (start, _) = Self.fixture(holding: nil)
     _ = start.handle(.leaveRequested)
     let own = Int(start.own.incarnation)
     #expect(start.own.state == .left)
     for said in Self.all(incarnations: (0...3).map { own - 1 + $0 }, sayers: [.member]) {
-      var stage = start
+      var fixture = start
       var twin = TwinSelf(incarnation: own)
-      let effects = Self.say(said, of: Peer(0), to: &stage)
+      let effects = Self.say(said, of: Peer(0), to: &fixture)
       twin.merge(said.claim, from: said.sayer, isLeaving: true)
-      #expect(stage.own.incarnation == UInt64(twin.incarnation), "\(said)")
-      #expect(stage.own.state == .left, "\(said)")
+      #expect(fixture.own.incarnation == UInt64(twin.incarnation), "\(said)")
+      #expect(fixture.own.state == .left, "\(said)")
       let isOutbid = twin.incarnation > own
-      if isOutbid { #expect(effects.told(of: Peer(0).address).contains(stage.own), "\(said)") }
+      if isOutbid { #expect(effects.told(of: Peer(0).address).contains(fixture.own), "\(said)") }
     }
   }
 
   @Test(arguments: [(1 << 61) - 1, 1 << 61, 1 << 62])
   func `a node outbids a claim about itself up to a limit, as its twin does`(incarnation: Int) {
-    var (stage, _) = Self.stage(holding: nil)
-    var twin = TwinSelf(incarnation: Int(stage.own.incarnation))
+    var (fixture, _) = Self.fixture(holding: nil)
+    var twin = TwinSelf(incarnation: Int(fixture.own.incarnation))
     let said = Said(claim: TwinClaim(incarnation: incarnation, state: 0), sayer: .member)
-    _ = Self.say(said, of: Peer(0), to: &stage)
+    _ = Self.say(said, of: Peer(0), to: &fixture)
     twin.merge(said.claim, from: .member)
-    #expect(stage.own.incarnation == UInt64(twin.incarnation))
+    #expect(fixture.own.incarnation == UInt64(twin.incarnation))
   }
 }

@@ -6,37 +6,37 @@ import Testing
 
 @Suite struct RecorderTests {
   /// Plays a bit of everything: members, writes, a death, noise. Each event is recorded as in a running node.
-  private static func played(seconds: Int64, limit: Int = 8 << 20) -> (stage: Stage, recorder: Recorder) {
-    var (stage, recorder) = (Stage.settled(4), Recorder(limit: limit))
+  private static func played(seconds: Int64, limit: Int = 8 << 20) -> (fixture: NodeFixture, recorder: Recorder) {
+    var (fixture, recorder) = (NodeFixture.settled(4), Recorder(limit: limit))
     func happen(_ event: Event) {
-      if recorder.isDue(at: stage.now.monotonic) { recorder.begin(stage.node, at: stage.now.monotonic) }
-      recorder.note(event, at: stage.now)
-      _ = stage.node.handle(event, at: stage.now)
+      if recorder.isDue(at: fixture.now.monotonic) { recorder.begin(fixture.node, at: fixture.now.monotonic) }
+      recorder.note(event, at: fixture.now)
+      _ = fixture.node.handle(event, at: fixture.now)
     }
-    let end = stage.time + seconds * 1_000_000
+    let end = fixture.time + seconds * 1_000_000
     var (step, late) = (Int64(0), 0)
-    while stage.time < end {
-      let wait = stage.node.nextDeadline.microseconds - stage.time
+    while fixture.time < end {
+      let wait = fixture.node.nextDeadline.microseconds - fixture.time
       late = wait > 0 ? 0 : late + 1
       guard late < 1_000 else {
         Issue.record("the node is busy without end: its deadline does not move on")
         break
       }
-      stage.time += min(max(wait, 0), 100_000)
+      fixture.time += min(max(wait, 0), 100_000)
       happen(.timePassed)
       step += 1
       if step % 7 == 0 { happen(.setRequested(step, RequestID(UInt64(step)))) }
-      let message = Peer(2).message(.gossip, digest: stage.node.context.members.digest)
-      if step % 3 == 0 { happen(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(2).address)) }
+      let message = Peer(2).message(.gossip, digest: fixture.node.context.members.digest)
+      if step % 3 == 0 { happen(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: Peer(2).address)) }
       if step % 11 == 0 { happen(.received([1, 2, 3], from: Peer(9).address)) }
     }
-    return (stage, recorder)
+    return (fixture, recorder)
   }
 
   @Test func `a replay ends in the node's own state, from wherever it starts`() throws {
-    let (stage, recorder) = Self.played(seconds: 150)
+    let (fixture, recorder) = Self.played(seconds: 150)
     for seconds: Int64 in [1, 70, 1000] {
-      let since = stage.now.monotonic - .seconds(seconds)
+      let since = fixture.now.monotonic - .seconds(seconds)
       var (events, writes) = (0, 0)
       let end = try #require(
         recorder.replay(since: since) { entry, effects in
@@ -44,7 +44,7 @@ import Testing
           events += 1
           writes += effects.count { if case .answer(_, .accepted) = $0 { true } else { false } }
         })
-      #expect(String(describing: end) == String(describing: stage.node))
+      #expect(String(describing: end) == String(describing: fixture.node))
       #expect(events > 0 && writes > 0)
     }
   }
@@ -52,9 +52,9 @@ import Testing
   /// A replay that could not fail would prove nothing.
   @Test func `a node that something else changed differs from its replay`() {
     let (played, recorder) = Self.played(seconds: 5)
-    var stage = played
-    _ = stage.node.handle(.setRequested(1, RequestID(1)), at: stage.now)
-    #expect(recorder.replay(since: stage.now.monotonic) { _, _ in }.map { "\($0)" } != "\(stage.node)")
+    var fixture = played
+    _ = fixture.node.handle(.setRequested(1, RequestID(1)), at: fixture.now)
+    #expect(recorder.replay(since: fixture.now.monotonic) { _, _ in }.map { "\($0)" } != "\(fixture.node)")
   }
 
   @Test func `a recorder forgets events after ten minutes or when it is full, and keeps none at limit 0`() {
@@ -67,8 +67,8 @@ import Testing
     #expect(short > 1000 && long < short * 11 / 10)
     let small = events(Self.played(seconds: 720, limit: 200_000).recorder)
     #expect(small > 0 && small < short / 2)
-    let (stage, none) = Self.played(seconds: 10, limit: 0)
-    #expect(none.replay(since: stage.now.monotonic - .seconds(5)) { _, _ in } == nil)
+    let (fixture, none) = Self.played(seconds: 10, limit: 0)
+    #expect(none.replay(since: fixture.now.monotonic - .seconds(5)) { _, _ in } == nil)
   }
 
   @Test func `a recorder without memory is off`() {

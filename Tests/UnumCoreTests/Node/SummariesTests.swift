@@ -10,60 +10,60 @@ import Testing
   }
 
   @Test func `members and state are reported every five seconds`() {
-    var stage = Stage()
-    #expect(Self.summaries(stage.timeline(.seconds(16))).map(\.at) == [5_000, 10_000, 15_000])
+    var fixture = NodeFixture()
+    #expect(Self.summaries(fixture.timeline(.seconds(16))).map(\.at) == [5_000, 10_000, 15_000])
   }
 
   @Test func `changes are reported within a second, in at most one summary a second`() {
-    var stage = Stage()
-    stage.pass(.milliseconds(5_500))
-    stage.join([Peer(1)])
-    let line = Self.summaries(stage.timeline(.seconds(2)))
+    var fixture = NodeFixture()
+    fixture.pass(.milliseconds(5_500))
+    fixture.join([Peer(1)])
+    let line = Self.summaries(fixture.timeline(.seconds(2)))
     #expect(line.map(\.at) == [500])
     #expect(line[0].active == 2)
     var at: [Int] = []
     for round in 0..<40 {
       var peer = Peer(1)
       peer.stamp = Stamp(generation: UInt64(round + 1), value: 0)
-      stage.receive(from: peer)
-      at += Self.summaries(stage.timeline(.milliseconds(100))).map { $0.at + round * 100 }
+      fixture.receive(from: peer)
+      at += Self.summaries(fixture.timeline(.milliseconds(100))).map { $0.at + round * 100 }
     }
     #expect(zip(at, at.dropFirst()).allSatisfy { $1 - $0 >= 1_000 })
     #expect(at.count == 4)
   }
 
   @Test func `an interval of zero turns summaries off`() {
-    var stage = Stage { $0.reportInterval = .zero }
-    stage.join([Peer(1)])
-    #expect(Self.summaries(stage.timeline(.seconds(12))).isEmpty)
+    var fixture = NodeFixture { $0.reportInterval = .zero }
+    fixture.join([Peer(1)])
+    #expect(Self.summaries(fixture.timeline(.seconds(12))).isEmpty)
   }
 
   @Test func `above 32 members a summary lists only those that changed`() {
-    var stage = Stage()
-    stage.join((1...32).map { Peer($0) })
-    stage.pass(.seconds(6))
+    var fixture = NodeFixture()
+    fixture.join((1...32).map { Peer($0) })
+    fixture.pass(.seconds(6))
     var peer = Peer(7)
     peer.incarnation += 1
-    stage.receive(from: peer, rumours: [peer.record()])
-    let line = Self.summaries(stage.timeline(.seconds(8)))
+    fixture.receive(from: peer, rumours: [peer.record()])
+    let line = Self.summaries(fixture.timeline(.seconds(8)))
     #expect(line.map(\.members).prefix(2) == [1, 0])
     #expect(line.allSatisfy { $0.active == 33 })
   }
 
   @Test func `a summary of thirty-two members lists all, whoever changed`() {
-    var stage = Stage()
-    stage.join((1...31).map { Peer($0) })
-    let summaries = stage.pass(.seconds(12)).reports.compactMap {
+    var fixture = NodeFixture()
+    fixture.join((1...31).map { Peer($0) })
+    let summaries = fixture.pass(.seconds(12)).reports.compactMap {
       if case .summary(let members, _, _) = $0 { members.count } else { nil }
     }
     #expect(!summaries.isEmpty && summaries.allSatisfy { $0 == 32 }, "\(summaries)")
   }
 
   @Test func `an interval below a second is kept after a change`() {
-    var stage = Stage { $0.reportInterval = .milliseconds(300) }
-    stage.pass(.milliseconds(1_000))
-    stage.join([Peer(1)])
-    let summaries = stage.timeline(.seconds(1)).filter {
+    var fixture = NodeFixture { $0.reportInterval = .milliseconds(300) }
+    fixture.pass(.milliseconds(1_000))
+    fixture.join([Peer(1)])
+    let summaries = fixture.timeline(.seconds(1)).filter {
       if case .report(.summary) = $0.effect { true } else { false }
     }
     #expect(summaries.map(\.at) == [200, 500, 800])

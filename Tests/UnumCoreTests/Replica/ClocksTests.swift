@@ -18,166 +18,166 @@ import Testing
   }
 
   /// A node whose clock is years ahead takes the highest notify that it can.
-  private func ahead(by years: UInt64, knowing peers: [Peer] = []) -> (stage: Stage, lie: Stamp) {
-    var stage = Stage(wall: Stage.wall + years * Self.year)
-    stage.join(peers)
-    stage.pass(.seconds(2))
-    let lie = Stamp(generation: stage.node.context.ceiling.forUnverifiedPeers, value: 666)
-    #expect(stage.handle(.notified(lie, by: "liar", RequestID(1))).published == [lie])
-    return (stage, lie)
+  private func ahead(by years: UInt64, knowing peers: [Peer] = []) -> (fixture: NodeFixture, lie: Stamp) {
+    var fixture = NodeFixture(wall: NodeFixture.wall + years * Self.year)
+    fixture.join(peers)
+    fixture.pass(.seconds(2))
+    let lie = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
+    #expect(fixture.handle(.notified(lie, by: "liar", RequestID(1))).published == [lie])
+    return (fixture, lie)
   }
 
   @Test func `a node that was years ahead accepts writes as soon as its clock is corrected`() {
-    var (stage, lie) = ahead(by: 3)
-    stage.wallAtStart = Stage.wall
-    let effects = stage.handle(.setRequested(5, RequestID(2)))
+    var (fixture, lie) = ahead(by: 3)
+    fixture.wallAtStart = NodeFixture.wall
+    let effects = fixture.handle(.setRequested(5, RequestID(2)))
     // Alone, it keeps the value and counts from the start again.
     #expect(effects.contains(.retract(Stamp(generation: 1, value: 666))))
     #expect(effects.reports.contains(.stampGivenUp(lie, for: Stamp(generation: 1, value: 666))))
     #expect(effects.answers == [.accepted(Stamp(generation: 2, value: 5))])
-    #expect(stage.status.stamp == Stamp(generation: 2, value: 5) && stage.status.retractions == 1)
-    #expect(!stage.pass(.seconds(10)).reports.contains(where: isGivenUp))
+    #expect(fixture.status.stamp == Stamp(generation: 2, value: 5) && fixture.status.retractions == 1)
+    #expect(!fixture.pass(.seconds(10)).reports.contains(where: isGivenUp))
   }
 
   @Test func `a node whose clock is corrected adopts the members' stamp, and sends none that they refuse`() {
     var (right, wrong) = (Peer(1), Peer(2))
     right.stamp = Stamp(generation: 7, value: 70)
-    var (stage, lie) = ahead(by: 3, knowing: [right])
+    var (fixture, lie) = ahead(by: 3, knowing: [right])
     // Another node was ahead too, and took a greater one.
     wrong.stamp = Stamp(generation: lie.generation + 5, value: 1)
-    stage.join([wrong], answering: false)
-    stage.receive(from: wrong)
-    stage.receive(from: right)
-    #expect(stage.node.stamp == wrong.stamp)
-    stage.wallAtStart = Stage.wall
-    _ = stage.handle(.timePassed)
-    #expect(stage.node.stamp == right.stamp)
-    let effects = stage.pass(.milliseconds(20))
+    fixture.join([wrong], answering: false)
+    fixture.receive(from: wrong)
+    fixture.receive(from: right)
+    #expect(fixture.node.stamp == wrong.stamp)
+    fixture.wallAtStart = NodeFixture.wall
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.stamp == right.stamp)
+    let effects = fixture.pass(.milliseconds(20))
     #expect(effects.sent.allSatisfy { $0.message.stamp == right.stamp } && !effects.sent.isEmpty)
     // The node now drops the other's stamp, and reports whose clock is off.
-    #expect(differences(stage.receive(from: wrong)).count == 1)
-    #expect(stage.node.stamp == right.stamp && stage.node.outbox.counters.dropped(.stamp) == 1)
-    #expect(stage.member(wrong)?.convergence != .current)
+    #expect(differences(fixture.receive(from: wrong)).count == 1)
+    #expect(fixture.node.stamp == right.stamp && fixture.node.outbox.counters.dropped(.stamp) == 1)
+    #expect(fixture.member(wrong)?.convergence != .current)
   }
 
   @Test func `after a node gives up its stamp, members count as unheard and no clock counts as ahead`() {
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
-    var (stage, _) = ahead(by: 3, knowing: [right])
-    stage.pass(.milliseconds(5))
+    var (fixture, _) = ahead(by: 3, knowing: [right])
+    fixture.pass(.milliseconds(5))
     var behind = Peer(2)
     behind.stamp = Stamp(generation: 6, value: 60)
-    stage.join([behind], answering: false)
-    stage.receive(from: behind)
-    stage.pass(.milliseconds(5))
-    stage.answering = []
-    stage.wallAtStart = Stage.wall
-    _ = stage.handle(.timePassed)
-    #expect(stage.node.stamp == right.stamp)
+    fixture.join([behind], answering: false)
+    fixture.receive(from: behind)
+    fixture.pass(.milliseconds(5))
+    fixture.answering = []
+    fixture.wallAtStart = NodeFixture.wall
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.stamp == right.stamp)
     // We heard it when we held another stamp, so nobody here knows what it holds now.
-    #expect(stage.member(behind)?.convergence == .unheard)
-    #expect(stage.status.clocksAhead == 0)
+    #expect(fixture.member(behind)?.convergence == .unheard)
+    #expect(fixture.status.clocksAhead == 0)
   }
 
   @Test func `a write that was given up is not reported as lost when others write later`() {
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
-    var (stage, _) = ahead(by: 3, knowing: [right])
-    _ = stage.handle(.setRequested(5, RequestID(2)))
-    stage.wallAtStart = Stage.wall
-    _ = stage.handle(.timePassed)
-    #expect(stage.node.stamp == right.stamp)
+    var (fixture, _) = ahead(by: 3, knowing: [right])
+    _ = fixture.handle(.setRequested(5, RequestID(2)))
+    fixture.wallAtStart = NodeFixture.wall
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.stamp == right.stamp)
     right.stamp = Stamp(generation: 7, value: 71)
-    stage.receive(from: right)
-    #expect(stage.node.stamp == right.stamp && stage.status.overwrittenWrites == 0)
+    fixture.receive(from: right)
+    #expect(fixture.node.stamp == right.stamp && fixture.status.overwrittenWrites == 0)
   }
 
   /// It uses the release date in place of its clock, and once reported the difference as a month.
   @Test func `a node whose clock is 300 days behind says so`() {
-    var stage = Stage(wall: Stage.wall - 300 * Self.day)
+    var fixture = NodeFixture(wall: NodeFixture.wall - 300 * Self.day)
     // A month after the release.
     var member = one
     member.incarnation += 30 * Self.day
-    let differences = differences(stage.join([member]))
+    let differences = differences(fixture.join([member]))
     #expect(!differences.isEmpty && differences.allSatisfy { (329...330).contains($0.microseconds / 86_400_000_000) })
   }
 
   @Test(arguments: [1, 2] as [UInt64])
   func `a stamp accepted within the tolerance stays, and later writes go on top of it`(years: UInt64) {
     // From a year ahead of the truth to a year behind.
-    var (stage, lie) = ahead(by: years)
-    stage.wallAtStart = Stage.wall
+    var (fixture, lie) = ahead(by: years)
+    fixture.wallAtStart = NodeFixture.wall
     #expect(
-      stage.handle(.setRequested(5, RequestID(2))).answers == [
+      fixture.handle(.setRequested(5, RequestID(2))).answers == [
         .accepted(Stamp(generation: lie.generation + 1, value: 5))
       ])
-    #expect(stage.status.retractions == 0)
+    #expect(fixture.status.retractions == 0)
   }
 
   @Test(arguments: [(day - 1_000_000, true), (day + 1_000_000, false)])
   func `a node pings an unknown member, however far ahead others say its clock is`(
     ahead: UInt64, isPlausible: Bool
   ) {
-    var stage = Stage()
-    stage.join([one])
-    let effects = stage.receive(from: one, rumours: [two.record(incarnation: Stage.wall + ahead)])
-    #expect(stage.member(two) == nil)
+    var fixture = NodeFixture()
+    fixture.join([one])
+    let effects = fixture.receive(from: one, rumours: [two.record(incarnation: NodeFixture.wall + ahead)])
+    #expect(fixture.member(two) == nil)
     #expect(effects.sent(.ping, to: two.address).count == 1)
-    #expect(stage.node.outbox.counters.dropped(.incarnation) == (isPlausible ? 0 : 1))
+    #expect(fixture.node.outbox.counters.dropped(.incarnation) == (isPlausible ? 0 : 1))
   }
 
   @Test func `a node whose clock is far behind accepts claims about members that spoke for themselves`() {
-    var stage = Stage(wall: Stage.wall - 30 * Self.day) { $0.released = 0 }
-    stage.join([one, two])
+    var fixture = NodeFixture(wall: NodeFixture.wall - 30 * Self.day) { $0.released = 0 }
+    fixture.join([one, two])
     let accusation = two.record(.suspect, accuser: one.address)
-    stage.receive(from: one, rumours: [accusation])
-    #expect(stage.member(two)?.status == .suspect)
-    stage.receive(from: one, rumours: [two.record(.left)])
-    #expect(stage.member(two)?.status == .left)
-    #expect(stage.node.outbox.counters.dropped(.incarnation) == 0)
+    fixture.receive(from: one, rumours: [accusation])
+    #expect(fixture.member(two)?.status == .suspect)
+    fixture.receive(from: one, rumours: [two.record(.left)])
+    #expect(fixture.member(two)?.status == .left)
+    #expect(fixture.node.outbox.counters.dropped(.incarnation) == 0)
   }
 
   /// It gives 0 as the time.
   @Test func `others understand a node whose clock is before 1970`() {
-    var stage = Stage(wall: 0)
-    stage.join([one])
-    #expect(stage.member(one)?.status == .alive)
+    var fixture = NodeFixture(wall: 0)
+    fixture.join([one])
+    #expect(fixture.member(one)?.status == .alive)
   }
 
   @Test func `a clock that is too far ahead is reported at once, and then more and more rarely`() {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var early = one
-    early.incarnation = Stage.wall + 3 * Self.day
-    var told = differences(stage.join([early]))
-    for _ in 0..<3600 { told += differences(stage.pass(.seconds(1))) }
+    early.incarnation = NodeFixture.wall + 3 * Self.day
+    var told = differences(fixture.join([early]))
+    for _ in 0..<3600 { told += differences(fixture.pass(.seconds(1))) }
     #expect((8...10).contains(told.count), "\(told.count)")
     #expect(told.allSatisfy { $0 > .seconds(2 * 86_400) && $0 <= .seconds(3 * 86_400) })
-    #expect(stage.status.clocksAhead == 1)
-    var fine = Stage()
-    early.incarnation = Stage.wall + 2 * Self.day - 1_000_000
+    #expect(fixture.status.clocksAhead == 1)
+    var fine = NodeFixture()
+    early.incarnation = NodeFixture.wall + 2 * Self.day - 1_000_000
     #expect(differences(fine.join([early]) + fine.pass(.seconds(60))).isEmpty)
     #expect(fine.status.clocksAhead == 0)
   }
 
   @Test func `a node that gives up its stamp adopts a member's, even from the lowest address`() {
     let years: UInt64 = 3 * 365 * 86_400_000_000
-    var stage = Stage(wall: Stage.wall + years, address: Peer(9).address)
+    var fixture = NodeFixture(wall: NodeFixture.wall + years, address: Peer(9).address)
     var right = Peer(1)
     right.stamp = Stamp(generation: 7, value: 70)
-    stage.join([right])
-    stage.pass(.seconds(2))
-    let lie = Stamp(generation: stage.node.context.ceiling.forUnverifiedPeers, value: 666)
-    _ = stage.handle(.notified(lie, by: "liar", RequestID(1)))
-    stage.wallAtStart = Stage.wall
-    _ = stage.handle(.timePassed)
-    #expect(stage.node.stamp == right.stamp)
+    fixture.join([right])
+    fixture.pass(.seconds(2))
+    let lie = Stamp(generation: fixture.node.context.ceiling.forUnverifiedPeers, value: 666)
+    _ = fixture.handle(.notified(lie, by: "liar", RequestID(1)))
+    fixture.wallAtStart = NodeFixture.wall
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.stamp == right.stamp)
   }
 
   @Test func `a clock that steps back does not take the node's time back`() {
-    var stage = Stage.settled(1)
-    let time = stage.node.context.time
-    stage.time -= 500_000
-    _ = stage.handle(.timePassed)
-    #expect(stage.node.context.time == time)
+    var fixture = NodeFixture.settled(1)
+    let time = fixture.node.context.time
+    fixture.time -= 500_000
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.context.time == time)
   }
 }

@@ -15,13 +15,13 @@ import Testing
   /// Writes, and waits for copies on a stage with four peers of which so many answer.
   private func write(
     _ goal: CopyGoal, answering: Int, for time: Duration = .seconds(2)
-  ) -> (receipts: [Receipt], stage: Stage) {
-    var stage = Stage.settled(4) { $0.size = 5 }
-    stage.answering = Array(stage.answering.prefix(answering))
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    var effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
-    effects += stage.pass(.milliseconds(100))
-    return (receipts(effects), stage)
+  ) -> (receipts: [Receipt], fixture: NodeFixture) {
+    var fixture = NodeFixture.settled(4) { $0.size = 5 }
+    fixture.answering = Array(fixture.answering.prefix(answering))
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
+    effects += fixture.pass(.milliseconds(100))
+    return (receipts(effects), fixture)
   }
 
   @Test(arguments: [(CopyGoal.majority, 3), (.all, 5), (.count(2), 2), (.count(1), 1)])
@@ -38,115 +38,115 @@ import Testing
   func `a majority is more than half of the size, or of the active members if they are more`(
     size: Int, active: Int, needed: Int
   ) throws {
-    var stage = active == 1 ? Stage { $0.size = size } : Stage.settled(active - 1) { $0.size = size }
-    stage.pass(.seconds(2))
-    stage.answering = []
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    var effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
-    effects += stage.pass(.milliseconds(20))
+    var fixture = active == 1 ? NodeFixture { $0.size = size } : NodeFixture.settled(active - 1) { $0.size = size }
+    fixture.pass(.seconds(2))
+    fixture.answering = []
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    var effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .milliseconds(10), RequestID(2)))
+    effects += fixture.pass(.milliseconds(20))
     let receipt = try #require(receipts(effects).first)
     #expect(receipt.members == max(size, active) && receipt.needed == needed)
   }
 
   @Test func `a node reports that the size is too small when it is exceeded`() {
-    var stage = Stage { $0.size = 3 }
+    var fixture = NodeFixture { $0.size = 3 }
     #expect(
-      (1...4).map { stage.join([Peer($0)]).reports.contains(.sizeTooSmall(size: 3)) } == [false, false, true, false])
+      (1...4).map { fixture.join([Peer($0)]).reports.contains(.sizeTooSmall(size: 3)) } == [false, false, true, false])
   }
 
   @Test func `without a size no majority is reached`() throws {
-    var stage = Stage.settled(2)
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    _ = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
-    let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
+    var fixture = NodeFixture.settled(2)
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    _ = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
+    let receipt = try #require(receipts(fixture.pass(.seconds(1))).first)
     #expect(receipt.outcome == .tooFewCopies && receipt.copies == 3)
   }
 
   /// The next round would come 8 ms later, and unanswered pings have a limit.
   @Test func `a client that writes one value after another hardly waits, however many`() throws {
-    var stage = Stage.settled(4) { $0.size = 5 }
+    var fixture = NodeFixture.settled(4) { $0.size = 5 }
     var slowest = Duration.zero
     for number in 1...200 as ClosedRange<UInt64> {
-      _ = stage.handle(.setRequested(5, RequestID(number)))
-      var effects = stage.handle(.copiesWanted(stamp(number, 5), .all, within: .seconds(2), RequestID(number)))
-      while receipts(effects).isEmpty, effects.count < 10_000 { effects += stage.pass(.milliseconds(1)) }
+      _ = fixture.handle(.setRequested(5, RequestID(number)))
+      var effects = fixture.handle(.copiesWanted(stamp(number, 5), .all, within: .seconds(2), RequestID(number)))
+      while receipts(effects).isEmpty, effects.count < 10_000 { effects += fixture.pass(.milliseconds(1)) }
       slowest = max(slowest, try #require(receipts(effects).first).waited)
     }
     #expect(slowest <= .milliseconds(4))
   }
 
   @Test func `members that died or left count neither as copies nor towards a majority`() throws {
-    var stage = Stage.settled(4) { $0.size = 3 }
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    stage.pass(.seconds(2))
-    stage.answering.removeLast(3)
-    stage.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    stage.pass(.seconds(30))
+    var fixture = NodeFixture.settled(4) { $0.size = 3 }
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    fixture.pass(.seconds(2))
+    fixture.answering.removeLast(3)
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    fixture.pass(.seconds(30))
     for goal in [CopyGoal.majority, .all] {
-      let effects = stage.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
-      let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
+      let effects = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: .seconds(2), RequestID(2)))
+      let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
       #expect(receipt.copies == 2 && receipt.needed == 2 && receipt.members == 3 && receipt.behind == [], "\(receipt)")
     }
   }
 
   @Test func `a node that restarts at a new address does not count twice`() throws {
-    var (_, stage) = write(.majority, answering: 1, for: .milliseconds(300))
-    stage.answering = []
-    var effects = stage.join([Peer(9)])
-    effects += stage.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
-    let receipt = try #require(receipts(effects + stage.pass(.milliseconds(100))).first)
-    #expect(stage.member(Peer(1))?.convergence == .current && stage.member(Peer(9))?.convergence == .current)
+    var (_, fixture) = write(.majority, answering: 1, for: .milliseconds(300))
+    fixture.answering = []
+    var effects = fixture.join([Peer(9)])
+    effects += fixture.handle(.copiesWanted(stamp(1, 5), .count(3), within: .milliseconds(100), RequestID(3)))
+    let receipt = try #require(receipts(effects + fixture.pass(.milliseconds(100))).first)
+    #expect(fixture.member(Peer(1))?.convergence == .current && fixture.member(Peer(9))?.convergence == .current)
     #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2)
   }
 
   @Test func `a client that times out learns how many members hold its write`() throws {
-    var (receipts, stage) = write(.majority, answering: 1, for: .milliseconds(500))
+    var (receipts, fixture) = write(.majority, answering: 1, for: .milliseconds(500))
     #expect(receipts.isEmpty)
-    receipts = self.receipts(stage.pass(.milliseconds(500)))
+    receipts = self.receipts(fixture.pass(.milliseconds(500)))
     let receipt = try #require(receipts.first)
     #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.needed == 3 && receipt.behind.count == 3)
     #expect(receipt.waited == .milliseconds(500))
   }
 
   @Test func `a client that waits in vain holds up no other`() throws {
-    var (_, stage) = write(.count(9), answering: 4, for: .seconds(300))
-    stage.pass(.seconds(1))
-    _ = stage.handle(.setRequested(6, RequestID(3)))
-    var effects = stage.handle(.copiesWanted(stamp(2, 6), .all, within: .seconds(2), RequestID(4)))
-    effects += stage.pass(.milliseconds(50))
+    var (_, fixture) = write(.count(9), answering: 4, for: .seconds(300))
+    fixture.pass(.seconds(1))
+    _ = fixture.handle(.setRequested(6, RequestID(3)))
+    var effects = fixture.handle(.copiesWanted(stamp(2, 6), .all, within: .seconds(2), RequestID(4)))
+    effects += fixture.pass(.milliseconds(50))
     #expect(try #require(receipts(effects).first).outcome == .copied)
   }
 
   @Test func `a client that is gone is forgotten`() {
-    var (receipts, stage) = write(.all, answering: 1, for: .seconds(300))
+    var (receipts, fixture) = write(.all, answering: 1, for: .seconds(300))
     #expect(receipts.isEmpty)
-    receipts = self.receipts(stage.handle(.copiesUnwanted(RequestID(2))))
-    #expect(receipts.count == 1 && stage.node.replica.copies.isEmpty)
-    #expect(stage.handle(.copiesUnwanted(RequestID(2))).answers.isEmpty)
+    receipts = self.receipts(fixture.handle(.copiesUnwanted(RequestID(2))))
+    #expect(receipts.count == 1 && fixture.node.replica.copies.isEmpty)
+    #expect(fixture.handle(.copiesUnwanted(RequestID(2))).answers.isEmpty)
   }
 
   @Test func `a node that is cut off is no majority, even after it declares the others dead`() throws {
-    var stage = Stage.settled(4) { $0.size = 5 }
-    stage.answering = []
-    stage.pass(.seconds(20))
-    #expect(stage.status.members.count { $0.status == .dead } == 4)
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    let effects = stage.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
+    var fixture = NodeFixture.settled(4) { $0.size = 5 }
+    fixture.answering = []
+    fixture.pass(.seconds(20))
+    #expect(fixture.status.members.count { $0.status == .dead } == 4)
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    let effects = fixture.handle(.copiesWanted(stamp(1, 5), .majority, within: .seconds(1), RequestID(2)))
     #expect(receipts(effects).isEmpty)
-    let receipt = try #require(receipts(stage.pass(.seconds(1))).first)
+    let receipt = try #require(receipts(fixture.pass(.seconds(1))).first)
     #expect(receipt.outcome == .tooFewCopies && receipt.copies == 1 && receipt.needed == 3)
   }
 
   @Test func `a thousand clients cost as many pings as one`() {
     func pings(_ clients: Int) -> Int {
-      var stage = Stage.settled(4) { $0.size = 5 }
-      stage.answering = []
-      _ = stage.handle(.setRequested(5, RequestID(1)))
+      var fixture = NodeFixture.settled(4) { $0.size = 5 }
+      fixture.answering = []
+      _ = fixture.handle(.setRequested(5, RequestID(1)))
       var effects: [Effect] = []
       for client in 0..<clients {
-        effects += stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(UInt64(client + 2))))
+        effects += fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(UInt64(client + 2))))
       }
-      effects += stage.pass(.milliseconds(300))
+      effects += fixture.pass(.milliseconds(300))
       return effects.sent.count { $0.message.body.kind == .ping }
     }
     let one = pings(1)
@@ -154,44 +154,44 @@ import Testing
   }
 
   @Test func `the number of waiting clients is limited`() {
-    var stage = Stage.settled(1) { $0.maximumCopyWaits = 1 }
-    stage.answering = []
-    #expect(stage.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).answers.isEmpty)
-    #expect(stage.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
+    var fixture = NodeFixture.settled(1) { $0.maximumCopyWaits = 1 }
+    fixture.answering = []
+    #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).answers.isEmpty)
+    #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
   }
 
   /// A node with one peer, which is silent, and a client that waits for it.
-  private func waiting(_ goal: CopyGoal, within time: Duration = .seconds(60)) -> Stage {
-    var stage = Stage.settled(1)
-    stage.answering = []
-    _ = stage.handle(.setRequested(5, RequestID(1)))
-    _ = stage.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
-    return stage
+  private func waiting(_ goal: CopyGoal, within time: Duration = .seconds(60)) -> NodeFixture {
+    var fixture = NodeFixture.settled(1)
+    fixture.answering = []
+    _ = fixture.handle(.setRequested(5, RequestID(1)))
+    _ = fixture.handle(.copiesWanted(stamp(1, 5), goal, within: time, RequestID(2)))
+    return fixture
   }
 
   @Test func `a member's copy counts once it is on its disk`() throws {
-    var stage = waiting(.all)
+    var fixture = waiting(.all)
     var peer = Peer(1)
     peer.stamp = stamp(1, 5)
     var message = peer.message(.gossip)
     message.sender.durability = .storing
-    let early = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+    let early = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
     #expect(receipts(early).isEmpty)
     message.sender.durability = .stored
-    let late = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+    let late = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
     #expect(try #require(receipts(late).first).onDisk == 1)
   }
 
   @Test func `a disk that returns at a new address does not count twice`() throws {
-    var stage = waiting(.count(3), within: .milliseconds(100))
+    var fixture = waiting(.count(3), within: .milliseconds(100))
     var effects: [Effect] = []
     for var peer in [Peer(1), Peer(9)] {
-      if stage.member(peer) == nil { effects += stage.join([peer], answering: false) }
+      if fixture.member(peer) == nil { effects += fixture.join([peer], answering: false) }
       peer.stamp = stamp(1, 5)
       var message = peer.message(.gossip)
       message.sender.durability = .stored
-      effects += stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
-      effects += stage.pass(.milliseconds(50))
+      effects += fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
+      effects += fixture.pass(.milliseconds(50))
     }
     let receipt = try #require(receipts(effects).first)
     #expect(receipt.outcome == .tooFewCopies && receipt.copies == 2 && receipt.onDisk == 1)
@@ -199,16 +199,16 @@ import Testing
 
   /// A client may wait for five minutes.
   @Test func `a member whose disk does not work is asked ten times a second, not a thousand times`() {
-    var stage = waiting(.all)
+    var fixture = waiting(.all)
     var peer = Peer(1)
     peer.stamp = stamp(1, 5)
     var pings = 0
     for _ in 0..<10_000 {
-      for ping in stage.pass(.milliseconds(1)).sent(.ping, to: peer.address) {
+      for ping in fixture.pass(.milliseconds(1)).sent(.ping, to: peer.address) {
         pings += 1
         var message = peer.message(.ack, nonce: ping.message.nonce)
         message.sender.durability = .storing
-        _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+        _ = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
       }
     }
     // And the usual probes.
@@ -217,16 +217,16 @@ import Testing
 
   @Test func `members that are storing are asked again after a usual sync, as soon as the rate of pings allows`() {
     for (members, wait) in [(1, 2), (20, 5)] {
-      var stage = Stage.settled(members)
-      stage.node.detector.probe.stop()
-      stage.answering = []
-      var effects = stage.handle(.setRequested(5, RequestID(1)))
-      effects += stage.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
-      while effects.sent(.ping).isEmpty { effects = stage.pass(.milliseconds(1)) }
+      var fixture = NodeFixture.settled(members)
+      fixture.node.detector.probe.stop()
+      fixture.answering = []
+      var effects = fixture.handle(.setRequested(5, RequestID(1)))
+      effects += fixture.handle(.copiesWanted(stamp(1, 5), .all, within: .seconds(1), RequestID(2)))
+      while effects.sent(.ping).isEmpty { effects = fixture.pass(.milliseconds(1)) }
       var message = Peer(1).message(.gossip)
       (message.stamp, message.sender.durability) = (stamp(1, 5), .storing)
-      _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
-      #expect(stage.timeline(.milliseconds(9)).first { ![$0.effect].sent(.ping).isEmpty }?.at == wait)
+      _ = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: Peer(1).address))
+      #expect(fixture.timeline(.milliseconds(9)).first { ![$0.effect].sent(.ping).isEmpty }?.at == wait)
     }
   }
 
@@ -238,32 +238,32 @@ import Testing
   }
 
   @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() throws {
-    var stage = waiting(.all)
+    var fixture = waiting(.all)
     var peer = Peer(1)
-    for request in 2...9 as ClosedRange<UInt64> { _ = stage.handle(.setRequested(5, RequestID(request + 1))) }
+    for request in 2...9 as ClosedRange<UInt64> { _ = fixture.handle(.setRequested(5, RequestID(request + 1))) }
     peer.stamp = stamp(9, 5)
     var message = peer.message(.gossip)
     message.sender.durability = .storing
     for (generation, isEnough) in [(1, false), (2, true)] as [(UInt64, Bool)] {
       message.sender.storedGeneration = generation
       message.sender.storedHash = Lineage.hash(of: stamp(generation, 5))
-      let effects = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+      let effects = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
       #expect(receipts(effects).isEmpty != isEnough, "\(generation)")
     }
   }
 
   /// It has another disk, or the same with less on it.
   @Test func `what was on the disk of a member's former process does not count for the next`() throws {
-    var stage = waiting(.count(9), within: .seconds(2))
+    var fixture = waiting(.count(9), within: .seconds(2))
     for (incarnation, generation) in [(0, 1), (1000, 0)] as [(UInt64, UInt64)] {
       var peer = Peer(1)
       peer.incarnation += incarnation
       peer.stamp = generation == 0 ? .initial : stamp(1, 5)
       var message = peer.message(.gossip, rumours: [peer.record()])
       message.sender.durability = .stored
-      _ = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+      _ = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
     }
-    let receipt = try #require(receipts(stage.pass(.seconds(3))).first)
+    let receipt = try #require(receipts(fixture.pass(.seconds(3))).first)
     #expect(receipt.copies == 1 && receipt.onDisk == 0)
   }
 }

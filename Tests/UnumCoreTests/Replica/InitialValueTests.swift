@@ -9,10 +9,10 @@ import Testing
 
   /// What a node that holds one stamp reports in ten seconds beside a member that holds another.
   private func reports(ours: Stamp, theirs: Stamp) -> (reports: [Report], held: Stamp) {
-    var (stage, peer) = (Stage(restored: ours), Peer(1))
+    var (fixture, peer) = (NodeFixture(restored: ours), Peer(1))
     peer.stamp = theirs
-    let effects = stage.join([peer]) + stage.pass(.seconds(10))
-    return (effects.reports.filter { if case .initialValuesDiffer = $0 { true } else { false } }, stage.node.stamp)
+    let effects = fixture.join([peer]) + fixture.pass(.seconds(10))
+    return (effects.reports.filter { if case .initialValuesDiffer = $0 { true } else { false } }, fixture.node.stamp)
   }
 
   @Test func `a greater initial value is reported once, and not adopted`() {

@@ -24,16 +24,16 @@ import Testing
   }
 
   @Test func `a write that arrives just after the wait has ended queues behind those that waited`() {
-    var stage = Stage()
-    _ = stage.handle(.setRequested(1, RequestID(1)))
+    var fixture = NodeFixture()
+    _ = fixture.handle(.setRequested(1, RequestID(1)))
     // The node runs late, but not so late that it counts as a stall.
-    stage.pass(.milliseconds(1_499))
-    stage.time += 100_000
-    let effects = stage.handle(.setRequested(2, RequestID(2)))
+    fixture.pass(.milliseconds(1_499))
+    fixture.time += 100_000
+    let effects = fixture.handle(.setRequested(2, RequestID(2)))
     let answers = effects.compactMap {
       if case .answer(let request, let answer) = $0 { (request, answer) } else { nil }
     }
     #expect(answers.map(\.0) == [RequestID(1), RequestID(2)])
-    #expect(stage.node.stamp == Stamp(generation: 2, value: 2))
+    #expect(fixture.node.stamp == Stamp(generation: 2, value: 2))
   }
 }

@@ -59,12 +59,12 @@ extension Register {
 
   @Test func `a restored node holds its stamp from the start, and writes on top of it`() {
     let kept = Stamp(generation: 7, value: 70)
-    var stage = Stage(restored: kept)
-    let older = stage.handle(.notified(Stamp(generation: 3, value: 9), by: "it", RequestID(1)))
-    #expect(older.published.isEmpty && stage.node.stamp == kept)
+    var fixture = NodeFixture(restored: kept)
+    let older = fixture.handle(.notified(Stamp(generation: 3, value: 9), by: "it", RequestID(1)))
+    #expect(older.published.isEmpty && fixture.node.stamp == kept)
     // A write waits as on any new node: others may hold a newer stamp.
-    #expect((stage.handle(.setRequested(5, RequestID(2))) + stage.pass(.milliseconds(1499))).answers.isEmpty)
-    #expect(stage.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 8, value: 5))])
-    #expect(stage.status.overwrittenWrites == 0 && stage.status.unknownWrites == 0)
+    #expect((fixture.handle(.setRequested(5, RequestID(2))) + fixture.pass(.milliseconds(1499))).answers.isEmpty)
+    #expect(fixture.pass(.milliseconds(1)).answers == [.accepted(Stamp(generation: 8, value: 5))])
+    #expect(fixture.status.overwrittenWrites == 0 && fixture.status.unknownWrites == 0)
   }
 }

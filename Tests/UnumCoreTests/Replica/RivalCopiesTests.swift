@@ -9,39 +9,39 @@ import Testing
   private static let rival = VersionedStamp.initial.next(9)
 
   /// A node with one silent peer, and a client that waits until the peer holds its write.
-  private static func waiting(hasDisk: Bool = false) -> Stage {
-    var stage = Stage.settled(1) { $0.hasDisk = hasDisk }
-    stage.answering = []
-    stage.write(1)
-    _ = stage.handle(.copiesWanted(ours.stamp, .all, within: .milliseconds(100), RequestID(0)))
-    return stage
+  private static func waiting(hasDisk: Bool = false) -> NodeFixture {
+    var fixture = NodeFixture.settled(1) { $0.hasDisk = hasDisk }
+    fixture.answering = []
+    fixture.write(1)
+    _ = fixture.handle(.copiesWanted(ours.stamp, .all, within: .milliseconds(100), RequestID(0)))
+    return fixture
   }
 
   @Test(arguments: [Durability.inMemory, .stored])
   func `a member that holds a greater rival is no copy, until it takes our later write`(durability: Durability) {
-    var stage = Self.waiting()
-    stage.write(1)
-    #expect(stage.hear(Self.rival, durability).results == [])
-    var late = stage
+    var fixture = Self.waiting()
+    fixture.write(1)
+    #expect(fixture.hear(Self.rival, durability).results == [])
+    var late = fixture
     #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
-    #expect(stage.hear(Self.ours.next(5), durability).results == [.copied])
+    #expect(fixture.hear(Self.ours.next(5), durability).results == [.copied])
   }
 
   @Test(arguments: [0, 1, 8]) func `a client learns at once that a rival took its write's place`(later: Int) {
-    var stage = Self.waiting()
-    let effects = stage.hear(Self.rival.followed(by: later))
+    var fixture = Self.waiting()
+    let effects = fixture.hear(Self.rival.followed(by: later))
     #expect(effects.results == [.overwritten] && effects.receipts.map(\.copies) == [0])
   }
 
   @Test func `another member's write on top of ours is a copy`() {
-    var stage = Self.waiting()
-    #expect(stage.hear(Self.ours.followed(by: 8)).results == [.copied])
+    var fixture = Self.waiting()
+    #expect(fixture.hear(Self.ours.followed(by: 8)).results == [.copied])
   }
 
   @Test(arguments: [Self.ours, Self.rival])
   func `a client learns at once if no lineage can tell what became of its write`(base: VersionedStamp) {
-    var stage = Self.waiting()
-    let effects = stage.hear(base.followed(by: 9))
+    var fixture = Self.waiting()
+    let effects = fixture.hear(base.followed(by: 9))
     #expect(effects.results == [.unknown] && effects.receipts.map(\.copies) == [0])
   }
 
@@ -49,47 +49,47 @@ import Testing
   func `after a notify without a lineage, the datagram with that stamp decides`(
     fate: (base: VersionedStamp, outcome: Receipt.Outcome), later: Int
   ) {
-    var stage = Self.waiting()
+    var fixture = Self.waiting()
     let write = fate.base.followed(by: later)
-    #expect(stage.handle(.notified(write.stamp, by: "it", RequestID(1))).results == [])
-    #expect(stage.pass(.milliseconds(50)).results == [])
-    var late = stage
+    #expect(fixture.handle(.notified(write.stamp, by: "it", RequestID(1))).results == [])
+    #expect(fixture.pass(.milliseconds(50)).results == [])
+    var late = fixture
     #expect(late.pass(.milliseconds(50)).results == [.unknown])
-    #expect(stage.hear(write).results == [fate.outcome])
+    #expect(fixture.hear(write).results == [fate.outcome])
   }
 
   @Test(arguments: [false, true], [3_000, 2 * Ancestry.reach + 1_000])
   func `a node's own later writes neither overwrite a write nor hide its copies`(hasDisk: Bool, later: Int) {
-    var stage = Self.waiting(hasDisk: hasDisk)
+    var fixture = Self.waiting(hasDisk: hasDisk)
     var shown = Self.ours
     for _ in 0..<later / 1_000 {
-      shown = stage.node.replica.register.latest
-      stage.write(1_000)
-      #expect(stage.pass(.milliseconds(1)).results == [])
+      shown = fixture.node.replica.register.latest
+      fixture.write(1_000)
+      #expect(fixture.pass(.milliseconds(1)).results == [])
     }
-    var late = stage
+    var late = fixture
     #expect(late.pass(.milliseconds(100)).results == [.tooFewCopies])
-    let effects = stage.hear(shown, hasDisk ? .stored : .inMemory)
+    let effects = fixture.hear(shown, hasDisk ? .stored : .inMemory)
     #expect(effects.results == [.copied] && effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
   }
 
   @Test func `our own disk is no copy while it holds a greater rival`() {
-    var stage = Stage.settled(1) { $0.hasDisk = true }
-    stage.write(1)
-    stage.hear(Self.rival)
-    _ = stage.handle(.stored)
-    stage.hear(Self.ours.next(5))
-    #expect(stage.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).results == [])
-    #expect((stage.handle(.stored) + stage.pass(.milliseconds(100))).results == [.copied])
+    var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    fixture.write(1)
+    fixture.hear(Self.rival)
+    _ = fixture.handle(.stored)
+    fixture.hear(Self.ours.next(5))
+    #expect(fixture.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0))).results == [])
+    #expect((fixture.handle(.stored) + fixture.pass(.milliseconds(100))).results == [.copied])
   }
 
   /// What a node with a disk says while it stores the second write, when the disk has the first.
   private static func says(stored: VersionedStamp, storing: VersionedStamp) throws -> Message {
-    var stage = Stage.settled(1) { $0.hasDisk = true }
-    stage.hear(stored)
-    _ = stage.handle(.stored)
-    stage.hear(storing)
-    let ack = try #require(stage.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack).first)
+    var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    fixture.hear(stored)
+    _ = fixture.handle(.stored)
+    fixture.hear(storing)
+    let ack = try #require(fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack).first)
     #expect(ack.message.sender.durability == .storing)
     return ack.message
   }
@@ -101,14 +101,14 @@ import Testing
   )
     throws
   {
-    var stage = Self.waiting()
-    stage.write(1 + jump)
-    var message = try Self.says(stored: base.followed(by: 1), storing: stage.node.replica.register.latest)
+    var fixture = Self.waiting()
+    fixture.write(1 + jump)
+    var message = try Self.says(stored: base.followed(by: 1), storing: fixture.node.replica.register.latest)
     let peer = Peer(1).message(.gossip)
     (message.body, message.rumours) = (.gossip, [])
     (message.sender.address, message.sender.incarnation) = (peer.sender.address, peer.sender.incarnation)
     message.sender.cookie = peer.sender.cookie
-    let effects = stage.handle(.received(Wire.encode(message, cluster: Stage.cluster), from: Peer(1).address))
+    let effects = fixture.handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: Peer(1).address))
     #expect(effects.results == (base == Self.ours ? [.copied] : []))
   }
 }
@@ -127,7 +127,7 @@ extension [Effect] {
   fileprivate var results: [Receipt.Outcome] { receipts.map(\.outcome) }
 }
 
-extension Stage {
+extension NodeFixture {
   /// Clients write 5 so many times, and the disk, if there is one, stores that.
   fileprivate mutating func write(_ count: Int) {
     for _ in 0..<count {
@@ -143,6 +143,6 @@ extension Stage {
     (peer.stamp, peer.lineage) = (write.stamp, write.lineage)
     var message = peer.message(.gossip)
     message.sender.durability = durability
-    return handle(.received(Wire.encode(message, cluster: Stage.cluster), from: peer.address))
+    return handle(.received(Wire.encode(message, cluster: NodeFixture.cluster), from: peer.address))
   }
 }

@@ -18,11 +18,11 @@ import Testing
 
   @Test func `byte counters start at zero, and a stamp from the future reports how far the clock is off`() {
     #expect(Counters().bytesReceived == 0 && Counters().bytesSent == 0)
-    var stage = Stage.settled(1)
+    var fixture = NodeFixture.settled(1)
     var far = Peer(1)
     let ahead: UInt64 = 4 * 365 * 86_400_000_000
-    far.stamp = Stamp(generation: stage.now.wall + ahead, value: 1)
-    let told = stage.receive(from: far).reports.compactMap {
+    far.stamp = Stamp(generation: fixture.now.wall + ahead, value: 1)
+    let told = fixture.receive(from: far).reports.compactMap {
       if case .clocksDiffer(_, _, let by) = $0 { by } else { nil }
     }
     #expect(told.count == 1 && told.allSatisfy { abs($0.inSeconds - Double(ahead) / 1_000_000) < 10 }, "\(told)")

@@ -27,7 +27,7 @@ private enum TwinEvent: CustomStringConvertible {
 private struct Difference: Error {}
 
 @Suite struct TwinValueTests {
-  private static let clock = Int(Stage.wall)
+  private static let clock = Int(NodeFixture.wall)
 
   private static func events(generations: ClosedRange<Int>, values: ClosedRange<Int>) -> [TwinEvent] {
     let stamps = generations.flatMap { generation in values.map { (generation, $0) } }
@@ -35,7 +35,7 @@ private struct Difference: Error {}
   }
 
   /// Gives the same event to both, and compares everything that shows of the value.
-  private func apply(_ event: TwinEvent, _ stage: inout Stage, _ twin: inout TwinValue) -> Bool {
+  private func apply(_ event: TwinEvent, _ fixture: inout NodeFixture, _ twin: inout TwinValue) -> Bool {
     let before = twin
     let effects: [Effect]
     let isAccepted: Bool
@@ -43,25 +43,25 @@ private struct Difference: Error {}
     switch event {
     case .set(let value):
       isAccepted = twin.set(value, clock: Self.clock)
-      effects = stage.handle(.setRequested(Int64(value), RequestID(1)))
+      effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
       expected = [.accepted(Stamp(generation: UInt64(twin.generation), value: Int64(value)))]
     case .heard(let generation, let value):
       isAccepted = twin.heard(generation, value, clock: Self.clock)
       var peer = Peer(1)
       peer.stamp = Stamp(generation: UInt64(generation), value: Int64(value))
-      effects = stage.receive(from: peer)
+      effects = fixture.receive(from: peer)
     case .notified(let generation, let value):
       isAccepted = twin.notified(generation, value, clock: Self.clock)
       let stamp = Stamp(generation: UInt64(generation), value: Int64(value))
-      effects = stage.handle(.notified(stamp, by: "client", RequestID(1)))
+      effects = fixture.handle(.notified(stamp, by: "client", RequestID(1)))
       expected = [.accepted(stamp)]
     }
     let held = Stamp(generation: UInt64(twin.generation), value: Int64(twin.value))
     let isChanged = (before.generation, before.value) != (twin.generation, twin.value)
     let lost = effects.reports.count { if case .writeOverwritten = $0 { true } else { false } }
-    return isAccepted && stage.node.stamp == held && effects.answers == expected
+    return isAccepted && fixture.node.stamp == held && effects.answers == expected
       && effects.published == (isChanged ? [held] : []) && lost == twin.overwritten - before.overwritten
-      && isSame(stage.node.replica.register, twin)
+      && isSame(fixture.node.replica.register, twin)
   }
 
   private func isSame(_ register: Register, _ twin: TwinValue) -> Bool {
@@ -70,36 +70,36 @@ private struct Difference: Error {}
   }
 
   /// Runs all histories of this length, which share their beginnings.
-  private func search(_ depth: Int, _ stage: Stage, _ twin: TwinValue, _ all: [TwinEvent], _ past: [TwinEvent]) throws
+  private func search(_ depth: Int, _ fixture: NodeFixture, _ twin: TwinValue, _ all: [TwinEvent], _ past: [TwinEvent]) throws
     -> Int
   {
     guard depth > 0 else { return 1 }
     var histories = 0
     for event in all {
-      var (stage, twin) = (stage, twin)
-      guard apply(event, &stage, &twin) else {
-        Issue.record("after \(past), \(event): the twin has \(twin), the node \(stage.node.replica.register)")
+      var (fixture, twin) = (fixture, twin)
+      guard apply(event, &fixture, &twin) else {
+        Issue.record("after \(past), \(event): the twin has \(twin), the node \(fixture.node.replica.register)")
         throw Difference()
       }
-      histories += try search(depth - 1, stage, twin, all, past + [event])
+      histories += try search(depth - 1, fixture, twin, all, past + [event])
     }
     return histories
   }
 
   /// A node past the time in which writes would wait, with a member to hear from.
-  private var stage: Stage {
-    var stage = Stage()
-    stage.pass(.seconds(2))
-    stage.join([Peer(1)], answering: false)
-    return stage
+  private var fixture: NodeFixture {
+    var fixture = NodeFixture()
+    fixture.pass(.seconds(2))
+    fixture.join([Peer(1)], answering: false)
+    return fixture
   }
 
   @Test func `after every short history a node holds, answers and counts what its twin does`() throws {
     // Every stamp once more than the histories are long in generations, so that each write can be met, tied and passed.
     let small = Self.events(generations: 0...3, values: 6...7)
-    #expect(try search(3, stage, TwinValue(), small, []) == small.count * small.count * small.count)
+    #expect(try search(3, fixture, TwinValue(), small, []) == small.count * small.count * small.count)
     let wide = Self.events(generations: 0...4, values: -2...2)
-    #expect(try search(2, stage, TwinValue(), wide, []) == wide.count * wide.count)
+    #expect(try search(2, fixture, TwinValue(), wide, []) == wide.count * wide.count)
   }
 
   @Test func `after every longer history the register holds and counts what its twin does`() {
@@ -134,7 +134,7 @@ private struct Difference: Error {}
     let clock = TwinValue.effectiveClock(wall: wall, built: built)
     let borders: [Int] = [clock, clock + TwinValue.day, clock + TwinValue.members]
     let generations = borders.flatMap { (border: Int) -> [Int] in Array(border - 2...border + 2) }
-    let start = stage
+    let start = fixture
     // A clock that rises within a case would blur the border, so the time stands still in each.
     for held in [0] + generations.filter({ $0 <= clock + TwinValue.members }) {
       for generation in generations {
@@ -143,7 +143,7 @@ private struct Difference: Error {}
     }
   }
 
-  private func compareAtBorder(_ start: Stage, wall: Int, clock: Int, held: Int, arrives generation: Int) {
+  private func compareAtBorder(_ start: NodeFixture, wall: Int, clock: Int, held: Int, arrives generation: Int) {
     var twin = TwinValue()
     var node = start.node
     let now = Now(monotonic: start.now.monotonic, wall: UInt64(wall))
@@ -151,7 +151,7 @@ private struct Difference: Error {}
       var peer = Peer(1)
       peer.stamp = Stamp(generation: UInt64(generation), value: 1)
       _ = node.handle(
-        .received(Wire.encode(peer.message(.gossip), cluster: Stage.cluster), from: peer.address), at: now)
+        .received(Wire.encode(peer.message(.gossip), cluster: NodeFixture.cluster), from: peer.address), at: now)
     }
     _ = twin.heard(held, 1, clock: clock)
     receive(held, &node)
@@ -171,18 +171,18 @@ private struct Difference: Error {}
   }
 
   @Test func `a node at its ceiling accepts writes again once the clock has advanced`() {
-    var stage = stage
+    var fixture = fixture
     var peer = Peer(1)
-    peer.stamp = Stamp(generation: UInt64(Int(stage.now.wall) + TwinValue.members), value: 1)
-    stage.receive(from: peer)
-    #expect(stage.node.stamp == peer.stamp)
+    peer.stamp = Stamp(generation: UInt64(Int(fixture.now.wall) + TwinValue.members), value: 1)
+    fixture.receive(from: peer)
+    #expect(fixture.node.stamp == peer.stamp)
     #expect(
-      stage.handle(.setRequested(3, RequestID(1))).answers != [
+      fixture.handle(.setRequested(3, RequestID(1))).answers != [
         .accepted(Stamp(generation: peer.stamp.generation + 1, value: 3))
       ])
-    stage.pass(.microseconds(1))
+    fixture.pass(.microseconds(1))
     #expect(
-      stage.handle(.setRequested(3, RequestID(1))).answers == [
+      fixture.handle(.setRequested(3, RequestID(1))).answers == [
         .accepted(Stamp(generation: peer.stamp.generation + 1, value: 3))
       ])
   }

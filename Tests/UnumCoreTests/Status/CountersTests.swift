@@ -6,13 +6,13 @@ import Testing
 
 @Suite struct CountersTests {
   @Test func `datagrams and their bytes are counted by kind and direction`() {
-    var stage = Stage()
-    stage.join([Peer(1)], answering: false)
-    let before = stage.status.counters
-    let ping = Peer(1).message(.ping(target: Peer(0).address), nonce: 5, digest: stage.node.context.members.digest)
-    let bytes = Wire.encode(ping, cluster: Stage.cluster)
-    let sent = stage.handle(.received(bytes, from: Peer(1).address)).sent
-    let after = stage.status.counters
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)], answering: false)
+    let before = fixture.status.counters
+    let ping = Peer(1).message(.ping(target: Peer(0).address), nonce: 5, digest: fixture.node.context.members.digest)
+    let bytes = Wire.encode(ping, cluster: NodeFixture.cluster)
+    let sent = fixture.handle(.received(bytes, from: Peer(1).address)).sent
+    let after = fixture.status.counters
     #expect(sent.map(\.message.body) == [.ack])
     #expect(after.datagrams(.ping, .received) == before.datagrams(.ping, .received) + 1)
     #expect(after.datagrams(.ack, .sent) == before.datagrams(.ack, .sent) + 1)
@@ -21,10 +21,10 @@ import Testing
   }
 
   @Test func `counters start at zero, and a datagram from an impossible address is counted and dropped`() {
-    var stage = Stage()
-    #expect(Message.Kind.allCases.allSatisfy { stage.status.counters.datagrams($0, .received) == 0 })
-    stage.receive(from: Peer(1), source: Peer(1).address.with(port: 0))
-    #expect(stage.status.counters.dropped(.address) == 1)
-    #expect(stage.status.counters.datagrams(.gossip, .received) == 1)
+    var fixture = NodeFixture()
+    #expect(Message.Kind.allCases.allSatisfy { fixture.status.counters.datagrams($0, .received) == 0 })
+    fixture.receive(from: Peer(1), source: Peer(1).address.with(port: 0))
+    #expect(fixture.status.counters.dropped(.address) == 1)
+    #expect(fixture.status.counters.datagrams(.gossip, .received) == 1)
   }
 }

@@ -6,64 +6,64 @@ import Testing
 
 @Suite struct StatusSnapshotTests {
   @Test func `a dead member is listed as replaced when a newer process runs elsewhere under its name`() {
-    var stage = Stage()
+    var fixture = NodeFixture()
     var (old, new) = (Peer(1), Peer(2))
     old.name = "db-0"
     new.name = "db-0"
     new.incarnation += 1_000
-    stage.join([old], answering: false)
-    #expect(stage.pass(atMost: .seconds(10)) { $0.member(old)?.status == .dead })
-    stage.join([new])
-    #expect(stage.member(old)?.status == .replaced)
-    #expect(stage.member(new)?.status == .alive)
-    #expect(stage.status.members.count { $0.name == "db-0" } == 2)
+    fixture.join([old], answering: false)
+    #expect(fixture.pass(atMost: .seconds(10)) { $0.member(old)?.status == .dead })
+    fixture.join([new])
+    #expect(fixture.member(old)?.status == .replaced)
+    #expect(fixture.member(new)?.status == .alive)
+    #expect(fixture.status.members.count { $0.name == "db-0" } == 2)
   }
 
   @Test func `a member that restarts changes the list, and one that only speaks does not`() {
-    var stage = Stage.settled(2)
-    #expect(!stage.receive(from: Peer(1)).contains(.publishMembers))
+    var fixture = NodeFixture.settled(2)
+    #expect(!fixture.receive(from: Peer(1)).contains(.publishMembers))
     let restarted = Peer(1).record(incarnation: Peer(1).incarnation + 5)
-    #expect(stage.receive(from: Peer(2), rumours: [restarted]).contains(.publishMembers))
+    #expect(fixture.receive(from: Peer(2), rumours: [restarted]).contains(.publishMembers))
   }
 
   @Test func `members count as current, behind or unheard, by what they sent since the write`() {
-    var stage = Stage { $0.pushes = [] }
-    stage.join([Peer(1), Peer(2), Peer(3)], answering: false)
-    stage.pass(.milliseconds(1_600))
-    #expect(stage.status.convergence.current == 3)
+    var fixture = NodeFixture { $0.pushes = [] }
+    fixture.join([Peer(1), Peer(2), Peer(3)], answering: false)
+    fixture.pass(.milliseconds(1_600))
+    #expect(fixture.status.convergence.current == 3)
     // A datagram in the very instant of the write does not count as heard since.
-    stage.receive(from: Peer(3))
-    _ = stage.handle(.setRequested(7, RequestID(1)))
-    #expect(stage.status.convergence.unheard == 3)
-    stage.time += 10
+    fixture.receive(from: Peer(3))
+    _ = fixture.handle(.setRequested(7, RequestID(1)))
+    #expect(fixture.status.convergence.unheard == 3)
+    fixture.time += 10
     var current = Peer(1)
     current.stamp = Stamp(generation: 1, value: 7)
-    stage.receive(from: current)
-    stage.receive(from: Peer(2))
-    #expect(stage.member(Peer(1))?.convergence == .current)
-    #expect(stage.member(Peer(2))?.convergence == .behind)
-    #expect(stage.member(Peer(3))?.convergence == .unheard)
-    #expect(stage.status.members.first { $0.isSelf }?.convergence == nil)
+    fixture.receive(from: current)
+    fixture.receive(from: Peer(2))
+    #expect(fixture.member(Peer(1))?.convergence == .current)
+    #expect(fixture.member(Peer(2))?.convergence == .behind)
+    #expect(fixture.member(Peer(3))?.convergence == .unheard)
+    #expect(fixture.status.members.first { $0.isSelf }?.convergence == nil)
   }
 
   @Test func `current, behind and unheard copies are counted separately`() {
-    var stage = Stage()
-    stage.join((1...3).map { Peer($0) }, answering: false)
-    _ = stage.handle(.setRequested(7, RequestID(1)))
-    stage.time += 1_000_000
+    var fixture = NodeFixture()
+    fixture.join((1...3).map { Peer($0) }, answering: false)
+    _ = fixture.handle(.setRequested(7, RequestID(1)))
+    fixture.time += 1_000_000
     var current = Peer(1)
     current.stamp = Stamp(generation: 1, value: 7)
-    stage.receive(from: current)
-    stage.receive(from: Peer(2))
-    let count = stage.status.convergence
+    fixture.receive(from: current)
+    fixture.receive(from: Peer(2))
+    let count = fixture.status.convergence
     #expect((count.current, count.behind, count.unheard) == (1, 1, 1))
   }
 
   @Test func `the status shows how long ago a member was heard`() throws {
-    var stage = Stage()
-    stage.join([Peer(1)], answering: false)
-    stage.time += 300_000
-    let heard = try #require(stage.member(Peer(1))?.lastHeard)
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)], answering: false)
+    fixture.time += 300_000
+    let heard = try #require(fixture.member(Peer(1))?.lastHeard)
     #expect(heard == .milliseconds(300))
   }
 
@@ -71,15 +71,15 @@ import Testing
   func `a dead member is replaced only by a higher incarnation under its name`(
     above: UInt64, status: MemberStatus
   ) {
-    var stage = Stage.settled(3)
+    var fixture = NodeFixture.settled(3)
     let dead = Peer(1)
-    stage.answering.removeAll { $0 == dead }
-    let isDead = stage.pass(atMost: .seconds(20)) { $0.member(dead)?.status == .dead }
+    fixture.answering.removeAll { $0 == dead }
+    let isDead = fixture.pass(atMost: .seconds(20)) { $0.member(dead)?.status == .dead }
     #expect(isDead)
     var successor = Peer(4)
     successor.name = dead.name
     successor.incarnation = dead.incarnation + above
-    stage.join([successor])
-    #expect(stage.member(dead)?.status == status)
+    fixture.join([successor])
+    #expect(fixture.member(dead)?.status == status)
   }
 }

@@ -40,12 +40,12 @@ import Testing
   }
 
   @Test func `a notify above the ceiling changes nothing and is answered with the ceiling`() {
-    var stage = Stage.settled(2)
-    let ceiling = Ceiling(wall: stage.now.wall, released: 0).forUnverifiedPeers
-    let above = stage.handle(.notified(Stamp(generation: ceiling + 1, value: 5), by: "liar", RequestID(1)))
+    var fixture = NodeFixture.settled(2)
+    let ceiling = Ceiling(wall: fixture.now.wall, released: 0).forUnverifiedPeers
+    let above = fixture.handle(.notified(Stamp(generation: ceiling + 1, value: 5), by: "liar", RequestID(1)))
     #expect(above.answers == [.aboveCeiling(ceiling)])
-    #expect(above.published.isEmpty && stage.status.stamp == .initial)
+    #expect(above.published.isEmpty && fixture.status.stamp == .initial)
     let highest = Stamp(generation: ceiling, value: 5)
-    #expect(stage.handle(.notified(highest, by: "liar", RequestID(2))).answers == [.accepted(highest)])
+    #expect(fixture.handle(.notified(highest, by: "liar", RequestID(2))).answers == [.accepted(highest)])
   }
 }

@@ -151,22 +151,22 @@ import Testing
 
   /// It may come from a member of a later version, which may ask something that we cannot answer.
   @Test func `a member's datagram of unknown kind delivers its stamp and news, and is not dropped`() {
-    var stage = Stage()
-    stage.join([Peer(1)])
+    var fixture = NodeFixture()
+    fixture.join([Peer(1)])
     var peer = Peer(1)
     peer.stamp = Stamp(generation: 9, value: 99)
     let message = peer.message(.ping(target: Peer(0).address), nonce: 77, rumours: [Peer(2).record()])
-    var bytes = Array(Wire.encode(message, cluster: Stage.cluster).dropLast(Wire.checksumSize))
+    var bytes = Array(Wire.encode(message, cluster: NodeFixture.cluster).dropLast(Wire.checksumSize))
     bytes[Wire.kindOffset] = 100
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
-    let effects = stage.handle(.received(bytes, from: Peer(1).address))
-    #expect(stage.node.stamp == Stamp(generation: 9, value: 99))
+    let effects = fixture.handle(.received(bytes, from: Peer(1).address))
+    #expect(fixture.node.stamp == Stamp(generation: 9, value: 99))
     #expect(effects.sent(.ping, to: Peer(2).address).count == 1)
-    #expect(DropReason.allCases.allSatisfy { stage.node.outbox.counters.dropped($0) == 0 })
+    #expect(DropReason.allCases.allSatisfy { fixture.node.outbox.counters.dropped($0) == 0 })
     // Marked as critical it brings nothing.
     bytes[Wire.kindOffset] = 200
     bytes.replaceSubrange(bytes.count - 4..<bytes.count, with: Checksum.crc32c(bytes.dropLast(4)).bigEndianBytes)
-    _ = stage.handle(.received(bytes, from: Peer(1).address))
-    #expect(stage.node.outbox.counters.dropped(.unsupported) == 1)
+    _ = fixture.handle(.received(bytes, from: Peer(1).address))
+    #expect(fixture.node.outbox.counters.dropped(.unsupported) == 1)
   }
 }

@@ -1,0 +1,235 @@
+// The start and the stop of a node. Starting creates the sockets, then the identity that follows from them, then the
+// node. Stopping orders its steps so that nothing gets lost.
+//
+// Both have two phases, and an HTTP server acts between them. At the start it binds its port, which is part of the
+// identity. At the stop it finishes its requests, while the node can still gossip their writes. Every step of a stop
+// has its own time limit, so it takes under five seconds, whatever the network does.
+
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import SystemPackage
+import UnumCore
+import UnumFiles
+
+extension Agent {
+  /// The workers for effects that take time.
+  struct Workers: Sendable {
+    var notifier: Notifier
+    var resolver: NameResolver
+  }
+
+  /// State that is set during the start, and seldom changes afterwards.
+  struct Bindings {
+    var identity: Identity
+    /// The address that was found at the start.
+    let found: AdvertisedAddress
+    var signatures: NotifySignatures?
+    /// Where the node serves HTTP, if it does.
+    var http: Address?
+    var workers: Workers?
+  }
+
+  /// The limit for the last stamp to reach the disk, which takes milliseconds. A hung disk cannot delay the stop any
+  /// longer.
+  private static let diskCloseTimeout: Duration = .seconds(1)
+
+  /// Opens the disk, binds the socket, and finds the advertised address.
+  static func open(
+    _ configuration: AgentConfiguration, on loop: any EventLoop, threads: NIOThreadPool, logger: Logger,
+    published: StatePublisher
+  ) async throws -> Agent {
+    let log = NodeLog(configuration, logger: logger, published: published, loop: loop)
+    var disk: Disk?
+    if let path = configuration.given.dataDirectory {
+      disk = try await threads.runIfActive(eventLoop: loop) {
+        try Disk(
+          path, cluster: configuration.settings.clusterIdentity, hasVoters: configuration.settings.voters != nil,
+          forgetsMembers: configuration.given.forgetsMembers)
+      }.get()
+    }
+    if let written = disk?.written { published.change(.value) { $0.stamp = written.stamp } }
+    var bound: UDPTransport?
+    do {
+      if let disk { try configuration.checkOwner(of: disk) }
+      let datagrams = try await bind(configuration.bind, on: loop)
+      bound = datagrams
+      if let failure = await datagrams.sendToItself() {
+        // Without access to the socket we can never send. Other failures may affect only this machine's own addresses.
+        guard failure != .socketNotConnected else { throw StartError.cannotSend(datagrams.localAddress) }
+        log.write(LogText.selfTestFailed(at: datagrams.localAddress, failure))
+      }
+      let advertised = try await AdvertisedAddress.find(
+        configured: configuration.advertise, bound: datagrams.localAddress, seeds: configuration.seeds, loop: loop,
+        lookUp: { NameResolver.lookUp($0, on: $1, threads: threads) }, onWait: { log.write(LogText.noAddressYet) })
+      return Agent(
+        configuration: configuration, datagrams: datagrams, disk: disk, threads: threads, log: log,
+        published: published, advertised: advertised)
+    } catch {
+      await bound?.close()
+      await disk?.close(with: nil, within: diskCloseTimeout, on: loop)
+      throw error
+    }
+  }
+
+  private static func bind(_ address: Address, on loop: any EventLoop) async throws(StartError) -> UDPTransport {
+    do { return try await UDPTransport.bind(to: address, loop: loop) } catch { throw .binding(.bind, to: address, error) }
+  }
+
+  /// Creates the node, which begins to join.
+  /// - Parameters:
+  ///   - http: where the node serves HTTP, if it does.
+  ///   - isOpen: whether anybody may write there.
+  func begin(http: Address?, isOpen: Bool) {
+    let (advertised, signatures) = bindings.withLockedValue { ($0.found, $0.signatures) }
+    let identity = Identity(
+      address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http))
+    logStart(of: identity, advertised, http: http, isOpen: isOpen)
+    let notifier = Notifier(
+      peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,
+      signatures: signatures
+    ) { [weak self] in self?.handle($0) }
+    let resolver = NameResolver(
+      seeds: configuration.seeds, loop: loop, threads: threads, bound: datagramAddress
+    ) { [weak self] seed, addresses, failure in
+      self?.handle(.resolved(seed: seed, addresses, failure: failure))
+    }
+    bindings.withLockedValue { bindings in
+      bindings.identity = identity
+      bindings.http = http
+      bindings.workers = Workers(notifier: notifier, resolver: resolver)
+    }
+    var settings = configuration.settings
+    settings.reach = datagramAddress.reach
+    settings.hasDisk = disk != nil
+    let first = disk?.written ?? VersionedStamp(configuration.given.initial)
+    history.withLockedValue { $0.add(first.stamp, from: disk?.written == nil ? .initial : .disk, at: Now.timeOfDay) }
+    var system = SystemRandomNumberGenerator()
+    let node = Node(
+      identity: identity, settings: settings, seed: system.next(),
+      key: SecretKey(low: system.next(), high: system.next()),
+      now: .system, restored: first, lastSeen: disk?.lastSeen ?? [], votes: configuration.votes ? disk?.votes : nil)
+    core.withLockedValue { $0.node = node }
+    datagrams.open { [weak self] bytes, sender, moreFollow in
+      self?.received(bytes, from: sender, moreFollow: moreFollow)
+    } dropped: { [weak self] sender in
+      self?.handle(.dropped(.stale, from: sender), moreFollow: true)
+    }
+    handle(.timePassed)
+    loop.execute { [self] in beginMaintenance(at: advertised, resolver) }
+  }
+
+  private func logStart(of identity: Identity, _ advertised: AdvertisedAddress, http: Address?, isOpen: Bool) {
+    log.use(advertised)
+    log.write(
+      LogText.started(
+        identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
+        settings: configuration.settings))
+    let keys = configuration.given.keys?.ring
+    if let open = LogText.unauthenticatedPorts(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
+      log.write(open)
+    }
+    if let keys { log.write(LogText.encrypting(with: keys)) }
+    if let disk { for line in LogText.restored(disk) { log.write(line) } }
+  }
+
+  /// Switches to these keys.
+  func change(_ keys: KeyRing<ClusterKey>) {
+    let signatures = NotifySignatures(keys, cluster: configuration.cluster)
+    let (old, workers) = bindings.withLockedValue { bindings in
+      defer { bindings.signatures = signatures }
+      return (bindings.signatures, bindings.workers)
+    }
+    encryption.change(keys)
+    workers?.notifier.sign(with: signatures)
+    log.write(LogText.encrypting(with: keys))
+    if old?.areRequired == true, !signatures.areRequired { log.write(LogText.encryptionNoLongerRequired) }
+  }
+
+  /// Reports the node as not ready, and keeps serving for this long, so that load balancers notice.
+  func beginDraining(for time: Duration) async {
+    guard !isLeaving else { return }
+    published.change(.readiness) { $0.beginDraining() }
+    guard bindings.withLockedValue({ $0.workers != nil }) else { return }
+    if time > .zero {
+      log.logger.info(
+        "Leaving: not ready any more, but serving for another \(time.inWords)", metadata: ["event": "draining"])
+      try? await Task.sleep(for: time)
+    }
+    log.logger.info("Leaving: finishing requests, then announcing the leave", metadata: ["event": "leaving"])
+  }
+
+  /// Announces the leave, and closes everything. It ignores cancellation, and may be called only once.
+  func stop() async {
+    await beginDraining(for: .zero)
+    let workers = bindings.withLockedValue { $0.workers }
+    if workers != nil, configuration.votes { await drain() }
+    if workers != nil { await announceLeaving() }
+    let waiting = core.withLockedValue { core in
+      core.isOver = true
+      defer { core.waiting = [:] }
+      return core.waiting.values
+    }
+    for client in waiting { give(.notStored("the node stopped"), to: client) }
+    await disk?.close(
+      with: core.withLockedValue { $0.node?.replica.register.latest }, within: Agent.diskCloseTimeout, on: loop)
+    await workers?.notifier.close()
+    await joinPorts.close()
+    await datagrams.close()
+    loop.execute { [self] in
+      timer.value?.cancel()
+      timer.value = nil
+    }
+    log.flush()
+    stopped.open()
+    if workers != nil { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
+  }
+
+  /// Redirects other nodes to other voters, and finishes the operations that they have forwarded. After the leave we
+  /// would not learn the results.
+  private func drain() async {
+    handle(.drainRequested)
+    // Time to hand out a forwarding token, receive its batch and run a round, even across a continent.
+    try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
+  }
+
+  /// Lets the node announce its leave. The node itself bounds the time; this timer is a backstop in case it fails to.
+  private func announceLeaving() async {
+    let bound = loop.scheduleTask(in: TimeAmount(configuration.given.leaveTimeout)) { [left] in
+      _ = left.open()
+    }
+    handle(.leaveRequested)
+    await left.wait()
+    bound.cancel()
+  }
+}
+
+// MARK: The agent's own metrics
+
+extension Agent {
+  func metrics() -> [Metric] {
+    let counts = datagrams.currentCounts
+    var metrics = counts.sendErrors.sorted { $0.key.rawValue < $1.key.rawValue }.map { error, count in
+      Metric(
+        name: "unum_datagram_send_errors_total", help: "Datagrams that the system refused to send, by error.",
+        labels: [("error", error.symbol)], value: Double(count))
+    }
+    metrics.append(
+      Metric(
+        name: "unum_datagram_receive_errors_total", help: "Errors while reading datagrams.",
+        value: Double(counts.receiveErrors)))
+    metrics.append(
+      Metric(
+        name: "unum_datagram_rebinds_total", help: "Times that the UDP socket closed unexpectedly and was bound again.",
+        value: Double(counts.rebinds)))
+    if let workers = bindings.withLockedValue({ $0.workers }) {
+      metrics += workers.notifier.metrics()
+      metrics.append(
+        Metric(
+          name: "unum_seed_lookup_failures_total", help: "DNS lookups of a seed that returned no address.",
+          value: Double(workers.resolver.failures)))
+    }
+    return metrics + tracer.metrics + (disk?.metrics(hasFailed: published.readiness.hasDiskFailed) ?? [])
+  }
+}

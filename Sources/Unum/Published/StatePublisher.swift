@@ -1,0 +1,135 @@
+// A node's published state, and the subscribers that wait for changes.
+//
+// A change wakes only the subscribers that have read the state since the last one. Nothing is queued for them: they
+// read again, and get the newest state. So a thousand writes a second cost no more wake-ups than the readers have time
+// for. Rejected: a stream of events for each reader, which makes every write pay for every reader.
+
+import NIOConcurrencyHelpers
+import ServiceLifecycle
+import UnumCore
+
+/// The kinds of change that somebody can wait for.
+package struct Topics: OptionSet, Sendable {
+  package let rawValue: UInt8
+  package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+  package static let value = Topics(rawValue: 1)
+  package static let readiness = Topics(rawValue: 2)
+  package static let members = Topics(rawValue: 4)
+  package static let log = Topics(rawValue: 8)
+}
+
+/// The published state of one node, under its own lock.
+final class StatePublisher: Sendable {
+  private struct State {
+    var published: PublishedState
+    var listeners: [Int: (topics: Topics, wakeup: ChangeSubscription.Wakeup)] = [:]
+    var lastListener = 0
+    var isOver = false
+  }
+
+  private let state: NIOLockedValueBox<State>
+
+  init(_ stamp: Stamp = .initial) { state = NIOLockedValueBox(State(published: PublishedState(stamp: stamp))) }
+
+  var stamp: Stamp { state.withLockedValue { $0.published.stamp } }
+  var readiness: DetailedNodeState { state.withLockedValue { $0.published.readiness } }
+  var serving: Connectivity? { state.withLockedValue { $0.published.serving } }
+  var knowsValue: Bool { state.withLockedValue { $0.published.knowsValue } }
+  var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }
+  var lines: [LogLine] { state.withLockedValue { $0.published.lines } }
+
+  /// Changes the state, and wakes those who wait for this topic.
+  func change(_ topic: Topics, _ body: (inout PublishedState) -> Void = { _ in }) {
+    for wakeup in wakeupsAfterChanging(topic, body) { wakeup.yield() }
+  }
+
+  /// The same for a caller that holds a lock, and must yield the wakeups after releasing it. Waking a task takes the
+  /// task's own lock, which is also held while the task's cancellation calls the node.
+  func wakeupsAfterChanging(_ topic: Topics, _ body: (inout PublishedState) -> Void) -> [ChangeSubscription.Wakeup] {
+    state.withLockedValue { state in
+      body(&state.published)
+      guard !state.listeners.isEmpty else { return [] }
+      let due = state.listeners.filter { $0.value.topics.contains(topic) }
+      for listener in due.keys { state.listeners[listener] = nil }
+      return due.map(\.value.wakeup)
+    }
+  }
+
+  /// The node has ended, so nothing changes any more.
+  func finish() {
+    let listeners = state.withLockedValue { state in
+      state.isOver = true
+      return state.listeners.values
+    }
+    for listener in listeners { listener.wakeup.finish() }
+  }
+
+  func changes(of topics: Topics) -> ChangeSubscription {
+    let listener = state.withLockedValue { state in
+      state.lastListener += 1
+      return state.lastListener
+    }
+    let (signals, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    wakeup.yield()
+    return ChangeSubscription(wakeup: wakeup, signals: signals.makeAsyncIterator()) { [state] in
+      let isOver = state.withLockedValue { state in
+        state.listeners[listener] = (topics, wakeup)
+        return state.isOver
+      }
+      if isOver { wakeup.finish() }
+    } forget: { [state] in
+      state.withLockedValue { $0.listeners[listener] = nil }
+    }
+  }
+}
+
+/// Tells one subscriber when to read the state: at once, and then after each change.
+package final class ChangeSubscription {
+  package typealias Wakeup = AsyncStream<Void>.Continuation
+
+  /// Lets others trigger an extra read with `yield`, or end the subscription with `finish`.
+  package let wakeup: Wakeup
+  private var signals: AsyncStream<Void>.Iterator
+  private let listen: () -> Void
+  private let forget: () -> Void
+
+  fileprivate init(
+    wakeup: Wakeup, signals: AsyncStream<Void>.Iterator, listen: @escaping () -> Void, forget: @escaping () -> Void
+  ) {
+    self.wakeup = wakeup
+    self.signals = signals
+    self.listen = listen
+    self.forget = forget
+  }
+
+  deinit { forget() }
+
+  /// Returns when it is time to read the state; false if the node has ended, or the task is cancelled.
+  package func next() async -> Bool {
+    guard await signals.next(isolation: #isolation) != nil, !Task.isCancelled else { return false }
+    // Subscribe before the caller reads, so that no change is missed.
+    listen()
+    return true
+  }
+
+  /// The same for an application's task; also false once its service is told to stop, which may be before the node is.
+  func nextUntilShutdown() async -> Bool {
+    await withGracefulShutdownHandler {
+      await next()
+    } onGracefulShutdown: { [wakeup] in
+      wakeup.finish()
+    }
+  }
+
+  /// Waits until the condition holds.
+  /// - Returns: false if the time is up, or the changes end before that.
+  package func wait(atMost time: Duration, until condition: () -> Bool) async -> Bool {
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { [wakeup] in if (try? await Task.sleep(for: time)) != nil { wakeup.finish() } }
+      defer { tasks.cancelAll() }
+      while await next() { if condition() { return true } }
+      return false
+    }
+  }
+}

@@ -1,0 +1,97 @@
+// `unum health`: asks the node on this machine or in this container whether it is ready. The exit status is the answer.
+//
+// It is for anything that runs commands as health checks, such as Docker: the image then needs no other HTTP client. It
+// asks over HTTP as any client would, so it also catches a node whose server hangs. A marker file would not do: the
+// image is read-only, and a hung node would leave the file in place.
+
+import ArgumentParser
+import AsyncHTTPClient
+import NIOPosix
+import Unum
+import UnumClient
+import UnumHTTP
+import UnumText
+
+/// Asks the local node's `/readyz`, or runs a `VoterCheck`.
+struct HealthCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "health",
+    abstract: "Ask whether the local node, or a voter, is ready.",
+    discussion: """
+      Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
+
+      With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
+      asked; any node can say where it is. Addresses and tokens then work as for unum get.
+      """)
+
+  /// Named like the node's own option, so that one environment serves both.
+  @Option(
+    help: ArgumentHelp(
+      "Where the node serves HTTP [HTTP_ADDR; default: \(Setting.named("http").defaultText)]", valueName: "ip:port"))
+  var http: String?
+  @Option(help: ArgumentHelp("Check that the voter with this name holds its seat.", valueName: "name"))
+  var voter: String?
+  @Argument(
+    help: ArgumentHelp("With --voter: nodes to ask, in place of the one on this machine.", valueName: "address"),
+    completion: .nothing)
+  var addresses: [String] = []
+  @OptionGroup var trust: TrustOptions
+
+  func run() async throws {
+    if let address = addresses.first, voter == nil || http != nil {
+      throw ConfigurationError(
+        given: address, problem: "addresses are only for --voter, in place of --http",
+        remedy: voter == nil ? "give --http \(address)" : "give one or the other")
+    }
+    if let voter { try await checkSeat(of: voter) } else { try await checkReadiness() }
+  }
+
+  private func checkSeat(of name: String) async throws {
+    let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
+    let asked = isLocal ? ["\(try HealthCommand.target(.ofProcess(["http": http])))"] : addresses
+    try await ClusterClient.run(asked, trust: trust) { client in
+      let problem = try await VoterCheck(name: name, client: client).problem()
+      HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
+      if problem != nil { throw ExitCode.failure }
+    }
+  }
+
+  private func checkReadiness() async throws {
+    let target = try HealthCommand.target(.ofProcess(["http": http]))
+    try trust.checkIsUsed(for: ["\(target)"])
+    do {
+      let client = try ClusterClient(
+        addresses: ["\(target)"], timeout: HealthCommand.timeLimit, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
+      )
+      // A node needs no token for this, so only one that was typed is sent.
+      if trust.tokenFile != nil { _ = try trust.load(into: client) }
+      return HealthCommand.say(try await client.readiness())
+    } catch let error as StoreError where error.code == .unavailable {
+      // A node's own line begins with "not ready" too.
+      for failure in error.failures { HealthCommand.say(failure.refusal?.detail ?? "not ready: \(failure)") }
+    } catch let error as ConfigurationError {
+      throw error
+    } catch {
+      HealthCommand.say("not ready: \(error)")
+    }
+    throw ExitCode.failure
+  }
+
+  private static func say(_ line: String) { Terminal.say(UntrustedText.visible(line, limit: .max)) }
+
+  /// An answer takes a millisecond. Docker's check allows three seconds, and we should report before it kills us.
+  private static let timeLimit: Duration = .seconds(2)
+
+  /// The address at which its own machine reaches a node with these options.
+  static func target(_ options: GivenOptions) throws -> Address {
+    let http = Setting.named("http")
+    let bound = try options.resolve([http]).server.bindAddress()
+    guard bound.port != 0 else {
+      throw ConfigurationError(
+        given: options.given(http)?.description ?? "", problem: "with port 0 the node takes any free port",
+        remedy: "give the port that its first log line names with --http")
+    }
+    // A socket bound to all addresses also listens on loopback, and one bound to `::` also takes IPv4.
+    return bound.isUnspecified ? Address(ipv4: 0x7F00_0001, port: bound.port) : bound
+  }
+}

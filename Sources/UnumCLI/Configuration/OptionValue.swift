@@ -1,0 +1,167 @@
+// The raw value of an option, with a parser and an error message for each kind of value.
+
+import Unum
+import UnumHTTP
+import UnumText
+
+/// A value and where it came from, so that an error can name the place to change.
+struct OptionValue {
+  enum Source {
+    case flag(String)
+    case variable(String)
+  }
+
+  let text: String
+  private let source: Source
+  private let isHidden: Bool
+
+  /// Longer values are cut in messages, so that the line fits a screen.
+  private static let shownLength = 80
+  /// A day. Nobody wants log lines less often than that, or waits longer for a stop.
+  private static let maximumSeconds = 86_400
+  /// More memory than anybody would spend on one integer.
+  private static let maximumMegabytes = 4096
+
+  /// - Parameter mayBeSecret: whether errors must leave out a text that looks like a token or a key.
+  init(_ text: String, from source: Source, mayBeSecret: Bool) {
+    self.text = text
+    self.source = source
+    let looksLikePath = text.hasPrefix("/") && Base64.bytes(Array(text.utf8)) == nil
+    isHidden = mayBeSecret && text.utf8.count >= AccessTokens.minimumLength && !looksLikePath
+  }
+
+  /// `--bind 10.0.0.300` or `BIND_ADDR=10.0.0.300`.
+  var description: String {
+    let cut = text.count > OptionValue.shownLength ? String(text.prefix(OptionValue.shownLength)) + "…" : text
+    let shown = isHidden ? "…" : cut
+    switch source {
+    case .flag(let flag): return "\(flag) \(text.isEmpty ? "''" : shown)"
+    case .variable(let variable): return "\(variable)=\(shown)"
+    }
+  }
+
+  func error(_ problem: String, remedy: String) -> ConfigurationError {
+    ConfigurationError(given: description, problem: problem, remedy: remedy)
+  }
+
+  // MARK: Lists
+
+  /// A comma-separated list of hosts, trimmed, in order. The word `none` is an empty list, so that a flag can override
+  /// the environment with it; write a host of that name as `none:7946`.
+  ///
+  /// An empty flag does not mean "none". It comes from `--join "$SEEDS"` where nobody has set `SEEDS`, and would start
+  /// a cluster of one beside the real one. The same goes for a list of nothing but commas.
+  func hosts() throws(ConfigurationError) -> [String] {
+    guard try !isNone() else { return [] }
+    let hosts = OptionValue.items(text)
+    if case .variable = source, !text.contains(",") { return hosts }
+    guard !hosts.isEmpty else {
+      throw error("names no host", remedy: "give host or host:port, separated by commas, or the word none")
+    }
+    return hosts
+  }
+
+  /// Whether a list was given as `none`, in any case.
+  func isNone() throws(ConfigurationError) -> Bool {
+    let items = OptionValue.items(text.lowercased())
+    guard items.contains("none") else { return false }
+    guard items.allSatisfy({ $0 == "none" }) else {
+      throw error("none together with hosts", remedy: "give either hosts or the word none")
+    }
+    return true
+  }
+
+  /// Names that browsers may use, without ports, because a browser may come through any port.
+  func hostNames() throws(ConfigurationError) -> [String] {
+    let names = try hosts()
+    for name in names where !UnumRoutes.Configuration.isValid(host: name) {
+      throw error(
+        "'\(name)' is not a host name alone", remedy: "give the name without a port; it counts for every port")
+    }
+    return names
+  }
+
+  /// Web origins (RFC 6454). A path or a wildcard would match nothing, and nobody would learn why.
+  func origins() throws(ConfigurationError) -> [String] {
+    let origins = try hosts()
+    for origin in origins where !UnumRoutes.Configuration.isValid(origin: origin) {
+      throw error(
+        "'\(origin)' is not the origin of a site",
+        remedy: "name each site by its scheme, host and perhaps port, such as https://shop.example.com")
+    }
+    return origins
+  }
+
+  /// The names of the voters, or none for the word `none`. Empty items stay, for the library to refuse: `"$A,$B,$C"`
+  /// with unset variables must not become a shorter list, or turn agreement off.
+  var voters: [String] {
+    label.lowercased() == "none" ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
+  }
+
+  /// The non-empty items of a comma-separated list, trimmed.
+  static func items(_ list: String) -> [String] { list.split(separator: ",").map(trimmed).filter { !$0.isEmpty } }
+
+  private static func trimmed(_ text: Substring) -> String {
+    let isBlank = { (character: Character) in character == " " || character == "\t" }
+    guard let last = text.lastIndex(where: { !isBlank($0) }) else { return "" }
+    return String(text[...last].drop(while: isBlank))
+  }
+
+  // MARK: Single values
+
+  /// The text without the spaces around it.
+  var label: String { OptionValue.trimmed(text[...]) }
+
+  func file(of kind: SecretFile.Kind) throws(ConfigurationError) -> SecretFile {
+    guard !text.isEmpty, UntrustedText.isVisible(text) else {
+      throw error("names no file", remedy: "give the path of one, or leave it out")
+    }
+    return SecretFile(kind: kind, given: description, path: text)
+  }
+
+  /// One of the cases of an enumeration. Case does not matter: LOG_LEVEL=INFO is as common as info.
+  func choice<Choice: CaseIterable & RawRepresentable<String>>(of type: Choice.Type) throws(ConfigurationError)
+    -> Choice
+  {
+    guard let choice = Choice(rawValue: text.lowercased()) else {
+      throw error("unknown", remedy: "give one of \(type.allCases.map(\.rawValue).joined(separator: ", "))")
+    }
+    return choice
+  }
+
+  func isYes() throws(ConfigurationError) -> Bool {
+    enum YesOrNo: String, CaseIterable { case yes, no }
+    return try choice(of: YesOrNo.self) == .yes
+  }
+
+  /// A value, which has generation 0; or with voters also `<generation>.<value>`.
+  func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
+    if let value = Int64(text) { return Stamp(generation: 0, value: value) }
+    let remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
+    guard let stamp = Stamp(text: text) else {
+      throw error("not an integer", remedy: hasVoters ? "\(remedy), or <generation>.<value>" : remedy)
+    }
+    guard hasVoters else { throw error("not an integer", remedy: "\(remedy); <generation>.<value> needs --voters") }
+    return stamp
+  }
+
+  /// A limit of at least one.
+  func count() throws(ConfigurationError) -> Int {
+    guard let count = Int(text), count > 0 else {
+      throw error("not a number above 0", remedy: "give a whole number, 1 or more")
+    }
+    return count
+  }
+
+  func seconds() throws(ConfigurationError) -> Duration { .seconds(try number(of: "seconds", OptionValue.maximumSeconds)) }
+
+  /// A number of bytes, given in megabytes of 2^20.
+  func megabytes() throws(ConfigurationError) -> Int { try number(of: "MB", OptionValue.maximumMegabytes) << 20 }
+
+  private func number(of unit: String, _ most: Int) throws(ConfigurationError) -> Int {
+    guard let number = Int(text), (0...most).contains(number) else {
+      throw error("not a number of \(unit)", remedy: "give a whole number from 0 to \(most)")
+    }
+    return number
+  }
+}

@@ -1,0 +1,87 @@
+// Reloads tokens, keys and certificates when their files change.
+//
+// It opens the files by name every few seconds and compares their content, so it needs no signal, and works however
+// they are replaced: in place, by a rename, or by swapping a link as Kubernetes does. Rejected: inotify and
+// modification times, each of which misses one of these ways.
+
+import Logging
+import NIOPosix
+
+/// Files that take effect together, such as a certificate and its key.
+struct FileReloader: Sendable {
+  /// The content of each file, or why one cannot be read.
+  private typealias Reading = Result<[SecretFile.Content], ConfigurationError>
+  typealias Report = @Sendable (Logger.Level, String) -> Void
+
+  private let name: String
+  private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
+  private var inUse: [SecretFile.Content]
+  private var previous: Reading
+  /// The reading that the last error message was about.
+  private var refused: Reading?
+
+  /// A change takes effect after one or two intervals. No program pauses that long in the middle of writing a small
+  /// file.
+  private static let interval: Duration = .seconds(2)
+  /// The least time between two readings, and all that we wait after SIGHUP, whose sender has finished writing.
+  private static let shortInterval: Duration = .milliseconds(100)
+  /// A network file system may block a read for minutes, and that must not hold up other tasks.
+  private static let thread = {
+    let pool = NIOThreadPool(numberOfThreads: 1)
+    pool.start()
+    return pool
+  }()
+
+  /// - Parameters:
+  ///   - name: what the files hold, for messages.
+  ///   - inUse: the files as the process read them at its start.
+  ///   - apply: puts the files' new content to use, in the same order. If it throws, it must have changed nothing.
+  init(
+    _ name: String, inUse: [SecretFile.Content],
+    apply: @escaping @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
+  ) {
+    self.name = name
+    self.apply = apply
+    self.inUse = inUse
+    previous = .success(inUse)
+  }
+
+  /// Polls the files until the task is cancelled.
+  /// - Parameter hangUps: each element makes the next two readings come sooner.
+  static func follow(_ all: [FileReloader], hangUps: AsyncStream<Void>? = nil, report: Report) async {
+    guard !all.isEmpty else { return }
+    let (rounds, next) = AsyncStream.makeStream(of: [Duration].self, bufferingPolicy: .bufferingOldest(2))
+    await withTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { while (try? await Task.sleep(for: interval)) != nil { next.yield([shortInterval]) } }
+      if let hangUps { tasks.addTask { for await _ in hangUps { next.yield([shortInterval, shortInterval]) } } }
+      var all = all
+      for await pauses in rounds {
+        for pause in pauses where (try? await Task.sleep(for: pause)) != nil {
+          for index in all.indices { await all[index].check(report) }
+        }
+      }
+    }
+  }
+
+  /// Reads the files, and applies a change once two reads in a row agree.
+  private mutating func check(_ report: Report) async {
+    guard let reading = try? await Self.thread.runIfActive({ [inUse] in Self.read(inUse.map(\.file)) }) else { return }
+    defer { previous = reading }
+    guard reading == previous, reading != .success(inUse) || refused != nil else { return }
+    do throws(ConfigurationError) {
+      // What was refused is tried again, because a certificate may have become valid meanwhile.
+      let contents = try reading.get()
+      if contents != inUse { try apply(contents) }
+      inUse = contents
+      refused = nil
+      report(.notice, "Reloaded the \(name)")
+    } catch {
+      if reading != refused { report(.error, "Keeping the old \(name): \(error)") }
+      refused = reading
+    }
+  }
+
+  private static func read(_ files: [SecretFile]) -> Reading {
+    Result { () throws(ConfigurationError) in try files.map { file throws(ConfigurationError) in try file.read() } }
+  }
+}

@@ -1,0 +1,17 @@
+// Binary search.
+//
+// The condition gets an index and not an element, because copying a member out of a list costs more than the search.
+
+enum BinarySearch {
+  /// The first index that satisfies the condition, given that all later ones do too; the count if none does.
+  @inline(__always)
+  static func first(below count: Int, where holds: (Int) -> Bool) -> Int {
+    var low = 0
+    var high = count
+    while low < high {
+      let middle = (low + high) / 2
+      if holds(middle) { high = middle } else { low = middle + 1 }
+    }
+    return low
+  }
+}

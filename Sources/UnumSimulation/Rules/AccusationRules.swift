@@ -1,0 +1,67 @@
+// Who accuses whom: an accusation names its accuser, and nobody may accuse in another's name. Each further accuser
+// makes a suspicion shorter, so an accusation with a wrong name would count as one that nobody made.
+//
+// To see an accusation we must decode the datagram, which costs ten times as much as reading its header. So we decode
+// only datagrams of a process that suspects somebody. No other process sends accusations, except when it marks a member
+// dead, which it reports. If a process accuses without a suspicion, we find that when somebody passes it on. A
+// refutation needs no such rule: only its author can make one, which `incarnationsAreOwn` checks.
+
+internal import UnumCore
+
+/// An accusation that was really made, by its accuser or by a liar in its name that nodes could believe.
+struct Accusation: Hashable {
+  var accuser: Address
+  var accused: Address
+  var incarnation: UInt64
+}
+
+/// The rules about the accusations that one process sends.
+struct AccusationRules {
+  private let cluster: UInt64
+  private var suspects: Set<Address> = []
+  /// How many probes have failed since the last datagram arrived. Nothing at all arrived during the second one.
+  private var failuresInSilence = 0
+
+  init(_ settings: Settings = Settings()) { cluster = Hash.of(settings.clusterIdentity) }
+
+  mutating func check(_ step: Step, _ node: Node, _ accusations: inout Set<Accusation>, _ findings: inout Findings) {
+    if case .received = step.event { failuresInSilence = 0 }
+    // Datagrams of this step may have left before its probe failed.
+    let isIsolated = failuresInSilence > 1
+    var suspectsSomebody = !suspects.isEmpty
+    let ourselves = node.identity.address
+    for case .report(.memberChanged(_, let address, _, let to, let reason)) in step.effects {
+      if to == .suspect { suspects.insert(address) } else { suspects.remove(address) }
+      suspectsSomebody = suspectsSomebody || to == .suspect
+      if reason == .probeFailed { failuresInSilence += 1 }
+      switch reason {
+      case .probeFailed, .suspicionExpired, .connectionLost, .portRefused:
+        if let held = node.claim(about: address) {
+          accusations.insert(Accusation(accuser: ourselves, accused: address, incarnation: held.incarnation))
+        }
+      case .ourselves, .joined, .told, .presumed, .refuted, .announced: break
+      }
+    }
+    guard suspectsSomebody else { return }
+    for case .send(let bytes, _) in step.effects {
+      guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
+      for record in message.rumours {
+        guard let accuser = record.accuser else { continue }
+        if isIsolated { findings.broken(.deafAccuseNobody, "accuses \(record.address), and hears nobody") }
+        checkAccusation(record, by: accuser, ourselves, &accusations, &findings)
+      }
+    }
+  }
+
+  private func checkAccusation(
+    _ record: Record, by accuser: Address, _ ourselves: Address, _ accusations: inout Set<Accusation>,
+    _ findings: inout Findings
+  ) {
+    // A process that names itself is an accuser: its own probe of an already suspect member has failed too.
+    let accusation = Accusation(accuser: accuser, accused: record.address, incarnation: record.incarnation)
+    if accuser == ourselves { accusations.insert(accusation) }
+    guard !accusations.contains(accusation) else { return }
+    findings.broken(
+      .accusationsAreOwn, "says that \(accuser) accuses \(record.address) at \(record.incarnation), which it never did")
+  }
+}

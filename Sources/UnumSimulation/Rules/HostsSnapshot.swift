@@ -1,0 +1,17 @@
+// What rules may see of the hosts.
+
+internal import UnumCore
+
+/// The hosts at one moment, as rules may see them.
+struct HostsSnapshot {
+  let hosts: [Host]
+  let mappings: PortMappings
+  let time: Instant
+
+  /// Whether nothing is wrong with a host itself.
+  func isHealthy(_ host: Int) -> Bool {
+    hosts[host].activity == .running && !hosts[host].isLeaving && hosts[host].lateness == .zero
+      && hosts[host].processor == nil && hosts[host].advertised == nil && !hosts[host].isRenumbered
+      && !mappings.concern(host)
+  }
+}

@@ -1,0 +1,109 @@
+// No write ignores what members within reach hold: a client's write goes on top of what every member has held for
+// longer than a stamp takes to spread.
+//
+// The protocol only promises that stamps spread, so the rule says when that is certain. Suppose that the path between
+// two hosts was clear, and each listed the other, since before one of them adopted its stamp. Then that host pushed the
+// stamp to the other or, if it lists more members than it pushes to, to its neighbours in the ring, which pushed it to
+// theirs. Also, a starting process asked its seed, provided that the seed was running and reachable and its name
+// resolved correctly. But if a node adopted a stamp during faults, its pushes may be lost, and only the next probe
+// finds the stamp, which may take a minute at the worst local health. The rule exempts that case; another rule checks
+// that all nodes converge in the end.
+//
+// The rule cannot apply to every write: the sides of a partition write concurrently, and report the loss later.
+
+internal import UnumCore
+
+/// The rule about what a client's write goes on top of.
+struct WriteBaseRule {
+  private var paths = PathState()
+  /// One for each host's process.
+  private var reaches: [ProcessView] = []
+
+  mutating func addHost() { reaches.append(ProcessView()) }
+
+  mutating func started(_ host: Int, at time: Instant) { reaches[host] = ProcessView(at: time) }
+
+  /// Checks again what is in the way. Call it after everything that is done from outside.
+  mutating func note(_ now: HostsSnapshot, _ network: Network, isQuiet: Bool, namesAreTrue: Bool) {
+    paths.note(now, network, isQuiet: isQuiet, namesAreTrue: namesAreTrue)
+  }
+
+  /// If the process accepted a client's write, checks that the write went on top of what others certainly held.
+  mutating func check(_ step: Step, _ node: Node, _ now: HostsSnapshot, _ findings: inout Findings) {
+    if now.hosts.count <= PathState.mostHosts, now.isHealthy(step.host), let base = base(of: step) {
+      checkWrite(step, on: base, now, &findings)
+    }
+    reaches[step.host].note(
+      step, own: node.identity.address, tombstoneLifetime: now.hosts[step.host].settings.tombstoneLifetime)
+  }
+
+  private func checkWrite(_ step: Step, on base: UInt64, _ now: HostsSnapshot, _ findings: inout Findings) {
+    // A node does not accept a generation that its clock does not allow.
+    let ceiling = Ceiling(wall: step.wall, released: now.hosts[step.host].settings.released).forMembers
+    for other in now.hosts.indices where other != step.host && now.isHealthy(other) {
+      guard let stamp = certain(for: step.host, from: other, above: base, now), base < stamp.generation,
+        stamp.generation <= ceiling
+      else { continue }
+      findings.broken(
+        .writesAreOnTop, "writes on top of generation \(base), and n\(other) held \(stamp) within its reach")
+    }
+  }
+
+  /// What a host must have learnt of another's stamp by now; nil when that is not certain, or when the other held
+  /// nothing above this generation. That is nearly always so, and then there is no need to look at all paths.
+  private func certain(for host: Int, from other: Int, above base: UInt64, _ now: HostsSnapshot) -> Stamp? {
+    let latest = now.time - WriteBaseRule.spreading
+    let clear = paths.since(host, other)
+    guard clear <= latest else { return nil }
+    let ours = reaches[host]
+    let theirs = reaches[other]
+    guard let held = theirs.held(at: latest), base < held.stamp.generation else { return nil }
+    // A process asks its seeds when it starts.
+    let isSeed = now.hosts[host].seeds.contains { $0.contains(other) }
+    let hasAsked = isSeed && clear <= ours.started && paths.namesSince <= ours.started
+    let asked = hasAsked ? theirs.held(at: ours.started)?.stamp : nil
+    guard clear < held.since, ours.lists(now.hosts[other].address, since: held.since),
+      theirs.lists(now.hosts[host].address, since: held.since)
+    else { return asked }
+    let reachesAll = held.others <= now.hosts[other].settings.fanout
+    return reachesAll || isWhole(since: held.since, now) ? held.stamp : asked
+  }
+
+  /// Whether all running nodes have reached and listed each other for this long, and nobody else: then the ring is
+  /// closed.
+  private func isWhole(since start: Instant, _ now: HostsSnapshot) -> Bool {
+    let members = now.hosts.indices.filter { now.hosts[$0].activity != .down }
+    return members.allSatisfy { one in
+      guard now.isHealthy(one), reaches[one].others == members.count - 1 else { return false }
+      return members.allSatisfy { other in
+        other == one
+          || (paths.since(one, other) < start && reaches[one].lists(now.hosts[other].address, since: start))
+      }
+    }
+  }
+
+  /// The generation on top of which the node accepted a client's write in this step; the first if there are several,
+  /// nil if there is none.
+  private func base(of step: Step) -> UInt64? {
+    // If there is a disk, the node makes the write now, and shows and answers it later.
+    if case .setRequested = step.event, step.latest > step.stamp, step.latest != reaches[step.host].latest {
+      return step.latest.generation - 1
+    }
+    if case .notified = step.event { return nil }
+    if step.event == .stored { return nil }
+    // The stamp published with the answer is the one that was written, whatever the answer says.
+    var written: Stamp?
+    for effect in step.effects {
+      switch effect {
+      case .publish(let stamp): written = stamp
+      case .answer(_, .accepted): return written.map { $0.generation - 1 }
+      default: break
+      }
+    }
+    return nil
+  }
+
+  /// How long a stamp takes to reach all members within reach: ten hops, each with the delay of a quiet network and
+  /// reordered once.
+  private static let spreading: Duration = .milliseconds(400)
+}

@@ -1,0 +1,136 @@
+// What a watch reports, in made-up time.
+
+import Testing
+import UnumCore
+
+@testable import UnumClient
+
+@Suite struct WatchStateMachineTests {
+  private struct Watcher {
+    let nodes: [Endpoint]
+    var view: WatchStateMachine
+    var now = ContinuousClock.now
+
+    init(floor: Stamp? = nil, followsReset: Bool = false) throws {
+      nodes = [try Endpoint("a"), try Endpoint("b")]
+      view = WatchStateMachine(cluster: floor.map { _ in "one" }, floor: floor, followsReset: followsReset, at: now)
+      _ = view.update(nodes, at: now)
+    }
+
+    mutating func end(_ place: Int, with failure: NodeFailure?) -> Bool { view.end(nodes[place], with: failure) }
+
+    mutating func open(_ place: Int, _ generation: UInt64, _ state: NodeState = .ready, cluster: String = "one") throws
+    {
+      try view.take(.head(NodeHeaders(state: state, cluster: cluster)), from: nodes[place])
+      try send(place, "value", #"{"generation":\#(generation),"value":5}"#)
+    }
+
+    mutating func send(_ place: Int, _ name: String, _ data: String) throws {
+      for line in [":", "event: \(name)", "data: \(data)", ""] { try view.take(.line(line), from: nodes[place]) }
+    }
+
+    /// All events of the next seconds.
+    mutating func events(for seconds: Int = 0) throws -> [ValueWatch.Event] {
+      var events: [ValueWatch.Event] = []
+      for second in 0...seconds {
+        if second > 0 { now += .seconds(1) }
+        while let event = try view.nextEvent(at: now) { events.append(event) }
+      }
+      return events
+    }
+  }
+
+  private func stamp(_ generation: UInt64) -> Stamp { Stamp(generation: generation, value: 5) }
+
+  @Test func `until somebody writes, the first address decides, whatever others or the session have`() throws {
+    var watcher = try Watcher(floor: Stamp(generation: 0, value: 42))
+    try watcher.open(1, 0)
+    try watcher.send(1, "value", #"{"generation":0,"value":42}"#)
+    #expect(try watcher.events() == [])
+    try watcher.open(0, 0)
+    #expect(try watcher.events(for: 9) == [.value(stamp(0))])
+    try watcher.open(1, 1)
+    #expect(try watcher.events() == [.value(stamp(1))])
+  }
+
+  @Test func `only a greater stamp of a ready node is reported`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 2)
+    try watcher.open(1, 9, .unready)
+    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
+    try watcher.open(1, 1)
+    #expect(try watcher.events(for: 9) == [])
+    try watcher.open(1, 3, .alone)
+    #expect(try watcher.events(for: 9) == [])
+    _ = watcher.end(0, with: nil)
+    #expect(try watcher.events(for: 9) == [.value(stamp(3)), .warning(.cutOff)])
+  }
+
+  @Test func `a node that is cut off does not win by answering first`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 9, .alone)
+    #expect(try watcher.events(for: 1) == [])
+    try watcher.open(1, 2)
+    #expect(try watcher.events(for: 9) == [.value(stamp(2))])
+  }
+
+  @Test func `what a node held before it was ready is never reported`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 0, .unready)
+    #expect(throws: NodeFailure.self) { try watcher.send(0, "state", #"{"state":"ready"}"#) }
+    let isDue = watcher.end(0, with: nil)
+    #expect(try isDue && watcher.events() == [])
+  }
+
+  @Test(arguments: [false, true]) func `it goes back only if asked to, and warns first`(followsReset: Bool) throws {
+    var watcher = try Watcher(floor: stamp(7), followsReset: followsReset)
+    try watcher.open(0, 1)
+    #expect(try watcher.events(for: 4) == [.warning(.behind(stamp(1)))])
+    #expect(try watcher.events(for: 60) == (followsReset ? [.reset(stamp(1))] : []))
+    try watcher.open(1, 7)
+    #expect(try watcher.events(for: 9) == [.value(stamp(7))])
+  }
+
+  @Test func `each episode of trouble has one warning, and a short one has none`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 1)
+    #expect(try watcher.events() == [.value(stamp(1))])
+    for (seconds, events) in [(9, [ValueWatch.Event.warning(.cutOff)]), (1, []), (9, [.warning(.cutOff)])] {
+      try watcher.send(0, "state", #"{"state":"alone"}"#)
+      #expect(try watcher.events(for: seconds) == events)
+      try watcher.send(0, "state", #"{"state":"ready"}"#)
+      #expect(try watcher.events() == [])
+    }
+    for place in 0...1 { _ = watcher.end(place, with: nil) }
+    #expect(try watcher.events(for: 9).map { "\($0)".contains("no node answers") } == [true])
+  }
+
+  @Test func `the first address decides on the cluster, even if it is slower`() throws {
+    var watcher = try Watcher()
+    try watcher.open(1, 9, cluster: "two")
+    #expect(try watcher.events() == [])
+    try watcher.open(0, 1)
+    #expect(try watcher.events(for: 9) == [.value(stamp(1)), .warning(.otherCluster(address: "b:8080"))])
+  }
+
+  @Test func `later it gives up only if every node refuses the token`() throws {
+    var watcher = try Watcher()
+    try watcher.open(0, 1)
+    #expect(try watcher.events() == [.value(stamp(1))])
+    let refusal = NodeProblem(status: 401, body: "", head: NodeHeaders(state: .ready, cluster: "one"))
+    _ = watcher.end(0, with: NodeFailure(try Endpoint("a"), .refused(refusal)))
+    _ = watcher.end(1, with: nil)
+    #expect(try watcher.events() == [], "the other node may come back, and take the token")
+    _ = watcher.end(1, with: NodeFailure(try Endpoint("b"), .refused(refusal)))
+    #expect(try watcher.events(for: 150).count == 1, "it warns, and waits for a new token")
+    #expect(throws: StoreError.self) { try watcher.events(for: 60) }
+  }
+
+  @Test func `it gives up if no address answers at the start`() throws {
+    var watcher = try Watcher()
+    _ = watcher.end(0, with: nil)
+    #expect(try watcher.events(for: 9) == [])
+    _ = watcher.end(1, with: nil)
+    #expect(throws: StoreError.self) { try watcher.events() }
+  }
+}

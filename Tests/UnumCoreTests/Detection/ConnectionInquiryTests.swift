@@ -1,0 +1,67 @@
+// What `ConnectionMonitor` decides after a connection ends, without a node. `ConnectionMonitorTests` has the same part in a
+// node.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct ConnectionInquiryTests {
+  /// How often the sentinels ping a member before they decide, if its port gives this answer.
+  private func inquiry(isOpen: Bool?) throws -> (pings: Int, ConnectionMonitor.Decisions) {
+    var sentinels = ConnectionMonitor.monitoring()
+    let member = try #require(sentinels.monitored.first)
+    sentinels.lostConnection(to: member, Context.withPeers(5, at: .seconds(1)))
+    var pings = 0
+    for millisecond in 1000..<3000 {
+      var outbox = Outbox()
+      let context = Context.withPeers(5, at: .milliseconds(millisecond))
+      let decisions = sentinels.advance(pingsNeeded: 4, context, into: &outbox)
+      pings += outbox.sent.count { $0.to == member }
+      if outbox.effects.contains(where: { if case .dial = $0 { true } else { false } }), let isOpen {
+        sentinels.portAnswered(member, isOpen: isOpen)
+      }
+      if !decisions.accused.isEmpty || !decisions.silent.isEmpty {
+        #expect(decisions.accused + decisions.silent == [member])
+        return (pings, decisions)
+      }
+    }
+    return (pings, ConnectionMonitor.Decisions())
+  }
+
+  @Test func `a silent member is accused after three pings if its port refuses, and otherwise probed sooner`() throws {
+    let refused = try inquiry(isOpen: false)
+    #expect(refused.pings == 3 && refused.1.accused.count == 1)
+    for isOpen in [true, nil] {
+      let other = try inquiry(isOpen: isOpen)
+      #expect(other.pings == 5 && other.1.accused.isEmpty && other.1.silent.count == 1)
+    }
+  }
+
+  @Test func `the last ping to a far member has time for its round trip, and the others do not wait`() throws {
+    var sentinels = ConnectionMonitor.monitoring()
+    var context = Context.withPeers(5, at: .seconds(1))
+    var outbox = Outbox()
+    let member = try #require(sentinels.monitored.first)
+    let index = try #require(context.members.index(of: member))
+    context.members.observe(at: index) { for _ in 1...4 { $0.answered(after: .milliseconds(80)) } }
+    sentinels.lostConnection(to: member, context)
+    sentinels.portAnswered(member, isOpen: false)
+    while sentinels.advance(pingsNeeded: 4, context, into: &outbox).accused.isEmpty, outbox.sent.count < 9 {
+      context.now.monotonic = sentinels.deadline
+    }
+    #expect(outbox.sent.count == 3 && context.time == start + .milliseconds(1120))
+  }
+
+  @Test func `a member that answers is not asked again`() throws {
+    var sentinels = ConnectionMonitor.monitoring()
+    let context = Context.withPeers(5, at: .seconds(1))
+    let member = try #require(sentinels.monitored.last)
+    sentinels.lostConnection(to: member, context)
+    #expect(sentinels.deadline == context.time)
+    sentinels.answered(member)
+    #expect(sentinels.deadline == .distantFuture)
+    // The next notify opens a connection to it again.
+    let next = sentinels.next(at: context.time)
+    #expect(next == member)
+  }
+}

@@ -1,0 +1,212 @@
+// One real node among voters that the test plays itself, so that a schedule can be written down message by message.
+
+import Testing
+
+@testable import UnumCore
+
+/// The voter p0 with the voters p1, p2 and so on, and the follower p9.
+struct VoterFixture {
+  /// The ballot in which p1 has had everybody store `state`.
+  static let ballot = Ballot(counter: 3, seat: 1, random: 0)
+  static let stamp = Stamp(generation: 3, value: 45)
+  static let follower = Peer(9)
+
+  /// The identity of the disk that has held this seat since the bootstrap.
+  static func disk(_ seat: Int) -> UInt64 { 100 + UInt64(seat) }
+
+  static func state(round: UInt64 = 5, stamp: Stamp = stamp, size: Int = 3) -> AgreedState {
+    AgreedState(round: round, stamp: stamp, seats: (0..<size).map { Seat(holder: disk($0), round: 1) })
+  }
+
+  static func record(
+    _ disk: UInt64, promised: Ballot = ballot, accepted: Ballot = ballot, _ state: AgreedState = state()
+  ) -> VoterRecord {
+    var record = VoterRecord(identity: disk)
+    (record.promised, record.accepted, record.state) = (promised, state.round == 0 ? .zero : accepted, state)
+    return record
+  }
+
+  /// A working voter's answer to a poll. p1 proposes.
+  /// - Parameter state: what it has synced. With a blank one it confirms no poll.
+  static func answer(_ seat: Int, nonce: UInt64 = 0, _ state: AgreedState = .blank) -> PollAnswer {
+    PollAnswer(
+      nonce: nonce, identity: disk(seat), accepted: state.round == 0 ? .zero : ballot, round: state.round,
+      highest: .zero,
+      disk: .working, holdsSeat: true, isProposing: seat == 1, heard: SeatSet(bits: 0b11111))
+  }
+
+  var fixture: NodeFixture
+  private var requests: UInt64 = 0
+
+  /// A node that has just started on a disk with this state, and has met the others.
+  /// - Parameter name: with another name than p0 it does not vote, and `Peer(10)` has that seat.
+  init(
+    _ state: AgreedState = state(), name: String = "p0", seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }
+  ) {
+    let size = state.round == 0 ? 3 : state.seats.count
+    let record = state.round == 0 ? VoterRecord(identity: VoterFixture.disk(0)) : VoterFixture.record(VoterFixture.disk(0), state)
+    fixture = NodeFixture(seed: seed, name: name, restored: state.round == 0 ? .initial : state.stamp, votes: record) {
+      $0.voters = VoterSet((0..<size).map { "p\($0)" })
+      change(&$0)
+    }
+    fixture.join((1..<size).map { Peer($0) } + [name == "p0" ? VoterFixture.follower : Peer(10, named: "p0")])
+    guard name == "p0" else { return }
+    for seat in 1..<size { report(VoterFixture.answer(seat), from: Peer(seat)) }
+  }
+
+  /// A voter that knows that it holds its seat, and has nothing to do.
+  static func seated(size: Int = 3, seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }) -> VoterFixture {
+    var voting = VoterFixture(state(size: size), seed: seed, change)
+    voting.hear(.commit(state(size: size)), from: 1)
+    return voting
+  }
+
+  /// A voter that has taken over, and the state that it has committed.
+  static func proposing(size: Int = 3) throws -> (voting: VoterFixture, ballot: Ballot, state: AgreedState) {
+    var voting = seated(size: size)
+    voting.askForRound()
+    let ballot = try voting.takeOver()
+    let promised = (1..<size).flatMap { voting.promise(ballot, from: $0, VoterFixture.state(size: size)) }
+    let state = try #require(promised.proposals.first)
+    let stored = (1..<size).flatMap { voting.store(state, in: ballot, from: $0) }
+    try #require(stored.commits == [state])
+    return (voting, ballot, state)
+  }
+
+  var status: AgreementStatus? { fixture.node.agreement }
+  var states: [VoterState]? { status?.voters.map(\.state) }
+
+  @discardableResult
+  mutating func hear(_ message: AgreementMessage, from peer: Peer) -> [Effect] {
+    fixture.receive(.agreement(message), from: peer)
+  }
+
+  @discardableResult
+  mutating func hear(_ message: AgreementMessage, from number: Int) -> [Effect] { hear(message, from: Peer(number)) }
+
+  @discardableResult
+  mutating func ask(_ change: AgreedOperation.Change, if condition: Stamp? = nil, within timeout: Duration? = nil)
+    -> [Effect]
+  {
+    requests += 1
+    return fixture.handle(
+      .operationRequested(AgreedOperation(change, if: condition), RequestID(requests), within: timeout))
+  }
+
+  /// Asks for an operation that takes a round, and changes nothing.
+  @discardableResult
+  mutating func askForRound() -> [Effect] { ask(.set(0), if: Stamp(generation: 0, value: -1)) }
+
+  /// A voter answers a poll like this, now and from now on.
+  @discardableResult
+  mutating func report(_ answer: PollAnswer, from peer: Peer) -> [Effect] {
+    fixture.pollAnswers[peer.address] = answer
+    return hear(.pollAnswer(answer), from: peer)
+  }
+
+  /// A member gossips this stamp.
+  @discardableResult
+  mutating func gossip(_ stamp: Stamp) -> [Effect] {
+    var witness = VoterFixture.follower
+    witness.stamp = stamp
+    return fixture.receive(from: witness)
+  }
+
+  @discardableResult
+  mutating func pass(_ milliseconds: Int) -> [Effect] { fixture.pass(.milliseconds(milliseconds)) }
+
+  /// Waits until the node takes over, and returns its new ballot.
+  mutating func takeOver() throws -> Ballot {
+    var ballots: [Ballot] = []
+    for _ in 0..<60_000 where ballots.isEmpty { ballots = pass(1).prepares }
+    return try #require(ballots.first)
+  }
+
+  /// A voter promises, and says what it has accepted before.
+  @discardableResult
+  mutating func promise(
+    _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = ballot, _ state: AgreedState = state()
+  ) -> [Effect] {
+    hear(.vote(VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)), from: seat)
+  }
+
+  /// A voter has stored a proposal.
+  @discardableResult
+  mutating func store(_ state: AgreedState, in ballot: Ballot, from seat: Int, disk: UInt64? = nil) -> [Effect] {
+    promise(ballot, from: seat, disk: disk, accepted: ballot, state)
+  }
+
+  /// A machine with this disk asks for a seat.
+  @discardableResult
+  mutating func claim(by peer: Peer, disk: UInt64) -> [Effect] {
+    hear(.submit(identity: disk, Batch(id: 1, after: 0, operations: [])), from: peer)
+  }
+
+  /// These peers stop, and the node finds that out.
+  @discardableResult
+  mutating func bury(_ peers: Peer...) -> [Effect] {
+    fixture.answering.removeAll { peer in peers.contains { $0.address == peer.address } }
+    return peers.flatMap { fixture.receive(from: $0, rumours: [$0.record(.left)]) }
+  }
+}
+
+extension Peer {
+  init(_ number: Int, named name: String) {
+    self.init(number)
+    self.name = name
+  }
+}
+
+extension VoterView {
+  static let healthy = VoterView(states: [.voting, .voting, .voting], proposer: 1)
+}
+
+extension AgreedState {
+  var holders: [UInt64] { seats.map(\.holder) }
+
+  /// The next round, in which only the first seat changes.
+  func next(holder: UInt64 = VoterFixture.disk(0), batch: UInt64, operations: [AgreedOperation] = []) -> AgreedState {
+    var next = self
+    next.round += 1
+    next.seats[0] = Seat(holder: holder, round: next.round, batch: batch, before: stamp)
+    for operation in operations { _ = operation.apply(to: &next.stamp) }
+    return next
+  }
+
+  func next(applying batch: Batch) -> AgreedState { next(batch: batch.id, operations: batch.operations) }
+}
+
+extension [Effect] {
+  /// The messages about agreement apart from polls, and where they go.
+  var messages: [(message: AgreementMessage, to: Address)] {
+    allLetters.filter { if case .poll = $0.message { false } else { true } }
+  }
+
+  var allLetters: [(message: AgreementMessage, to: Address)] {
+    sent.compactMap { if case .agreement(let message) = $0.message.body { (message, $0.to) } else { nil } }
+  }
+
+  /// What the messages hold, each once, however often and to however many it was sent.
+  private func distinct<Part: Equatable>(_ part: (AgreementMessage) -> Part?) -> [Part] {
+    allLetters.compactMap { part($0.message) }.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+  }
+
+  var prepares: [Ballot] { distinct { if case .prepare(let ballot) = $0 { ballot } else { nil } } }
+  var proposals: [AgreedState] { distinct { if case .accept(_, let state) = $0 { state } else { nil } } }
+  var votes: [VoterRecord] { distinct { if case .vote(let record) = $0 { record } else { nil } } }
+  var commits: [AgreedState] { distinct { if case .commit(let state) = $0 { state } else { nil } } }
+  var batches: [Batch] { distinct { if case .submit(_, let batch) = $0 { batch } else { nil } } }
+  var polls: [UInt64] { distinct { if case .poll(let nonce) = $0 { nonce } else { nil } } }
+  var pollAnswers: [PollAnswer] { distinct { if case .pollAnswer(let answer) = $0 { answer } else { nil } } }
+  var views: [VoterView] { distinct { if case .forwardingToken(_, let view) = $0 { view } else { nil } } }
+  var forwardingTokens: [ForwardingToken] {
+    distinct { if case .forwardingToken(let forwardingToken, _) = $0 { forwardingToken } else { nil } }
+  }
+  var forwards: [Forward] { distinct { if case .forward(let forward) = $0 { forward } else { nil } } }
+  var verdicts: [AgreedResults] { distinct { if case .verdict(_, let verdict, _) = $0 { verdict } else { nil } } }
+
+  var outcomes: [AgreedOutcome] { answers.compactMap { if case .agreed(let outcome) = $0 { outcome } else { nil } } }
+  var agreementReports: [AgreementReport] {
+    reports.compactMap { if case .agreement(let news) = $0 { news } else { nil } }
+  }
+}

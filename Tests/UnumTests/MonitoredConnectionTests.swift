@@ -1,0 +1,114 @@
+// The connections to monitored members, and the ports of suspects, on real sockets.
+
+import NIOCore
+import NIOPosix
+import TestHelpers
+import Testing
+import UnumCore
+import UnumFiles
+
+@testable import Unum
+
+@Suite(.ownThreads) struct MonitoredConnectionTests {
+  private static let empty = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+  private let member = Address(ipv4: 0x0A00_0001, port: 7946)
+
+  /// A notifier that keeps other connections for no time at all.
+  private func make(answer: TimeAmount = .seconds(60)) -> (Notifier, Collected<Event>) {
+    let events = Collected<Event>()
+    var times = NotifyTimeouts()
+    times.connect = .seconds(60)
+    times.answer = answer
+    times.idle = .zero
+    return (
+      Notifier(peers: [], name: "n1", cluster: "unum", loop: Loopback.group.next(), times: times) { events.add($0) },
+      events
+    )
+  }
+
+  @Test func `the connection to a monitored member is kept, and its end is reported`() async throws {
+    let server = try await RawHTTPServer(answer: Self.empty)
+    let (notifier, events) = make()
+    notifier.keepConnections(to: [member])
+    for round in 1...3 {
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+    }
+    #expect(server.requests.all.map(\.connection) == [1, 1, 1])
+    #expect(!events.all.contains(.connectionEnded(member)))
+    server.hangUp()
+    try await eventually("its end is reported") { events.all.last == .connectionEnded(member) }
+    #expect(events.all.count { $0 == .connectionEnded(member) } == 1)
+    await notifier.close()
+    try await server.close()
+  }
+
+  @Test func `a connection that ends under a notify is reported as well`() async throws {
+    let server = try await RawHTTPServer(answer: "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Once: 1\r\n\r\n")
+    let (notifier, events) = make()
+    notifier.keepConnections(to: [member])
+    for round in 1...2 {
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      try await eventually("it is delivered") { notifier.count(of: .delivered) == UInt64(round) }
+    }
+    // The count rises before the report.
+    try await eventually("all is reported") { events.all.count == 3 }
+    #expect(events.all == [.notifyDelivered(member), .connectionEnded(member), .notifyDelivered(member)])
+    await notifier.close()
+    try await server.close()
+  }
+
+  @Test func `connections that we end ourselves, and those to others, are reported to nobody`() async throws {
+    let server = try await RawHTTPServer(answer: Self.empty)
+    let (notifier, events) = make()
+    notifier.keepConnections(to: [member])
+    notifier.post(.initial, to: .member(member, http: server.address))
+    try await eventually("it is delivered") { notifier.count(of: .delivered) == 1 }
+    notifier.keepConnections(to: [])
+    try await eventually("it is not kept") { server.closed.all == [1] }
+    notifier.post(.initial, to: .member(member, http: server.address))
+    try await eventually("it is not kept") { server.closed.all == [1, 2] }
+    try await eventually("both are reported") { events.all.count == 2 }
+    await notifier.close()
+    #expect(events.all == [.notifyDelivered(member), .notifyDelivered(member)])
+    try await server.close()
+  }
+
+  /// A paused process is silent as well, and its kernel would say if it had ended.
+  @Test func `a connection that we end for a late answer is no evidence`() async throws {
+    let server = try await RawHTTPServer(answer: Self.empty)
+    let (notifier, events) = make(answer: .seconds(1))
+    notifier.keepConnections(to: [member])
+    // On a busy machine, an answer may come too late without our doing.
+    for attempt in 1...60 where notifier.count(of: .delivered) == 0 {
+      notifier.post(.initial, to: .member(member, http: server.address))
+      try await eventually("the notify has ended") {
+        notifier.count(of: .delivered) + notifier.count(of: .failed) == attempt
+      }
+    }
+    server.hold()
+    let failures = notifier.count(of: .failed)
+    notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
+    try await eventually("it is given up on both connections") { notifier.count(of: .failed) == failures + 1 }
+    #expect(events.all == [.notifyDelivered(member)])
+    await notifier.close()
+    try await server.close()
+  }
+
+  /// On a busy machine, an attempt may take too long. A node would then wait for its pings.
+  private static func isOpen(_ address: Address) async throws -> Bool {
+    for _ in 0..<60 {
+      if let isOpen = try? await PortDialer.dial(address, on: Loopback.group.next()).get() { return isOpen }
+    }
+    throw ChannelError.connectTimeout(.zero)
+  }
+
+  @Test(.enabled(if: TestMachine.isLinux, "needs all of 127.0.0.0/8"))
+  func `a port says whether something listens there`() async throws {
+    let server = try await RawHTTPServer(answer: nil, host: Loopback.own(7).host)
+    #expect(try await Self.isOpen(server.address))
+    try await eventually("the connection is closed") { !server.closed.all.isEmpty }
+    try await server.close()
+    #expect(try await !Self.isOpen(server.address))
+  }
+}
