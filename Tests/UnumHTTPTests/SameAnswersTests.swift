@@ -114,7 +114,7 @@ import UnumText
     let prepared = PreparedResponses()
     var made = 0
     func ask(_ format: Format, _ generation: UInt64, _ state: NodeState) -> String {
-      prepared.reply(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
+      prepared.response(.value(isJSON: format == .json), at: Stamp(generation: generation, value: 5), in: state) {
         made += 1
         return RouteResponse("\(made)")
       }.body

@@ -105,7 +105,8 @@ package struct Trace: Sendable {
     case .storeVotes(let votes, let stamp):
       add(stamp)
       add(votes.state.stamp)
-    case .readiness(let state): hash = Hash.mix(hash ^ (state.serving == nil ? 6 : 7))
+    case .readiness(.ready): hash = Hash.mix(hash ^ 6)
+    case .readiness: hash = Hash.mix(hash ^ 7)
     case .resolve(let seed): hash = Hash.mix(hash ^ UInt64(seed))
     case .left(let confirmed): hash = Hash.mix(hash ^ UInt64(confirmed))
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
