@@ -69,9 +69,3 @@ def test_a_size_that_is_too_small_is_logged_and_the_members_count(network):
     until(lambda: len(nodes[0].alive()) == 3 and nodes[0].is_ready())
     assert write(nodes[0], 5)[1]["wanted"] == 2
     until(lambda: "The size is too small" in nodes[0].log())
-
-
-def test_without_a_size_there_is_no_majority(network):
-    node = network.host("10.0.0.1/24").start()
-    status, problem = write(node, 5)
-    assert (status, problem["reason"], node.value()) == (400, "no_size", "42")

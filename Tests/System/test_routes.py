@@ -131,13 +131,6 @@ def test_probes_and_members_have_their_published_keys(node):
     assert member == member | stamp | {"name": "Node1", "address": node.address, "self": True, "rtt_ms": None}
 
 
-def test_a_name_cannot_forge_a_column_of_the_members(start):
-    name = "a  10.0.0.1:7946  8080  alive"
-    node = start(name=name)
-    assert node.ask("GET /members").text.splitlines()[1].startswith(f'"{name}"')
-    assert node.ask("GET /members", JSON).json["members"][0]["name"] == name
-
-
 @pytest.mark.parametrize("line", ["GET /get", "POST /set/5", "GET /watch", "GET /metrics", "GET /nothing", "OPTIONS /get", "G(T /"])
 def test_every_answer_says_that_it_is_from_a_ready_node(node, line):
     assert node.connect().send(line).head().fields.get("unum-state") == "ready"

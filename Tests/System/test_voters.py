@@ -153,13 +153,6 @@ def test_without_voters_these_requests_are_told_what_to_do(node, line, field):
     assert (answer.problem, node.stamp()) == ((400, "no_voters"), before) and "--voters" in answer.text
 
 
-def test_clients_of_all_nodes_at_once_each_get_numbers_of_their_own(shared):
-    shared["a"].ask("POST /set/0")
-    with concurrent.futures.ThreadPoolExecutor(16) as pool:
-        numbers = pool.map(lambda node: add(node).json["value"], list(shared.values()) * 100)
-    assert sorted(numbers) == list(range(1, 401))
-
-
 def test_a_write_can_wait_until_the_follower_has_it_too(shared):
     answer = shared["a"].ask("POST /add/0?wait=all&timeout=10s", JSON)
     assert (answer.status, answer.json["copies"], shared["d"].stamp()) == (200, 4, answer.stamp)

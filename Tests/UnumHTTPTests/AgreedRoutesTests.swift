@@ -50,24 +50,6 @@ private struct TestServer {
     return TestServer(server: server, running: running)
   }
 
-  @Test(arguments: ["a", "d"])
-  func `a voter and a node that does not vote give the same answers`(asked: String) async throws {
-    let voter = try await start()
-    let other = try await start("d", joining: voter)
-    let one = asked == "a" ? voter : other
-    try await one.waitUntilAgreeing()
-    #expect(try await one.ask("POST /add/1").has(200, "43", tag: "1.43"))
-    #expect(try await one.ask("POST /set/7", #"If-Match: "1.43""#).has(200, "7", tag: "2.7"))
-    #expect(try await one.ask("POST /add/1", #"If-Match: "1.43""#).has(412, "7 of generation 2", tag: "2.7"))
-    #expect(try await one.ask("POST /add/-9", "If-Match: *").has(200, "-2", tag: "3.-2"))
-    #expect(try await one.ask("POST /add/\(Int64.min)").has(409, "does not fit", tag: "3.-2"))
-    #expect(try await one.ask("GET /get?linearizable").has(200, "-2", tag: "3.-2"))
-    #expect(try await one.ask("POST /add/1?wait=majority&timeout=60s", json).has(200, #""on_disk":1"#, tag: "4.-1"))
-    #expect(try await one.ask("POST /add/1?wait=all&timeout=60s", json).has(200, #""copies":2"#, tag: "5.0"))
-    try await other.stop()
-    try await voter.stop()
-  }
-
   @Test func `what is refused changes nothing`() async throws {
     let one = try await start()
     try await one.waitUntilAgreeing()

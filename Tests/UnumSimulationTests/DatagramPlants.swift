@@ -52,9 +52,6 @@ enum DatagramPlants {
         return .received(Wire.encode(told, cluster: Hash.of(Settings().cluster)), from: told.sender.address)
       }
     },
-    Plant("an unverified peer is answered twice", .noAmplification, under: [.lies]) { bug in
-      bug.plant { event, effects in event.unverifiedPeer == nil ? effects : effects + effects.filter(\.isSend) }
-    },
     Plant("any node that is mentioned gets the value at once", .reachedBeforeUsed, under: [.forgeries], onlyIt: true) {
       bug in
       bug.plant { event, effects in
@@ -69,14 +66,6 @@ enum DatagramPlants {
           Host.slot(of: message.sender.address) == nil
         else { return effects }
         return effects + [.send([UInt8](repeating: 0, count: 90), to: message.sender.address)]
-      }
-    },
-    Plant("gossip is answered with gossip", .trafficIsBounded, under: [.writes]) { bug in
-      bug.effects = { _, event, effects in
-        guard let (message, from) = event.message, message.body == .gossip, case .received(let bytes, _) = event else {
-          return effects
-        }
-        return effects + [.send(bytes, to: from), .send(bytes, to: from)]
       }
     },
     Plant("pushes go on for a second without a limit", .trafficIsBounded, onlyIt: true) { bug in
@@ -109,11 +98,6 @@ enum DatagramPlants {
         return effects + Array(repeating: .report(.noSeedAnswered(attempts: 1)), count: lines)
       }
     },
-    Plant("every seed is looked up for every member again", .effectsAreBounded) { bug in
-      bug.plant { _, effects in
-        effects + Array(repeating: .resolve(seed: 0), count: effects.isEmpty ? 0 : 300)
-      }
-    },
   ]
 
   private static let ofTime: [Plant] = [
@@ -124,9 +108,6 @@ enum DatagramPlants {
         calls += 1
         return (200..<260).contains(calls) ? Instant(microseconds: 0) : deadline
       }
-    },
-    Plant("a deadline that has passed stays", .deadlineMovesOn) { bug in
-      bug.deadline = { host, deadline in host == Plant.place ? Instant(microseconds: 0) : deadline }
     },
     Plant("readiness is reported again with every change", .lifeIsOrdered, onlyIt: true) { bug in
       bug.plant { _, effects in

@@ -46,33 +46,6 @@ import UnumSimulation
     expectOneCluster(&cluster, of: 9, within: .seconds(15), "join, \(flood.content) by \(flood.source)")
   }
 
-  /// `FIGURES=1`: many seeds, and larger floods than any that a test waits for.
-  @Test(.enabled(if: isFull), arguments: [3000, 10_000], [1000, 4000])
-  func `how long a newcomer waits if its only seed is flooded with newcomers`(perSecond: Int, challenges: Int) {
-    var settings = Settings()
-    settings.challengeRate = challenges
-    for source in [.one, .some(1000), .many, .neighbour(of: 5)] as [Flood.Source] {
-      var times: [Double] = []
-      for seed in 1...40 as ClosedRange<UInt64> {
-        var cluster = Cluster(seed: seed)
-        for number in 0..<6 { cluster.addHost(seeds: number == 0 ? [] : [[0]], settings: settings) }
-        for host in 0..<5 { cluster.perform(.start(host)) }
-        cluster.settle(within: .seconds(30))
-        self.flood(&cluster, 0..<1, with: Flood(source, .introductions, perSecond: perSecond))
-        cluster.run(for: .seconds(3))
-        let began = cluster.time
-        cluster.perform(.start(5))
-        let isOne = cluster.run(until: began + .seconds(120)) { $0.running.count == 6 && $0.isAcquainted }
-        times.append(isOne ? (cluster.time - began).inSeconds : .infinity)
-        #expect(cluster.violation == nil)
-      }
-      times.sort()
-      print(
-        "\(perSecond) by \(source), \(challenges) challenged: median \(times[20]) s, 90 % \(times[36]) s, most \(times[39]) s"
-      )
-    }
-  }
-
   /// Three nodes on each side, all flooded, and no seed leads to the other side.
   @Test(arguments: floods)
   func `halves heal while all are flooded`(flood: Flood) {

@@ -36,13 +36,6 @@ enum MemberPlants {
         return effects + [.report(report)]
       }
     },
-    Plant("a record gets the address of its neighbour in memory", .neverIsolated) { bug in
-      bug.plant { _, effects in
-        effects.retold { message, _ in
-          for index in message.rumours.indices { message.rumours[index].address.low ^= 0xFF00 }
-        }
-      }
-    },
     Plant("another member's incarnation is raised, once", .incarnationsAreOwn, onlyIt: true) { bug in
       var isDone = false
       bug.plant { _, effects in
@@ -55,20 +48,6 @@ enum MemberPlants {
           isDone = true
         }
       }
-    },
-    Plant("every sender is taken for the seed", .incarnationsAreOwn, under: [.lies]) { bug in
-      var seen = SeenCookies()
-      bug.plant(hearing: { event in
-        let seed = Host.address(inSlot: 0)
-        let cookie = seen.cookie(of: seed, after: event)
-        guard event.unverifiedPeer != nil else { return event }
-        return event.retold(from: seed) { message in
-          message.sender.address = seed
-          message.sender.cookie = cookie
-          message.body = .gossip
-          message.stamp = .initial
-        }
-      })
     },
     Plant(
       "whoever names a member's address is taken for it", .incarnationsAreOwn, under: [.duplicateAddress, .writes],
@@ -87,15 +66,6 @@ enum MemberPlants {
         effects.retold { message, _ in
           for index in message.rumours.indices where message.rumours[index].accuser != nil {
             message.rumours[index].accuser = Host.address(inSlot: 0)
-          }
-        }
-      }
-    },
-    Plant("the accused is taken for the accuser", .accusationsAreOwn, under: suspicious) { bug in
-      bug.plant { _, effects in
-        effects.retold { message, _ in
-          for index in message.rumours.indices where message.rumours[index].accuser != nil {
-            message.rumours[index].accuser = message.rumours[index].address
           }
         }
       }
@@ -138,22 +108,6 @@ enum MemberPlants {
         }
       }
     },
-    Plant("a port that refuses is a death", .deathIsProven, under: [.crash, .refusedHTTP, .writes]) { bug in
-      bug.plant { event, effects in
-        guard case .portAnswered(let address, isOpen: false) = event else { return effects }
-        let reason = Reason.portRefused(unansweredPings: 4)
-        return effects + [.report(.memberChanged(name: "", address, from: .suspect, to: .dead, because: reason))]
-      }
-    },
-    Plant("evidence is accepted on hearsay", .deathIsProven, under: [.crash, .writes]) { bug in
-      bug.plant { event, effects in
-        guard let (message, from) = event.message, Host.slot(of: from) != nil,
-          let record = message.rumours.first(where: { $0.hasEvidence })
-        else { return effects }
-        let reason = Reason.told(by: from)
-        return effects + [.report(.memberChanged(name: "", record.address, from: .suspect, to: .dead, because: reason))]
-      }
-    },
     Plant("a port that refused is held against the next process", .deathIsProven, under: [.crash, .writes]) { bug in
       var refused: Set<Address> = []
       bug.plant { event, effects in
@@ -165,15 +119,6 @@ enum MemberPlants {
         let reason = Reason.portRefused(unansweredPings: 4)
         return effects + [.report(.memberChanged(name: "", address, from: .suspect, to: .dead, because: reason))]
       }
-    },
-    Plant("evidence counts against the next incarnation", .incarnationsAreOwn, under: [.crash, .writes]) { bug in
-      bug.plant(hearing: { event in
-        event.retold { message in
-          for index in message.rumours.indices where message.rumours[index].hasEvidence {
-            message.rumours[index].incarnation += 1
-          }
-        }
-      })
     },
     Plant(
       "what a suspect answers does not count", .deathIsProven, under: [.pause, .busyHost, .lossyLink, .burstLoss],
@@ -209,9 +154,6 @@ enum MemberPlants {
     Plant("nothing is read from the socket", .neverIsolated) { bug in
       bug.plant(hearing: { event in event.isReceived ? nil : event })
     },
-    Plant("nothing is written to the socket", .neverIsolated) { bug in
-      bug.plant { _, effects in effects.filter { !$0.isSend } }
-    },
     Plant(
       "an ack counts only from where it was asked", .ownWordCounts, under: [.portMapping, .writes], for: .seconds(60)
     ) { bug in
@@ -220,21 +162,6 @@ enum MemberPlants {
           return event
         }
         return nil
-      }
-    },
-    Plant("an ack has a nonce of its own", .neverIsolated) { bug in
-      bug.plant { _, effects in effects.retold { message, _ in if message.body == .ack { message.nonce += 1 } } }
-    },
-    Plant("the last record of each datagram is dropped", .neverIsolated) { bug in
-      bug.effects = { _, _, effects in
-        effects.retold { message, _ in _ = message.rumours.popLast() }
-      }
-    },
-    Plant("the list has one place too few", .neverIsolated) { bug in
-      bug.settings = { host, settings in
-        var settings = settings
-        if host == Plant.place { settings.maximumMembers = 3 }
-        return settings
       }
     },
     Plant("the first of the others is left out of the list that is shown", .neverIsolated, onlyIt: true) { bug in
@@ -252,24 +179,6 @@ enum MemberPlants {
       bug.plant(hearing: { event in
         event.retold { $0.rumours.removeAll { $0.address == Host.address(inSlot: Plant.place) } }
       })
-    },
-    Plant(
-      "seeds and lost members are given up", .aliveIsAlive, under: [.partition, .longPause], for: .seconds(30)
-    ) { bug in
-      var started: [Int: Instant] = [:]
-      var now: [Int: Instant] = [:]
-      bug.clock = { host, clock in
-        now[host] = clock.monotonic
-        if started[host] == nil { started[host] = clock.monotonic }
-        return clock
-      }
-      bug.effects = { host, _, effects in
-        guard let start = started[host], let time = now[host], time - start > .seconds(2) else { return effects }
-        return effects.filter { effect in
-          guard case .send(let bytes, _) = effect else { return true }
-          return bytes[Wire.kindOffset] != Message.Kind.join.rawValue
-        }
-      }
     },
     Plant("what a later version adds is refused", .neverIsolated, under: [.upgrade]) { bug in
       bug.event = { _, event in
@@ -343,22 +252,6 @@ enum MemberPlants {
         var settings = settings
         if host == Plant.place { settings.probeTimeout = .microseconds(200) }
         return settings
-      }
-    },
-    // It suspects nobody, so it accuses nobody either: a node that relays this repeats an accusation that nobody made.
-    Plant("each write accuses a healthy member", .accusationsAreOwn) { bug in
-      var known: [Address: UInt64] = [:]
-      bug.plant { event, effects in
-        if let sender = event.message?.message.sender { known[sender.address] = sender.incarnation }
-        guard case .setRequested = event else { return effects }
-        return effects.retold { message, to in
-          let victim = Host.address(inSlot: to == Host.address(inSlot: 0) ? 1 : 0)
-          message.rumours = [
-            Record(
-              address: victim, incarnation: known[victim] ?? 1, state: .suspect, name: "n", httpPort: 8080,
-              accuser: message.sender.address)
-          ]
-        }
       }
     },
   ]

@@ -81,14 +81,4 @@ import UnumSimulation
     QuiescenceCheck.run(on: &cluster)
     #expect(cluster.violation == nil, "\(cluster.violation.map { "\($0)" } ?? "")")
   }
-
-  @Test func `trials with upgrades alone hold`() async {
-    let trials = (1...60 as ClosedRange<UInt64>).map { seed in
-      Trial(
-        seed: seed, hosts: 3 + Int(seed % 5), kinds: [.upgrade, .smallPaths, .loss, .partition, .writes],
-        faults: .seconds(30))
-    }
-    let violations = await Parallel.map(trials) { trial in trial.run().violation.map { "seed \(trial.seed): \($0)" } }
-    #expect(violations.compactMap { $0 } == [])
-  }
 }

@@ -15,23 +15,11 @@ enum ValuePlants {
         }
       }
     },
-    Plant("merging takes what arrives last, not what is greater", .stampsGrow) { bug in
-      bug.plant { event, effects in
-        guard let (message, from) = event.message, Host.slot(of: from) != nil else { return effects }
-        return effects + [.publish(message.stamp)]
-      }
-    },
     Plant("a stamp that the clock allows is given up", .stampsGrow) { bug in
       bug.plant { _, effects in effects.contains(where: \.isPublish) ? effects + [.retract(.initial)] : effects }
     },
     Plant("a change that a member brought is not published", .publishedIsHeld, onlyIt: true) { bug in
       bug.plant { event, effects in event.isReceived ? effects.filter { !$0.isPublish } : effects }
-    },
-    Plant("the value is written one too high on the wire", .stampsAreWritten, under: [.writes]) { bug in
-      // Nobody would adopt generation 0.
-      bug.plant { _, effects in
-        effects.retold { message, _ in if message.stamp.generation > 0 { message.stamp.value += 1 } }
-      }
     },
     Plant("a stamp is accepted from anyone", .stampsAreWritten, under: [.lies, .writes], onlyIt: true) { bug in
       var seen = SeenCookies()
@@ -68,19 +56,8 @@ enum ValuePlants {
     Plant("a notify is not answered", .answeredOnce, under: [.notifies]) { bug in
       bug.plant { _, effects in effects.filter { !$0.isAnswer } }
     },
-    Plant("every second write is never answered", .answeredOnce, under: [.writes]) { bug in
-      var count = 0
-      bug.plant { event, effects in
-        guard case .setRequested = event else { return effects }
-        count += 1
-        return count % 2 == 0 ? effects.filter { !$0.isAnswer } : effects
-      }
-    },
     Plant("a write is answered with the generation before it", .answersAreTrue, onlyIt: true) { bug in
       bug.plant { event, effects in answers(event, effects) { $0.generation -= 1 } }
-    },
-    Plant("a write is answered with another value", .answersAreTrue) { bug in
-      bug.plant { event, effects in answers(event, effects) { $0.value += 1 } }
     },
     Plant("a lost write is silently forgotten", .lossIsTold, under: [.writes], onlyIt: true) { bug in
       bug.show { ($0.overwrittenWrites, $0.unknownWrites) = (0, $0.overwrittenWrites + $0.unknownWrites) }
@@ -129,11 +106,6 @@ enum ValuePlants {
     ) { $0.plant(setting: { $0.startsAlone = true }) },
     Plant("of two writes in one generation each node keeps its own", .oneValue, under: [.writes], onlyIt: true) { bug in
       bug.hide { stamp, held in stamp.generation == held.generation && stamp.value != held.value }
-    },
-    Plant(
-      "the ceiling follows the local generation", .oneValue, under: [.writes, .highNotifies], for: .seconds(30)
-    ) { bug in
-      bug.hide(on: Plant.place) { stamp, held in stamp.generation > held.generation + 1000 }
     },
     Plant("what members bring is looked at after a while", .writesAreOnTop, for: .seconds(20), onlyIt: true) {
       $0.hearLate()

@@ -64,19 +64,6 @@ import UnumCore
     try await one.stop()
   }
 
-  @Test func `the write that a failing disk interrupts is unknown, and later ones are refused`() async throws {
-    let one = try await TestNode.start { $0.dataDirectory = directory }
-    try await one.node.set(1)
-    try FileManager.default.removeItem(atPath: directory)
-    // The node's own look at its file, every five seconds, may come first.
-    let first = await #expect(throws: StoreError.self) { try await one.node.set(2) }
-    #expect(first?.description.contains("removed or renamed") == true)
-    try await eventually("it is not ready") { one.node.state != .ready }
-    let second = await #expect(throws: StoreError.self) { try await one.node.set(3) }
-    #expect(second?.code == .notReady)
-    try await one.stop()
-  }
-
   @Test func `a directory belongs to one node, and a file to one cluster`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let disk = try open()

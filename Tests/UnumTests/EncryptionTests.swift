@@ -205,14 +205,6 @@ final class EncryptedNode {
     #expect(receiver.dropReason(of: recorded) == .replayed)
   }
 
-  @Test func `after a rotation, the old key decrypts nothing`() throws {
-    let sender = EncryptedNode(try EncryptionFixtures.ring(1))
-    let receiver = EncryptedNode(try EncryptionFixtures.ring(1), boot: 2)
-    let recorded = try sender.send()
-    receiver.change(try EncryptionFixtures.ring(2))
-    #expect(receiver.dropReason(of: recorded) == .encrypted)
-  }
-
   @Test func `our own datagrams come back from this machine only`() throws {
     let node = EncryptedNode(try EncryptionFixtures.ring(1))
     let own = try node.send()

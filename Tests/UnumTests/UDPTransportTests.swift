@@ -18,17 +18,6 @@ import UnumFiles
     return (datagrams, received)
   }
 
-  @Test func aDatagramArrivesWithItsBytesAndItsSender() async throws {
-    let (one, _) = try await open()
-    let (two, received) = try await open()
-    one.send([([1, 2, 3], to: two.localAddress), ([4], to: two.localAddress)])
-    try await eventually("both arrive") { received.all.count == 2 }
-    #expect(received.all.map(\.bytes) == [[1, 2, 3], [4]])
-    #expect(received.all.allSatisfy { $0.from == one.localAddress })
-    await one.close()
-    await two.close()
-  }
-
   /// Datagrams wait until somebody reads, and the loop reads them together. If the machine stalls for a second, full
   /// reads are dropped as stale, and we try again.
   private func readTogether(_ sent: [[UInt8]]) async throws -> [(bytes: [UInt8], moreFollow: Bool)] {

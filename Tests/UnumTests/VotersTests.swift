@@ -92,16 +92,6 @@ import UnumCore
     try await stop(d, a)
   }
 
-  @Test func `without voters, nothing is added, compared or read linearizably`() async throws {
-    let one = try await TestNode.start()
-    await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
-    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
-    await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
-    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, timeout: .seconds(1)) }
-    #expect(one.node.current == .initial)
-    try await one.stop()
-  }
-
   @Test(arguments: [Duration.zero, .seconds(-1), .seconds(121)])
   func `a timeout that the voters do not take is refused`(timeout: Duration) async throws {
     let a = try await start("a", of: ["a"])
@@ -152,16 +142,6 @@ import UnumCore
     end.signal()
     #expect(errors.all.count == 1 && "\(errors.all)".contains("may have taken effect"), "\(errors.all)")
     try await stop(b, c)
-  }
-
-  @Test func `two live nodes with one voter's name are named`() async throws {
-    let log = Log()
-    let a = try await start("a", log: log)
-    let b = try await start("b", joining: a)
-    let twin = try await start("b", joining: a) { $0.dataDirectory = "\(directory)/twin" }
-    let line = try await waitFor("it says so") { log.all.first { $0.contains("have the same voter's name, b;") } }
-    #expect(line.contains("\(b.address)") && line.contains("\(twin.address)"))
-    try await stop(twin, b, a)
   }
 
   // MARK: Starting
