@@ -118,7 +118,8 @@ private final class WatchConnections: Sendable {
   init(of client: ClusterClient, followsReset: Bool) {
     self.client = client
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-    let view = WatchStateMachine(cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
+    let view = WatchStateMachine(
+      cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
     state = NIOLockedValueBox(State(view: view))
   }
 

@@ -81,7 +81,7 @@ def test_the_history_keeps_the_last_500_and_says_which_writes_are_lost_or_may_be
     node.ask("POST /set/1")
     node.ask("POST /notify/2/700")
     node.ask("POST /set/3")
-    assert history(node, "fate")[-7:] == [
+    assert history(node, "outcome")[-7:] == [
         ("599.598", "unknown"), ("600.599", "unknown"), ("601.600", "overwritten"), ("601.9999", None), ("602.1", "unknown"),
         ("700.2", None), ("701.3", None)]
 

@@ -99,7 +99,8 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
         assert one.ask(f"POST /set/{step}?wait=all").status == 200 and nodes[1].stamp() == f"{step}.{step}"
     for node in nodes:
         metrics = node.metrics()
-        assert not any(metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in ("encrypted", "unencrypted", "forged", "replayed"))
+        reasons = "encrypted", "unencrypted", "forged", "replayed"
+        assert not any(metrics[f'unum_messages_dropped_total{{reason="{reason}"}}'] for reason in reasons)
         assert [count for name, count in metrics.items() if re.match(r'unum_members_keys{key="[0-9a-f]{16}"', name)] == [2]
         assert " is dead" not in node.log() and node.ask("GET /notify/1/99").status == 401
 

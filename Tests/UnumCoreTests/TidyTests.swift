@@ -62,7 +62,7 @@ import Testing
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
     // That file only declares what the node and the client share.
-    Self.expectNone("Sources/UnumCore", "not pure", except: "Sources/UnumCore/Value/ValueStore.swift") { code in
+    Self.expectNone("Sources/UnumCore", "not pure", except: "Sources/UnumCore/API/ValueStore.swift") { code in
       words.contains { code.contains($0) } && !code.contains("effectiveClock") && !code.contains("latestClock")
     }
   }
@@ -99,7 +99,10 @@ import Testing
 
   @Test func `only the files that talk to the operating system import its C library`() {
     let libraries: [Substring] = ["Glibc", "Musl", "Darwin", "CMalloc"]
-    let places = ["Sources/Unum/System/", "Sources/UnumCLI/Process/", "/SessionFile.swift"]
+    let places = [
+      "Sources/Unum/System/", "Sources/UnumFiles/", "Sources/UnumCLI/Process/", "/SessionFile.swift",
+      "UnumSimulationCLI/Output.swift",
+    ]
     let importers = Self.sources.filter { $0.code.compactMap(Self.imported).contains { libraries.contains($0) } }
     #expect(importers.count > 0)
     for (file, _) in importers {
@@ -150,7 +153,7 @@ import Testing
 
   /// `Stamp.swift` declares `Stamp`, and `Stamp+Text.swift` extends it.
   @Test func `a file is named after the type in it`() {
-    for (file, code) in Self.sources {
+    for (file, code) in Self.sources where !file.path.hasSuffix("/Exports.swift") {
       let parts = file.path.split(separator: "/").last!.dropLast(".swift".count).split(separator: "+")
       let keywords: [Substring] = parts.count > 1 ? ["extension"] : ["struct", "class", "enum", "protocol"]
       let isThere = code.contains { line in

@@ -132,7 +132,7 @@ private struct TestServer {
     _ = try await voter.ask("POST /add/1", #"If-Match: "9.9""#)
     let members = try await voter.ask("GET /members", json).body
     #expect(members.contains(/"name":"a","role":"proposer"/) && members.contains(/"name":"d","role":"follower"/))
-    #expect(members.contains(#""agreement":{"duplicated":[],"problem":null,"proposer":"a","round":"#))
+    #expect(members.contains(/"agreement":\{"ballot":\d+,"duplicated":\[\],"problem":null,"proposer":"a","round":/))
     for one in [voter, other] {
       try await eventually("it knows who votes and proposes") {
         try await one.ask("GET /members").has(200, "\nThe voters are a; all can vote; a proposes.\n")

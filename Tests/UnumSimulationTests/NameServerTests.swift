@@ -66,7 +66,9 @@ import UnumSimulation
     NameServerBehaviour(order: .rotated, most: 8, strays: 20),
     NameServerBehaviour(order: .shuffled, most: 3, strays: 20), NameServerBehaviour(order: .shuffled, strays: 500),
   ])
-  func `twelve nodes find each other whatever else a name stands for, and in whatever order`(naming: NameServerBehaviour) {
+  func `twelve nodes find each other whatever else a name stands for, and in whatever order`(
+    naming: NameServerBehaviour
+  ) {
     var cluster = Cluster(seed: 4)
     for _ in 0..<12 { cluster.addHost(seeds: [Array(0..<12)]) }
     cluster.perform(.name(naming))

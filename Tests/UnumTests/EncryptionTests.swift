@@ -254,7 +254,8 @@ final class EncryptedNode {
 
   @Test func `each step of a rotation understands the next, and not the one after that`() throws {
     let steps = [
-      try EncryptionFixtures.ring(1, mode: .accept), try EncryptionFixtures.ring(1, mode: .prefer), try EncryptionFixtures.ring(1),
+      try EncryptionFixtures.ring(1, mode: .accept), try EncryptionFixtures.ring(1, mode: .prefer),
+      try EncryptionFixtures.ring(1),
       try EncryptionFixtures.ring(1, 2), try EncryptionFixtures.ring(2, 1), try EncryptionFixtures.ring(2),
     ]
     for (step, next) in zip(steps, steps.dropFirst()) { #expect(try isUnderstood(step, next)) }

@@ -104,7 +104,8 @@ import UnumCore
       .memberChanged(name: "n2", LogRateLimiterTests.member, from: .suspect, to: .dead, because: death),
     ]
     for report in rare {
-      #expect(LogRateLimiter.Kind(report).map { limits.add(.report(report), $0, at: LogRateLimiterTests.start) } == .log)
+      #expect(
+        LogRateLimiter.Kind(report).map { limits.add(.report(report), $0, at: LogRateLimiterTests.start) } == .log)
     }
   }
 

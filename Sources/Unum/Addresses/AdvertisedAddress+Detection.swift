@@ -31,7 +31,8 @@ extension AdvertisedAddress {
   ///   - onWait: called if it has to wait for the machine's first address.
   package static func find(
     configured: ConfiguredAddress?, bound: Address, seeds: [String], loop: any EventLoop,
-    within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) }, onWait: () -> Void = {}
+    within time: TimeAmount = lookupTimeout, lookUp: LookUp = { NameResolver.lookUp($0, on: $1) },
+    onWait: () -> Void = {}
   ) async throws -> AdvertisedAddress {
     func choice(_ scope: Scope? = nil, port: UInt16 = 0) async -> AddressSelector {
       let lookUps = seeds.map { seed in

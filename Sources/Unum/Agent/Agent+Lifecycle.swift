@@ -74,7 +74,9 @@ extension Agent {
   }
 
   private static func bind(_ address: Address, on loop: any EventLoop) async throws(StartError) -> UDPTransport {
-    do { return try await UDPTransport.bind(to: address, loop: loop) } catch { throw .binding(.bind, to: address, error) }
+    do { return try await UDPTransport.bind(to: address, loop: loop) } catch {
+      throw .binding(.bind, to: address, error)
+    }
   }
 
   /// Creates the node, which begins to join.
@@ -127,7 +129,9 @@ extension Agent {
         identity: identity, found: advertised.source, datagrams: datagramAddress, http: http,
         settings: configuration.settings))
     let keys = configuration.given.keys?.ring
-    if let open = LogText.unauthenticatedPorts(datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil) {
+    if let open = LogText.unauthenticatedPorts(
+      datagrams: keys == nil ? datagramAddress : nil, http: isOpen ? http : nil)
+    {
       log.write(open)
     }
     if let keys { log.write(LogText.encrypting(with: keys)) }

@@ -80,7 +80,9 @@ extension Agent {
   {
     guard let machine = try? InterfaceAddress.all() else { return nil }
     let isRefused = if case .unreachable = published.readiness { true } else { false }
-    guard let reason = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused) else { return nil }
+    guard let reason = AddressSelector.reasonToMove(from: current, on: machine, isRefused: isRefused) else {
+      return nil
+    }
     // Name servers shuffle their answers, and a node must not follow that. Its present family comes first.
     let rank = { (address: Address) in (address.isIPv4 == current.address.isIPv4 ? 0 : 1, address) }
     let inOrder = { (addresses: [Address]) in addresses.sorted { rank($0) < rank($1) } }

@@ -46,7 +46,8 @@ final class Agent: Sendable {
     self.published = published
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
-    core = NIOLockedValueBox(AgentCore(published: published, recorder: Recorder(limit: configuration.given.traceMemory)))
+    core = NIOLockedValueBox(
+      AgentCore(published: published, recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress

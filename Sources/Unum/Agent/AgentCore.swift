@@ -86,7 +86,8 @@ struct AgentCore {
 
   private func publish(_ effect: Effect, waking wakeups: inout [ChangeSubscription.Wakeup]) {
     switch effect {
-    case .publish(let stamp), .retract(let stamp): wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
+    case .publish(let stamp), .retract(let stamp):
+      wakeups += published.wakeupsAfterChanging(.value) { $0.stamp = stamp }
     case .readiness(let state): wakeups += published.wakeupsAfterChanging(.readiness) { $0.show(state) }
     case .publishMembers: wakeups += published.wakeupsAfterChanging(.members) { $0.memberChanges += 1 }
     default: break

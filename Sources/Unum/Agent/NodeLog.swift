@@ -48,14 +48,17 @@ final class NodeLog: Sendable {
   /// Logs a report, now or within a second.
   /// - Parameter unresolved: why each seed currently has no address, by seed number.
   func write(_ report: Report, via client: History.Client? = nil, unresolved: @autoclosure () -> [Int: String]) {
-    if let kind = LogRateLimiter.Kind(report) { return limit(.report(report, via: client.map(LogRateLimiter.Writer.init)), kind) }
+    if let kind = LogRateLimiter.Kind(report) {
+      return limit(.report(report, via: client.map(LogRateLimiter.Writer.init)), kind)
+    }
     let isNews = if case .summary = report { false } else { true }
     for line in text.lines(for: report, unresolved: unresolved()) { write(line, isNews: isNews) }
   }
 
   /// Logs a write that this node accepted, now or within a second.
   func write(accepted stamp: Stamp, from source: History.Source) {
-    let writer: LogRateLimiter.Writer? = if case .client(let client) = source { LogRateLimiter.Writer(client) } else { nil }
+    let writer: LogRateLimiter.Writer? =
+      if case .client(let client) = source { LogRateLimiter.Writer(client) } else { nil }
     limit(.written(stamp, by: writer), .valueWritten)
   }
 

@@ -76,12 +76,12 @@ package struct History: Sendable {
       case .overwritten(let write, let winner):
         guard let place = open.firstIndex(where: { entries[$0].stamp == write }) else { continue }
         let index = open.remove(at: place)
-        entries[index].fate = .overwritten
+        entries[index].outcome = .overwritten
         entries[index].overwrittenBy = winner
       case .unknown(let count, let stamp):
         // The report does not name them. They are the latest that the new stamp has passed.
         let places = open.prefix { entries[$0].stamp < stamp }.indices.suffix(Int(clamping: count))
-        for index in open[places] { entries[index].fate = .unknown }
+        for index in open[places] { entries[index].outcome = .unknown }
         open.removeSubrange(places)
       }
     }

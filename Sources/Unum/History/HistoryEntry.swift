@@ -44,7 +44,7 @@ public struct HistoryEntry: Codable, Sendable {
   /// The name of the client's token.
   public private(set) var token: String?
   /// Nil unless it is a write that may be lost.
-  public internal(set) var fate: WriteStatus?
+  public internal(set) var outcome: WriteStatus?
   /// The write that overwrote it, if that is known.
   public internal(set) var overwrittenBy: Stamp?
 
@@ -79,10 +79,10 @@ public struct HistoryEntry: Codable, Sendable {
         UntrustedText.visible(entry.time), String(entry.stamp.generation), String(entry.stamp.value),
         UntrustedText.name(entry.node),
         entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? ""),
-        entry.overwrittenBy.map { "overwritten by \($0.text)" } ?? entry.fate?.rawValue ?? "-",
+        entry.overwrittenBy.map { "overwritten by \($0.text)" } ?? entry.outcome?.rawValue ?? "-",
       ]
     }
-    return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "FATE"]] + rows)
+    return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
   }
 
   private var originInWords: String {

@@ -24,7 +24,8 @@ extension Metric {
         "unum_unknown_writes_total", "Writes accepted here that may have been overwritten; the node cannot tell.",
         status.unknownWrites),
       counter(
-        "unum_values_discarded_total", "Values discarded because this node's clock had been wrong by years.", status.retractions
+        "unum_values_discarded_total", "Values discarded because this node's clock had been wrong by years.",
+        status.retractions
       ),
     ]
   }
@@ -65,7 +66,8 @@ extension Metric {
         "unum_advertised_address_failures_total", "Reports from peers that the advertised address is unreachable.",
         counters.addressNotices),
       counter("unum_stalls_total", "Pauses of this process that the failure detector noticed.", counters.stalls),
-      counter("unum_member_syncs_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
+      counter(
+        "unum_member_syncs_total", "Anti-entropy syncs of the member list, after digests differed.", counters.pulls),
       Metric(name: "unum_round_trip_seconds", help: "Round-trip time of UDP requests.", counters.roundTrips),
       Metric(
         name: "unum_write_propagation_seconds",
@@ -139,7 +141,8 @@ extension Metric {
         "Whether members report this node's advertised address as unreachable.",
         status.addressProblem == nil ? 0 : 1),
       gauge(
-        "unum_seed_incompatible", "Whether this node is not ready because a seed that may hold the value is incompatible.",
+        "unum_seed_incompatible",
+        "Whether this node is not ready because a seed that may hold the value is incompatible.",
         isHeldBack ? 1 : 0),
       gauge("unum_ready", "Whether this node is ready, as in /readyz.", readiness.isReady ? 1 : 0),
     ]

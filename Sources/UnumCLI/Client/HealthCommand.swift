@@ -61,7 +61,8 @@ struct HealthCommand: AsyncParsableCommand {
     try trust.checkIsUsed(for: ["\(target)"])
     do {
       let client = try ClusterClient(
-        addresses: ["\(target)"], timeout: HealthCommand.timeLimit, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
+        addresses: ["\(target)"], timeout: HealthCommand.timeLimit,
+        eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
       )
       // A node needs no token for this, so only one that was typed is sent.
       if trust.tokenFile != nil { _ = try trust.load(into: client) }

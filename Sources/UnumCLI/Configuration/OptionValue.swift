@@ -95,7 +95,8 @@ struct OptionValue {
   /// The names of the voters, or none for the word `none`. Empty items stay, for the library to refuse: `"$A,$B,$C"`
   /// with unset variables must not become a shorter list, or turn agreement off.
   var voters: [String] {
-    label.lowercased() == "none" ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
+    label.lowercased() == "none"
+      ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
   }
 
   /// The non-empty items of a comma-separated list, trimmed.
@@ -153,7 +154,9 @@ struct OptionValue {
     return count
   }
 
-  func seconds() throws(ConfigurationError) -> Duration { .seconds(try number(of: "seconds", OptionValue.maximumSeconds)) }
+  func seconds() throws(ConfigurationError) -> Duration {
+    .seconds(try number(of: "seconds", OptionValue.maximumSeconds))
+  }
 
   /// A number of bytes, given in megabytes of 2^20.
   func megabytes() throws(ConfigurationError) -> Int { try number(of: "MB", OptionValue.maximumMegabytes) << 20 }

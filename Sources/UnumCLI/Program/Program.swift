@@ -97,7 +97,8 @@ struct RootCommand: ParsableCommand {
     discussion: "Try `unum local --nodes 5`. Without a subcommand, `unum` means `unum serve`.",
     version: UnumNode.version,
     subcommands: [
-      ServeCommand.self, LocalCommand.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self, MembersCommand.self,
+      ServeCommand.self, LocalCommand.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self,
+      MembersCommand.self,
       HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self,
       HealthCommand.self,
     ],

@@ -47,7 +47,8 @@ struct Lifecycle: Equatable, Sendable {
     if isLeaving { return .leaving }
     if let diskFailure { return .notStoring(diskFailure) }
     if let complaint = reachability.complaint { return .unreachable(complaint.why, by: complaint.by) }
-    return reliability(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.reasonNotReady(context) ?? .starting
+    return reliability(context).map { awaitsSeat ? .withoutSeat($0) : .ready($0) } ?? gate.reasonNotReady(context)
+      ?? .starting
   }
 
   // MARK: Time

@@ -48,7 +48,9 @@ package struct Membership: Equatable, Sendable {
   }
 
   /// The position of the first member whose address is this one or greater.
-  func insertionIndex(of address: Address) -> Int { BinarySearch.first(below: list.count) { list[$0].address >= address } }
+  func insertionIndex(of address: Address) -> Int {
+    BinarySearch.first(below: list.count) { list[$0].address >= address }
+  }
 
   /// Adds a member that is not in the list, and returns its position.
   mutating func insert(_ member: MemberEntry) -> Int {

@@ -34,7 +34,8 @@ extension Node {
     let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
     let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
     return StatusSnapshot(
-      stamp: register.stamp, readiness: lifecycle.reliability(context), addressProblem: lifecycle.reachability.complaint?.why,
+      stamp: register.stamp, readiness: lifecycle.reliability(context),
+      addressProblem: lifecycle.reachability.complaint?.why,
       isLeaving: lifecycle.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
       clocksAhead: clocksAhead, retractions: register.retractions, localHealth: detector.probe.localHealth,

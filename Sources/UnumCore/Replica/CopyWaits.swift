@@ -218,7 +218,9 @@ private struct Disks: Equatable, Sendable {
     return list[index].incarnation == member.incarnation ? list[index] : nil
   }
 
-  private func position(of address: Address) -> Int { BinarySearch.first(below: list.count) { list[$0].address >= address } }
+  private func position(of address: Address) -> Int {
+    BinarySearch.first(below: list.count) { list[$0].address >= address }
+  }
 }
 
 /// Which members hold which of our ancestors, at one moment.

@@ -55,7 +55,7 @@ extension AgreementMessage {
     case .forward(let forward): "forwards its batch \(forward.id.number), of \(forward.operations.count)"
     case .verdict(let id, .applied(let before), _): "batch \(id.number) was applied to \(before.inWords)"
     case .verdict(let id, .notApplied(let problem), _): "batch \(id.number) was not applied (\(problem))"
-    case .verdict(let id, .unknown(let problem), _): "the fate of batch \(id.number) is unknown (\(problem))"
+    case .verdict(let id, .unknown(let problem), _): "the outcome of batch \(id.number) is unknown (\(problem))"
     }
   }
 }

@@ -277,7 +277,7 @@ function historyRow(entry) {
   element.append(
     cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(entry.stamp.text),
     cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
-    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.fate, entry.fate));
+    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome, entry.outcome));
   return element;
 }
 

@@ -35,7 +35,8 @@ final class AcceptGuard: ChannelInboundHandler {
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     let connection = unwrapInboundIn(data)
-    guard table.isOverShare(by: connection.remoteAddress.flatMap { Address($0) }), !evictions.take(at: .sinceBoot) else {
+    guard table.isOverShare(by: connection.remoteAddress.flatMap { Address($0) }), !evictions.take(at: .sinceBoot)
+    else {
       return context.fireChannelRead(data)
     }
     switch AcceptGuard.isProbe(connection) {

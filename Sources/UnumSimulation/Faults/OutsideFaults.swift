@@ -42,7 +42,8 @@ enum OutsideFaults {
         let strays = episodes.generator.below(41)
         let naming =
           episodes.generator.chance(0.5)
-          ? NameServerBehaviour(strays: strays) : NameServerBehaviour(order: order, most: 1 + episodes.generator.below(8), strays: strays % 6)
+          ? NameServerBehaviour(strays: strays)
+          : NameServerBehaviour(order: order, most: 1 + episodes.generator.below(8), strays: strays % 6)
         return episodes.add(.name(naming), at: begin)
       case .falseNames: episodes.add(.misname(id, episodes.generator.chance(0.5) ? .stale : .foreign), at: begin)
       case .slowNames: episodes.add(.slowNames(id, .milliseconds(episodes.generator.below(6000))), at: begin)

@@ -32,7 +32,9 @@ struct PortMappings {
         if address.port == PortMappings.port, ownerOf(address.with(port: DefaultPort.gossip)) == host { return host }
       case .gateway: if address == PortMappings.gateway(of: host, port: PortMappings.port) { return host }
       case .symmetric:
-        if address.port > PortMappings.port, address == PortMappings.gateway(of: host, port: address.port) { return host }
+        if address.port > PortMappings.port, address == PortMappings.gateway(of: host, port: address.port) {
+          return host
+        }
       }
     }
     return nil

@@ -12,7 +12,10 @@ struct AnswerRules {
   /// - Parameter held: the stamp that was published before this step.
   mutating func check(_ step: Step, held: Stamp, _ history: inout WriteHistory, _ findings: inout Findings) {
     note(step.event, held: held, &history)
+    var held = held
     for effect in step.effects {
+      // A node may give up its stamp and take a write in one step.
+      if case .retract(let stamp) = effect { held = stamp }
       // A write that had to wait may reach the disk unanswered, and so the next process.
       if case .store(let stamp, _) = effect, outstanding.contains(where: { $0.value == stamp.value }) {
         history.mayHold(stamp)

@@ -62,7 +62,9 @@ struct CopyRules {
   }
 
   /// Checks what the node shows about one member.
-  private func checkCopy(_ shown: ShownCopy, _ step: Step, _ node: Node, _ lives: StampsByProcess, _ findings: inout Findings) {
+  private func checkCopy(
+    _ shown: ShownCopy, _ step: Step, _ node: Node, _ lives: StampsByProcess, _ findings: inout Findings
+  ) {
     guard shown.address != node.identity.address else { return }
     // An incarnation that a liar gave it belongs to nobody.
     if let copy = shown.stamp, lives.held(shown.address, shown.incarnation, copy) == false {

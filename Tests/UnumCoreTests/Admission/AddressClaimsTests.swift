@@ -15,7 +15,9 @@ import Testing
   }
 
   /// A join of full length that names this address but comes from that one.
-  private static func sendJoin(_ fixture: inout NodeFixture, claiming address: Address, from source: Address) -> [Effect] {
+  private static func sendJoin(_ fixture: inout NodeFixture, claiming address: Address, from source: Address)
+    -> [Effect]
+  {
     let peer = claiming(address)
     return fixture.receive(
       .join, from: peer, source: source, nonce: 5, rumours: [peer.record()], wantsIntroduction: true,
@@ -73,7 +75,8 @@ import Testing
   func `an unverified peer's short claim does not cut short a request of our own`(isDisturbed: Bool) {
     var fixture = NodeFixture()
     fixture.join([Peer(1), Peer(2)], answering: false)
-    let asked = fixture.receive(from: Peer(1), rumours: [Peer(2).record(incarnation: NodeFixture.wall + 172_800_000_000)])
+    let asked = fixture.receive(
+      from: Peer(1), rumours: [Peer(2).record(incarnation: NodeFixture.wall + 172_800_000_000)])
     var unverifiedPeer = Peer(2)
     unverifiedPeer.cookie = 1
     if isDisturbed { fixture.receive(.gossip, from: unverifiedPeer, source: Peer(9).address) }

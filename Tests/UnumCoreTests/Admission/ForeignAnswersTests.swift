@@ -21,7 +21,9 @@ import Testing
       #expect(answers == [[Wire.version, 0] + NodeFixture.cluster.bigEndianBytes + Hash.of(bytes).bigEndianBytes])
       #expect(fixture.handle(.received(Header(cluster: 1).answer(to: bytes), from: unverifiedPeer)) == [])
     }
-    for header in [Header(version: 9, cluster: NodeFixture.cluster), Header(cluster: 1), Header(cluster: NodeFixture.cluster)] {
+    for header in [
+      Header(version: 9, cluster: NodeFixture.cluster), Header(cluster: 1), Header(cluster: NodeFixture.cluster),
+    ] {
       #expect(fixture.handle(.received(header.bytes, from: unverifiedPeer)) == [])
     }
     #expect(fixture.handle(.received(Array(Self.longOtherVersion.prefix(9)), from: unverifiedPeer)) == [])

@@ -11,7 +11,8 @@ import Testing
   /// What the node answers when the newcomer verifies it, with a ping that pays for so many bytes more than the record.
   private static func answer(_ fixture: inout NodeFixture, source: Address? = nil, spare: Int = 8) throws -> Sent {
     let size = Wire.answerSize(from: Peer(0).address) + Wire.size(of: fixture.own) + spare
-    let sent = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size).sent
+    let sent = fixture.receive(ping, from: newcomer, source: source, nonce: 5, wantsIntroduction: true, padded: size)
+      .sent
     try #require(sent.count == 1 && sent[0].size <= size && sent[0].message.rumours == [fixture.own])
     return sent[0]
   }
@@ -86,7 +87,8 @@ import Testing
   @Test func `a page that we did not ask for cannot make us skip our turn`() {
     var fixture = NodeFixture.crowded(200)
     #expect(
-      fixture.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()]).sent(.ping).isEmpty)
+      fixture.receive(.page(more: false), from: Peer(1), nonce: 9, rumours: [Self.newcomer.record()]).sent(.ping)
+        .isEmpty)
   }
 
   /// When the newcomer gets its first ping, in milliseconds.

@@ -108,7 +108,8 @@ import Testing
     fixture.elsewhere = [restarted]
     fixture.receive(from: Peer(1), rumours: [restarted.record()])
     fixture.pass(.seconds(5))
-    #expect(fixture.member(restarted)?.incarnation == restarted.incarnation && fixture.member(restarted)?.status == .alive)
+    #expect(
+      fixture.member(restarted)?.incarnation == restarted.incarnation && fixture.member(restarted)?.status == .alive)
     let written = fixture.handle(.setRequested(5, RequestID(1))) + fixture.pass(.milliseconds(100))
     #expect(Set(written.sent(.gossip).map(\.to)) == Set([1, 2, 4].map { Peer($0).address }))
   }
@@ -208,7 +209,8 @@ import Testing
     #expect(fixture.node.outbox.counters.dropped(.address) == 1)
     // The second drop reason: no clock can have reached this incarnation.
     effects += fixture.receive(from: Peer(1), rumours: [loopback.record(incarnation: Wire.maximumIncarnation)])
-    #expect(fixture.node.outbox.counters.dropped(.address) == 2 && fixture.node.outbox.counters.dropped(.incarnation) == 1)
+    #expect(
+      fixture.node.outbox.counters.dropped(.address) == 2 && fixture.node.outbox.counters.dropped(.incarnation) == 1)
     #expect(!effects.sent.contains { $0.to == loopback.address })
   }
 

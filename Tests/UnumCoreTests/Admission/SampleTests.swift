@@ -23,7 +23,9 @@ import Testing
     effects.sent.filter { sent in crowd.contains { $0.address == sent.to } }
   }
 
-  private static func presumed(_ fixture: NodeFixture) -> [Peer] { crowd.filter { fixture.node.context.isPresumed($0.address) } }
+  private static func presumed(_ fixture: NodeFixture) -> [Peer] {
+    crowd.filter { fixture.node.context.isPresumed($0.address) }
+  }
 
   @Test func `one ping, at random, lists all that a datagram mentions`() {
     let samples = (1...10).flatMap { seed in
@@ -82,7 +84,8 @@ import Testing
     let pinged = fixture.pass(.milliseconds(200)).sent(.ping).map(\.to)
     #expect(Self.presumed(fixture).count == 29 && doubtful.allSatisfy { pinged.contains($0.address) })
     #expect(
-      fixture.member(Peer(2000)) == nil && fixture.member(Peer(2001)) == nil && fixture.member(Peer(5))?.status == .left)
+      fixture.member(Peer(2000)) == nil && fixture.member(Peer(2001)) == nil && fixture.member(Peer(5))?.status == .left
+    )
   }
 
   @Test func `an honest member can introduce a thousand others with a few dozen pings`() {
@@ -184,7 +187,8 @@ import Testing
 
   @Test func `the others wait for a sample whose first ping gets lost`() {
     var fixture = NodeFixture.crowded(70) { $0.turnSpacing = .microseconds(1) }
-    var effects = fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + fixture.pass(.milliseconds(100))
+    var effects =
+      fixture.receive(from: Peer(1), rumours: Self.crowd.map { $0.record() }) + fixture.pass(.milliseconds(100))
     fixture.answering += Self.crowd
     effects += fixture.pass(.milliseconds(150))
     #expect(
@@ -238,7 +242,9 @@ import Testing
       Self.presumed(fixture).first { !ConnectionMonitor.choose(fixture.node.context).contains($0.address) })
     fixture.answering.removeAll { $0 == ghost }
     var effects: [Effect] = []
-    while fixture.member(ghost)?.status != .dead, fixture.time < 100_000_000 { effects += fixture.pass(.milliseconds(100)) }
+    while fixture.member(ghost)?.status != .dead, fixture.time < 100_000_000 {
+      effects += fixture.pass(.milliseconds(100))
+    }
     let sent = effects.sent.filter { $0.to == ghost.address && $0.message.body != .join }
     #expect(fixture.member(ghost)?.status == .dead && (8...20).contains(sent.count), "\(sent.count)")
     #expect(sent.allSatisfy { $0.message.body.kind == .ping && $0.size < 140 })

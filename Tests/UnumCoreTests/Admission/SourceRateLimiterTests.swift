@@ -17,7 +17,9 @@ import Testing
     #expect(fixture.node.outbox.counters.dropped(.flood) >= 200)
   }
 
-  private func sendJoin(_ fixture: inout NodeFixture, from peer: Peer, source: Address? = nil, nonce: UInt64 = 5) -> [Effect] {
+  private func sendJoin(_ fixture: inout NodeFixture, from peer: Peer, source: Address? = nil, nonce: UInt64 = 5)
+    -> [Effect]
+  {
     fixture.receive(
       .join, from: peer, source: source, nonce: nonce, rumours: [peer.record()], wantsIntroduction: true,
       padded: Wire.introductionSize

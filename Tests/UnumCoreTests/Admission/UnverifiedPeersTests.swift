@@ -184,7 +184,8 @@ import Testing
     fixture.join([Peer(1)], answering: false)
     let victim = Peer(50).address
     let refused = fixture.node.outbox.counters.dropped(.notMember)
-    let byUnverifiedPeer = fixture.receive(.pingRequest(target: Peer(1).address, deadline: 100), from: Peer(9), nonce: 1)
+    let byUnverifiedPeer = fixture.receive(
+      .pingRequest(target: Peer(1).address, deadline: 100), from: Peer(9), nonce: 1)
     #expect(byUnverifiedPeer.sent(.ping, to: Peer(1).address).isEmpty)
     let ofUnverifiedPeer = fixture.receive(.pingRequest(target: victim, deadline: 100), from: Peer(1), nonce: 1)
     #expect(ofUnverifiedPeer.sent.filter { $0.to == victim }.isEmpty)
@@ -241,7 +242,8 @@ import Testing
     impostor.cookie = 1
     let answer = impostor.message(.ack, nonce: contact.message.nonce, rumours: claims)
     let size = Wire.encode(answer, cluster: NodeFixture.cluster).count
-    let effects = fixture.receive(.ack, from: impostor, source: elsewhere, nonce: contact.message.nonce, rumours: claims)
+    let effects = fixture.receive(
+      .ack, from: impostor, source: elsewhere, nonce: contact.message.nonce, rumours: claims)
     let told = effects.sent.filter { $0.to == elsewhere }
     #expect(!told.isEmpty)
     #expect(told.allSatisfy { $0.size <= size }, "\(told.map(\.size)) bytes for \(size)")

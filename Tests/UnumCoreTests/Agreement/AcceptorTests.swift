@@ -40,7 +40,9 @@ import Testing
     voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 7)), from: 1)
     #expect(voting.hear(.accept(VoterFixture.ballot, next), from: 1).votes.map(\.state.round) == [7])
     #expect(
-      voting.hear(.accept(higher, next), from: 2).votes == [VoterFixture.record(100, promised: higher, accepted: higher, next)])
+      voting.hear(.accept(higher, next), from: 2).votes == [
+        VoterFixture.record(100, promised: higher, accepted: higher, next)
+      ])
   }
 
   @Test func `a stamp is shown when it is committed, not when it is stored`() {
@@ -56,7 +58,9 @@ import Testing
     voting.hear(.accept(VoterFixture.ballot, next), from: 1)
     #expect((voting.hear(.commit(next), from: 1) + voting.pass(50)).storedVotes.isEmpty)
     let last = VoterFixture.state(round: 7, stamp: Stamp(generation: 5, value: 47))
-    #expect(voting.hear(.accept(VoterFixture.ballot, last), from: 1).contains(.storeVotes(VoterFixture.record(100, last), next.stamp)))
+    #expect(
+      voting.hear(.accept(VoterFixture.ballot, last), from: 1).contains(
+        .storeVotes(VoterFixture.record(100, last), next.stamp)))
     #expect((voting.hear(.commit(last), from: 1) + voting.pass(99)).storedVotes.isEmpty)
     #expect(voting.pass(1).contains(.storeVotes(VoterFixture.record(100, last), last.stamp)))
     #expect(voting.pass(1000).storedVotes.isEmpty)
@@ -102,7 +106,8 @@ import Testing
   private var everything: [AgreementMessage] {
     [
       .prepare(higher), .accept(higher, next), .vote(VoterFixture.record(102, promised: higher)), .commit(next),
-      .submit(identity: 7, Batch(id: 1, after: 0, operations: [])), .poll(nonce: 1), .pollAnswer(VoterFixture.answer(2, next)),
+      .submit(identity: 7, Batch(id: 1, after: 0, operations: [])), .poll(nonce: 1),
+      .pollAnswer(VoterFixture.answer(2, next)),
     ]
   }
 
@@ -138,13 +143,16 @@ import Testing
     let above = voting.fixture.node.context.ceiling.forMembers + 1
     let (tooHigh, noSeat) = (Ballot(counter: above, seat: 2, random: 0), Ballot(counter: 4, seat: 3, random: 0))
     let states = [
-      VoterFixture.state(round: above), VoterFixture.state(round: 6, stamp: Stamp(generation: above, value: 0)), VoterFixture.state(size: 5),
+      VoterFixture.state(round: above), VoterFixture.state(round: 6, stamp: Stamp(generation: above, value: 0)),
+      VoterFixture.state(size: 5),
     ]
     var wrong: [AgreementMessage] = [tooHigh, noSeat, Ballot(counter: 4, seat: 1, random: 0)].flatMap {
       [.prepare($0), .accept($0, next)]
     }
     wrong += [tooHigh, noSeat].map { .vote(VoterFixture.record(102, promised: $0)) }
-    wrong += states.flatMap { [.accept(higher, $0), .commit($0), .vote(VoterFixture.record(102, promised: higher, $0))] }
+    wrong += states.flatMap {
+      [.accept(higher, $0), .commit($0), .vote(VoterFixture.record(102, promised: higher, $0))]
+    }
     var answer = VoterFixture.answer(2)
     answer.highest = tooHigh
     let view = VoterView(states: [.voting], proposer: nil)

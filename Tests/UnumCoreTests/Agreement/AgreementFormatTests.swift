@@ -72,7 +72,11 @@ import Testing
     var bytes = Array(frame.prefix(Wire.addressOffset + 7)) + UInt16(body.count).bigEndianBytes + body + [0]
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes
     return Result { () throws(DecodeError) in
-      if case .agreement(let message) = try Wire.decode(bytes, cluster: NodeFixture.cluster).body { message } else { nil }
+      if case .agreement(let message) = try Wire.decode(bytes, cluster: NodeFixture.cluster).body {
+        message
+      } else {
+        nil
+      }
     }
   }
 
@@ -150,7 +154,8 @@ import Testing
   // MARK: The disk
 
   @Test(arguments: [
-    fullest, VoterFixture.record(0xFEED), VoterFixture.record(0xFEED, VoterFixture.state().next(holder: Seat.vacant, batch: 0)),
+    fullest, VoterFixture.record(0xFEED),
+    VoterFixture.record(0xFEED, VoterFixture.state().next(holder: Seat.vacant, batch: 0)),
   ])
   func `a voter's record is read back, and stays when only the stamp is written`(votes: VoterRecord) throws {
     var store = StoreFile(cluster: 1, identityLow: 0xFEED, identityHigh: 2)

@@ -22,7 +22,8 @@ import Testing
 
   /// Commits the batch that these effects submit, on top of this state.
   @discardableResult
-  private func commit(_ effects: [Effect], on state: inout AgreedState, _ voting: inout VoterFixture) throws -> [Effect] {
+  private func commit(_ effects: [Effect], on state: inout AgreedState, _ voting: inout VoterFixture) throws -> [Effect]
+  {
     state = state.next(applying: try #require(effects.batches.first))
     return voting.hear(.commit(state), from: 1)
   }
@@ -113,7 +114,9 @@ import Testing
     var (voting, state) = (VoterFixture.seated(), VoterFixture.state())
     let given = try forwardingToken(from: &voting)
     _ = voting.fixture.handle(.drainRequested)
-    #expect(try commit(forward(1, given, to: &voting), on: &state, &voting).verdicts == [.applied(before: VoterFixture.stamp)])
+    #expect(
+      try commit(forward(1, given, to: &voting), on: &state, &voting).verdicts == [.applied(before: VoterFixture.stamp)]
+    )
     #expect(try forwardingToken(from: &voting).problem != nil && voting.status?.problem == nil)
   }
 
@@ -136,7 +139,9 @@ import Testing
   }
 
   /// A follower that has sent this change to p1.
-  private func forwarding(_ change: AgreedOperation.Change = .add(1), seed: UInt64 = 1) throws -> (VoterFixture, Forward) {
+  private func forwarding(_ change: AgreedOperation.Change = .add(1), seed: UInt64 = 1) throws -> (
+    VoterFixture, Forward
+  ) {
     var voting = VoterFixture(name: "follower", seed: seed)
     #expect(
       voting.ask(change).messages.map(\.message) == [
@@ -242,7 +247,9 @@ import Testing
     var (voting, _) = try forwarding(.read)
     #expect(voting.bury(Peer(1)).outcomes.isEmpty)
     #expect(
-      voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [[.init(.read)]]
+      voting.hear(.forwardingToken(forwardingToken(2), .healthy), from: 2).forwards.map(\.operations) == [
+        [.init(.read)]
+      ]
     )
   }
 
@@ -259,7 +266,8 @@ import Testing
   @Test func `an operation that never got a forwarding token is not applied`() {
     var voting = VoterFixture(name: "follower")
     voting.fixture.join([VoterFixture.follower])
-    let asked = voting.ask(.add(1)) + voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: VoterFixture.follower)
+    let asked =
+      voting.ask(.add(1)) + voting.hear(.forwardingToken(forwardingToken(1), .healthy), from: VoterFixture.follower)
     let effects =
       asked + voting.hear(.forwardingToken(forwardingToken(1, problem: .notBootstrapped), .healthy), from: 1)
       + voting.pass(2500)

@@ -65,7 +65,8 @@ import Testing
   func `a read does not wait long for a third voter that could decide its poll`(isGone: Bool) throws {
     var (voting, nonce) = try reading()
     if isGone { voting.bury(Peer(2)) }
-    let differing = voting.hear(.pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
+    let differing = voting.hear(
+      .pollAnswer(VoterFixture.answer(1, nonce: nonce, VoterFixture.state(round: 4))), from: 1)
     #expect((isGone ? differing : voting.pass(10)).batches.map(\.operations) == [[.init(.read)]])
   }
 
@@ -98,7 +99,8 @@ import Testing
     voting.fixture.syncsAtOnce = false
     voting.hear(.accept(VoterFixture.ballot, VoterFixture.state(round: 6)), from: 1)
     let expected = PollAnswer(
-      nonce: 7, identity: VoterFixture.disk(0), accepted: VoterFixture.ballot, round: 5, highest: VoterFixture.ballot, disk: .working,
+      nonce: 7, identity: VoterFixture.disk(0), accepted: VoterFixture.ballot, round: 5, highest: VoterFixture.ballot,
+      disk: .working,
       holdsSeat: true, isProposing: false, heard: SeatSet(bits: 0b111))
     #expect(voting.hear(.poll(nonce: 7), from: 2).pollAnswers == [expected])
   }
@@ -209,7 +211,9 @@ import Testing
   @Test func `a voter reports the impasse that its proposer has found, until the next commit`() {
     var voting = VoterFixture.seated()
     var answers = [VoterFixture.answer(1), VoterFixture.answer(2)]
-    for index in answers.indices { (answers[index].highest, answers[index].impasse) = (VoterFixture.ballot, .belowKnown) }
+    for index in answers.indices {
+      (answers[index].highest, answers[index].impasse) = (VoterFixture.ballot, .belowKnown)
+    }
     voting.report(answers[1], from: Peer(2))
     #expect(voting.status?.problem == nil)
     voting.report(answers[0], from: Peer(1))

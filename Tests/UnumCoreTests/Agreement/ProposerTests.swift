@@ -68,7 +68,8 @@ import Testing
   @Test func `a disk votes once, under however many names`() throws {
     var (voting, ballot, _) = try VoterFixture.proposing(size: 5)
     let state = try #require(voting.ask(.add(1)).proposals.first)
-    #expect([1, 1, 2].flatMap { voting.store(state, in: ballot, from: $0, disk: VoterFixture.disk(1)) }.commits.isEmpty)
+    #expect(
+      [1, 1, 2].flatMap { voting.store(state, in: ballot, from: $0, disk: VoterFixture.disk(1)) }.commits.isEmpty)
     #expect(voting.store(state, in: ballot, from: 2).commits == [state])
   }
 

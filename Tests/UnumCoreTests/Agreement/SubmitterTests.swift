@@ -122,7 +122,9 @@ import Testing
   }
 
   @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
-    var fixture = NodeFixture(seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))) {
+    var fixture = NodeFixture(
+      seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
+    ) {
       $0.voters = VoterSet(["p0", "p1", "p2"])
     }
     #expect(fixture.handle(.operationRequested(AgreedOperation(.add(1)), RequestID(1))).answers.isEmpty)
@@ -149,8 +151,12 @@ import Testing
   @Test func `a notify is never merged`() {
     var voting = VoterFixture.seated()
     let ahead = voting.fixture.handle(.notified(Stamp(generation: 4, value: 1), by: "", RequestID(1)))
-    #expect(ahead.answers == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
-    #expect(voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).answers == [.accepted(VoterFixture.stamp)])
+    #expect(
+      ahead.answers == [.notAgreed(current: VoterFixture.stamp)] && voting.fixture.node.stamp == VoterFixture.stamp)
+    #expect(
+      voting.fixture.handle(.notified(VoterFixture.stamp, by: "", RequestID(2))).answers == [
+        .accepted(VoterFixture.stamp)
+      ])
   }
 
   // MARK: The takeover timeout
@@ -206,7 +212,9 @@ import Testing
   }
 
   @Test func `a voter begins no ballot and answers no read before it has heard what the cluster holds`() {
-    var fixture = NodeFixture(seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))) {
+    var fixture = NodeFixture(
+      seed: 1, name: "p0", restored: VoterFixture.stamp, votes: VoterFixture.record(VoterFixture.disk(0))
+    ) {
       $0.voters = VoterSet(["p0", "p1", "p2"])
     }
     var peer = Peer(1)
@@ -254,7 +262,8 @@ import Testing
   @Test func `a lost majority is reported once it has lasted, and so is its end`() throws {
     var voting = VoterFixture.seated()
     #expect((voting.bury(Peer(1), Peer(2)) + voting.pass(2999)).agreementReports.isEmpty)
-    #expect(voting.pass(10_000).agreementReports == [.failing(.noMajority, voters: try #require(voting.status?.voters))])
+    #expect(
+      voting.pass(10_000).agreementReports == [.failing(.noMajority, voters: try #require(voting.status?.voters))])
     #expect(voting.fixture.join([Peer(21, named: "p1")]).agreementReports.isEmpty)
     #expect(voting.report(VoterFixture.answer(1), from: Peer(21, named: "p1")).agreementReports == [.recovered])
   }
@@ -274,6 +283,7 @@ import Testing
 
   @Test func `a voter reports once that it has its seat`() {
     var voting = VoterFixture()
-    #expect([5, 6].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) }.agreementReports == [.seated])
+    #expect(
+      [5, 6].flatMap { voting.hear(.commit(VoterFixture.state(round: $0)), from: 1) }.agreementReports == [.seated])
   }
 }

@@ -91,7 +91,8 @@ import Testing
     // Some ten deadlines lie between two probes.
     for _ in 0..<100 * count where probes.count < count {
       // Each answer would restore a point.
-      fixture.node.detector.probe.worsenHealth(by: health - fixture.node.detector.probe.localHealth, fixture.node.settings)
+      fixture.node.detector.probe.worsenHealth(
+        by: health - fixture.node.detector.probe.localHealth, fixture.node.settings)
       // Up to the next deadline, so that a ping goes out at the end.
       let effects = fixture.pass(.microseconds(max(1, fixture.node.nextDeadline.microseconds - fixture.time)))
       let period = fixture.now.wall / UInt64(fixture.node.settings.period.microseconds)

@@ -199,7 +199,8 @@ import Testing
     fixture.join([Peer(1), Peer(2)])
     fixture.accuse(Peer(1), by: Peer(2))
     let mapped = Peer(1).address.with(port: 9999)
-    let sent = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), source: mapped, nonce: 5, padded: 200).sent
+    let sent = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), source: mapped, nonce: 5, padded: 200)
+      .sent
     let accusations = sent.filter { $0.to == Peer(1).address }.flatMap(\.message.rumours)
     #expect(accusations.contains { $0.address == Peer(1).address && $0.state == .suspect })
   }

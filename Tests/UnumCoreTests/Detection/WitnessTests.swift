@@ -41,7 +41,8 @@ import Testing
     var fixture = NodeFixture.crowded(200) { $0.witnesses = 201 }
     fixture.node.detector.probe.stop()
     fixture.answering.removeAll { $0 == Self.suspect }
-    #expect(fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]).sent(.ping, to: Self.suspect.address).count == 1)
+    #expect(
+      fixture.receive(from: Peer(1), rumours: [Self.claim(.dead)]).sent(.ping, to: Self.suspect.address).count == 1)
     let (pings, death) = Self.watch(&fixture, for: .milliseconds(550))
     #expect(pings == [100, 200, 300, 400] && death == 500, "\(pings), \(death ?? 0)")
   }

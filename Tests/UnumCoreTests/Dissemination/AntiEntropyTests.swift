@@ -317,7 +317,8 @@ import Testing
   @Test func `an unverified peer's pull is answered where it came from, and not at the address that it claims`() {
     var fixture = NodeFixture()
     let buckets = [UInt64](repeating: 1, count: Wire.buckets)
-    let effects = fixture.receive(.pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
+    let effects = fixture.receive(
+      .pull(after: nil, buckets: buckets), from: Peer(1), source: Peer(77).address, nonce: 3)
     #expect(effects.sent(.page).map(\.to) == [Peer(77).address])
   }
 
@@ -327,7 +328,8 @@ import Testing
     for size in [Wire.maximumPlainSize + 1, Wire.maximumSize] {
       // Ours would not be that long, so the padding is made by hand.
       var bytes = Wire.encode(
-        Peer(1).message(.pull(after: nil, buckets: .init(repeating: 1, count: 128)), nonce: 3), cluster: NodeFixture.cluster)
+        Peer(1).message(.pull(after: nil, buckets: .init(repeating: 1, count: 128)), nonce: 3),
+        cluster: NodeFixture.cluster)
       bytes.removeLast(4)
       bytes += [UInt8](repeating: 0, count: size - 4 - bytes.count)
       let checksum = Checksum.crc32c(bytes[...])

@@ -25,7 +25,8 @@ import Testing
   }
 
   /// Receives a write of a member, and returns how many datagrams go out in which millisecond after it.
-  private static func receiveMail(_ generation: UInt64, on fixture: inout NodeFixture, for duration: Int) -> [Int: Int] {
+  private static func receiveMail(_ generation: UInt64, on fixture: inout NodeFixture, for duration: Int) -> [Int: Int]
+  {
     var writer = others[3]
     writer.stamp = Stamp(generation: generation, value: 1)
     var rounds = [0: fixture.receive(.directMail, from: writer).sent(.gossip).count]

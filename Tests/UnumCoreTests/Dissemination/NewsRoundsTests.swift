@@ -78,7 +78,8 @@ import Testing
   @Test func `a member that keeps flapping causes no more pushes, until it has been steady for a while`() {
     var fixture = Self.fixture(10)
     fixture.pass(.seconds(10))
-    #expect((0..<4).map { _ in Self.flap(&fixture) } == [[true, true], [true, true], [false, false], [false, false]])
+    #expect(
+      (0..<4).map { _ in Self.flap(&fixture) } == [[true, true], [true, true], [false, false], [false, false]])
     #expect(Self.flap(&fixture, hasEvidence: true) == [true, false])
     fixture.pass(.seconds(10))
     #expect(Self.flap(&fixture) == [true, true])

@@ -101,7 +101,8 @@ import Testing
     #expect(reported == [2, 4, 8] && fixture.member(Peer(1))?.status == .dead)
     // A newcomer shows that datagrams get through, so the count starts over.
     fixture.join([Peer(3)])
-    #expect((0..<2).map { _ in fixture.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
+    #expect(
+      (0..<2).map { _ in fixture.handle(.notifyDelivered(Peer(1).address)).reports == [report] } == [false, true])
     fixture.pass(.seconds(70))
     #expect(fixture.member(Peer(1)) == nil)
   }

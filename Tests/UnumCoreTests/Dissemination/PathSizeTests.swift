@@ -23,7 +23,9 @@ import Testing
     return try #require(pull)
   }
 
-  private static func page(_ fixture: inout NodeFixture, for pull: Sent, more: Bool, _ rumours: [Record] = []) -> [Effect] {
+  private static func page(_ fixture: inout NodeFixture, for pull: Sent, more: Bool, _ rumours: [Record] = [])
+    -> [Effect]
+  {
     let peer = fixture.answering.first { $0.address == pull.to } ?? Peer(1)
     let effects = fixture.receive(.page(more: more), from: peer, nonce: pull.message.nonce, digest: 1, rumours: rumours)
     return fixture.introduce(rumours.map { Peer(Int($0.address.low & 0xFFFF)) }, after: effects)

@@ -70,7 +70,8 @@ import Testing
   @Test func `a refusal while another member is probed makes that member the next`() {
     var fixture = Self.fixture(8)
     #expect(
-      fixture.pass(atMost: .seconds(8)) { $0.node.detector.probe.attempt.map { $0.target != Peer(8).address } ?? false })
+      fixture.pass(atMost: .seconds(8)) { $0.node.detector.probe.attempt.map { $0.target != Peer(8).address } ?? false }
+    )
     #expect(fixture.handle(.connectionRefused(Peer(8).address)).sent.isEmpty)
     let ended = fixture.pass(atMost: .seconds(1)) { $0.node.detector.probe.attempt == nil }
     #expect(ended)

@@ -44,7 +44,8 @@ struct VoterFixture {
     _ state: AgreedState = state(), name: String = "p0", seed: UInt64 = 1, _ change: (inout Settings) -> Void = { _ in }
   ) {
     let size = state.round == 0 ? 3 : state.seats.count
-    let record = state.round == 0 ? VoterRecord(identity: VoterFixture.disk(0)) : VoterFixture.record(VoterFixture.disk(0), state)
+    let record =
+      state.round == 0 ? VoterRecord(identity: VoterFixture.disk(0)) : VoterFixture.record(VoterFixture.disk(0), state)
     fixture = NodeFixture(seed: seed, name: name, restored: state.round == 0 ? .initial : state.stamp, votes: record) {
       $0.voters = VoterSet((0..<size).map { "p\($0)" })
       change(&$0)
@@ -127,7 +128,9 @@ struct VoterFixture {
   mutating func promise(
     _ ballot: Ballot, from seat: Int, disk: UInt64? = nil, accepted: Ballot = ballot, _ state: AgreedState = state()
   ) -> [Effect] {
-    hear(.vote(VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)), from: seat)
+    hear(
+      .vote(VoterFixture.record(disk ?? VoterFixture.disk(seat), promised: ballot, accepted: accepted, state)),
+      from: seat)
   }
 
   /// A voter has stored a proposal.

@@ -13,7 +13,9 @@ import Testing
   }
 
   /// Lets time pass, with a member that acks each join, and says 0.6 s later that nobody is at our address.
-  private static func refused(_ fixture: inout NodeFixture, for duration: Duration, _ why: RefusedAddress = .unreachable)
+  private static func refused(
+    _ fixture: inout NodeFixture, for duration: Duration, _ why: RefusedAddress = .unreachable
+  )
     -> [(at: Int, effect: Effect)]
   {
     var notices: [(at: Int, nonce: UInt64)] = []

@@ -10,7 +10,8 @@ import Testing
   private static func fixture(seeds: Int) -> NodeFixture { NodeFixture { $0.seeds = (0..<seeds).map { "seed\($0)" } } }
 
   /// A node whose only seed has just been looked up, and is silent.
-  private static func lookedUp(restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+  private static func lookedUp(restored: Stamp = .initial, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture
+  {
     var fixture = NodeFixture(restored: restored) {
       $0.seeds = ["seed"]
       change(&$0)

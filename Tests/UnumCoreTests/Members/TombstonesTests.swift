@@ -39,7 +39,8 @@ import Testing
   }
 
   @Test func `the tombstone of an incarnation that no clock can have reached is forgotten after a minute`() {
-    for (incarnation, isForgotten) in [(NodeFixture.wall, false), (NodeFixture.wall + 10 * 365 * 86_400_000_000, true)] {
+    for (incarnation, isForgotten) in [(NodeFixture.wall, false), (NodeFixture.wall + 10 * 365 * 86_400_000_000, true)]
+    {
       var fixture = NodeFixture.settled(1)
       var absurd = Peer(2)
       absurd.incarnation = incarnation

@@ -77,7 +77,8 @@ private struct Said {
   }
 
   /// Makes the claim to both; nil if they agree on everything that the design decides.
-  private static func difference(_ said: Said, _ fixture: inout NodeFixture, _ twin: inout TwinMember, isFirst: Bool) -> String?
+  private static func difference(_ said: Said, _ fixture: inout NodeFixture, _ twin: inout TwinMember, isFirst: Bool)
+    -> String?
   {
     let before = twin
     let reply = twin.merge(said.claim, from: said.sayer, limit: limit)

@@ -157,7 +157,8 @@ import Testing
     var fixture = NodeFixture.settled(1) { $0.maximumCopyWaits = 1 }
     fixture.answering = []
     #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(1))).answers.isEmpty)
-    #expect(fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
+    #expect(
+      fixture.handle(.copiesWanted(stamp(9, 5), .all, within: .seconds(1), RequestID(2))).answers == [.overloaded])
   }
 
   /// A node with one peer, which is silent, and a client that waits for it.

@@ -168,6 +168,7 @@ import Testing
   @Test func `the first failure of a disk is the one that people are told`() {
     var fixture = fixture()
     _ = fixture.handle(.storeFailed("no room"))
-    #expect(fixture.handle(.storeFailed("later")).reports.isEmpty && fixture.node.readinessState == .notStoring("no room"))
+    #expect(
+      fixture.handle(.storeFailed("later")).reports.isEmpty && fixture.node.readinessState == .notStoring("no room"))
   }
 }

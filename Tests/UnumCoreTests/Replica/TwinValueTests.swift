@@ -70,7 +70,8 @@ private struct Difference: Error {}
   }
 
   /// Runs all histories of this length, which share their beginnings.
-  private func search(_ depth: Int, _ fixture: NodeFixture, _ twin: TwinValue, _ all: [TwinEvent], _ past: [TwinEvent]) throws
+  private func search(_ depth: Int, _ fixture: NodeFixture, _ twin: TwinValue, _ all: [TwinEvent], _ past: [TwinEvent])
+    throws
     -> Int
   {
     guard depth > 0 else { return 1 }
