@@ -40,7 +40,9 @@ enum DiskPlants {
     onAllDisks("both copies of a record are in one block", under: .restartOfAll, for: .seconds(200)) { bug in
       bug.file = { _, file in
         // The second copies would have been lost with the first.
-        let firsts = stride(from: 0, to: file.count, by: StoreFile.slotSize).map { file[$0..<$0 + StoreFile.blockSize] }
+        let firsts = stride(from: 0, to: file.count, by: DiskFormat.slotSize).map {
+          file[$0..<$0 + DiskFormat.blockSize]
+        }
         return firsts.flatMap { $0 + $0 }
       }
     },
@@ -54,14 +56,14 @@ enum DiskPlants {
     },
     onAllDisks("the first record is read, not the newest", under: .crash) { bug in
       bug.file = { _, file in
-        let slot = file.prefix(StoreFile.slotSize)
+        let slot = file.prefix(DiskFormat.slotSize)
         return Array(slot + slot + slot)
       }
     },
     onAllDisks("checksums are not looked at", under: .brokenDisk, for: .seconds(200)) { bug in
       bug.file = { _, file in
         var file = file
-        for start in stride(from: 0, to: file.count, by: StoreFile.slotSize / 2) where file[start..<start + 4] == magic
+        for start in stride(from: 0, to: file.count, by: DiskFormat.slotSize / 2) where file[start..<start + 4] == magic
         {
           // As if it fitted.
           let sum = SipHash.hash(of: file[start..<start + 504], key: SecretKey(low: 1, high: 2))

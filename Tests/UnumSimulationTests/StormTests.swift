@@ -11,7 +11,7 @@ import UnumSimulation
 private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0) } ?? 200
 
 @Suite(.simulationThreads, .serialized) struct StormTests {
-  private static let processor = Action.share(FaultID(1), Processor(cores: size / 100), among: Array(0..<size))
+  private static let processor = Action.share(FaultID(1), CPUModel(cores: size / 100), among: Array(0..<size))
 
   private static func crowd() -> Cluster {
     var cluster = acquainted(size, Experiment(hosts: size).settings, quiet: .zero)
@@ -70,7 +70,7 @@ private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0
   @Test func `a member that is slow for a while is not buried`() throws {
     var cluster = acquainted(size, Experiment(hosts: size).settings, quiet: .seconds(6))
     _ = try Self.recover(&cluster, from: "one is slow") { cluster in
-      cluster.perform(.share(FaultID(2), Processor(cores: 1, perDatagram: .milliseconds(2)), among: [4]))
+      cluster.perform(.share(FaultID(2), CPUModel(cores: 1, perDatagram: .milliseconds(2)), among: [4]))
       cluster.perform(.pause(4))
       cluster.run(for: .seconds(1))
       cluster.perform(.resume(4))

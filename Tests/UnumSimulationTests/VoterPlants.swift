@@ -58,7 +58,7 @@ enum VoterPlants {
       var stored: [Int: Stamp] = [:]
       var reads: Set<RequestID> = []
       bug.file = { host, file in
-        stored[host] = (try? StoreFile.reading(file, cluster: cluster))?.store.last.stamp
+        stored[host] = (try? DiskFormat.reading(file, cluster: cluster))?.store.last.stamp
         return file
       }
       bug.effects = { host, event, effects in

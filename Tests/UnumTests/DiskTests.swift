@@ -29,7 +29,7 @@ import UnumCore
     return try #require(disk)
   }
 
-  private func close(_ disk: Disk, with latest: VersionedStamp? = nil) async {
+  private func close(_ disk: Disk, with latest: StampWithLineage? = nil) async {
     await disk.close(with: latest, within: .seconds(60), on: loop)
   }
 
@@ -44,8 +44,8 @@ import UnumCore
     #expect(errors.all == [nil])
     await close(first)
     let second = try await reopen()
-    #expect(second.restored == VersionedStamp(stamp, lineage))
-    await close(second, with: VersionedStamp(Stamp(generation: 9, value: 1)))
+    #expect(second.restored == StampWithLineage(stamp, lineage))
+    await close(second, with: StampWithLineage(Stamp(generation: 9, value: 1)))
     let third = try await reopen()
     #expect(third.restored.stamp == Stamp(generation: 9, value: 1))
     await close(third)

@@ -8,23 +8,32 @@ import UnumCore
 /// The stand-in that `Embedding.md` shows.
 private actor StandIn: ValueStore {
   private var stamp = Stamp.initial
-  private let changes = AsyncStream.makeStream(of: Stamp.self)
+  private var watchers: [AsyncStream<Stamp>.Continuation] = []
 
   func read() -> Stamp { stamp }
   func readLinearizable(timeout: Duration?) -> Stamp { stamp }
-  nonisolated func watch() -> StampSequence { StampSequence(changes.stream) }
 
   func write(_ write: Write) throws(StoreError) -> WriteResult {
     guard case .set(let value) = write.change, !write.needsVoters else { throw StoreError(.noVoters, "No voters.") }
     stamp = Stamp(generation: stamp.generation + 1, value: value)
-    changes.continuation.yield(stamp)
+    for watcher in watchers { watcher.yield(stamp) }
     return WriteResult(stamp: stamp)
+  }
+
+  nonisolated func watch() -> StampSequence {
+    StampSequence(AsyncStream { watcher in Task { await self.register(watcher) } })
+  }
+
+  private func register(_ watcher: AsyncStream<Stamp>.Continuation) {
+    watcher.yield(stamp)
+    watchers.append(watcher)
   }
 }
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ValueStoreTests {
   private func exercise(_ store: some ValueStore) async throws {
     #expect(try await store.read() == .initial)
+    #expect(try await store.watch().first { _ in true } == .initial)
     let written = try await store.set(5)
     #expect(written == WriteResult(stamp: Stamp(generation: 1, value: 5)))
     #expect(try await store.read() == written.stamp)
@@ -48,5 +57,8 @@ private actor StandIn: ValueStore {
     let failure = StoreError(.refused, "No token.")
     let stamps = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw failure })
     await #expect(throws: failure) { for try await _ in stamps {} }
+    let cancelled = StampSequence(AsyncThrowingStream<Stamp, any Error> { throw CancellationError() })
+    let error = await #expect(throws: StoreError.self) { for try await _ in cancelled {} }
+    #expect(error?.code == .cancelled)
   }
 }

@@ -73,7 +73,7 @@ def _fault(rng, kind, nodes, now, end):
     return steps
 
 
-class VoterFaults(Faults):
+class VoterEpisodes(Faults):
     """The clients never pause here, and nobody else writes."""
 
     def _departure(self, node):
@@ -162,7 +162,7 @@ class VotersRun(Run):
             steps = plan.with_rotations(random.Random(f"{seed} rotations"), steps, seconds)
         super().__init__(engine, seed, seconds, bounds, directory, steps)
         engine.voters = VOTERS
-        self.faults = VoterFaults(engine, self.truth, self.report, None, self.keys, seed)
+        self.faults = VoterEpisodes(engine, self.truth, self.report, None, self.keys, seed)
         self.clients = Clients(engine, self.report, seed)
         self.recoveries, self.counter = [], 0
 

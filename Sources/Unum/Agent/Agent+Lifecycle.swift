@@ -105,7 +105,7 @@ extension Agent {
     var settings = configuration.settings
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
-    let first = disk?.written ?? VersionedStamp(configuration.given.initial)
+    let first = disk?.written ?? StampWithLineage(configuration.given.initial)
     history.withLockedValue { $0.add(first.stamp, from: disk?.written == nil ? .initial : .disk, at: Now.timeOfDay) }
     var system = SystemRandomNumberGenerator()
     let node = Node(

@@ -25,7 +25,7 @@ final class Agent: Sendable {
   let encryption: DatagramEncryption
   /// The disk that stores the value, if there is one.
   let disk: Disk?
-  let core: NIOLockedValueBox<AgentCore>
+  let core: NIOLockedValueBox<AgentState>
   /// What clients see, under its own lock.
   let published: StatePublisher
   let history = NIOLockedValueBox(History())
@@ -47,7 +47,7 @@ final class Agent: Sendable {
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
     core = NIOLockedValueBox(
-      AgentCore(published: published, recorder: Recorder(limit: configuration.given.traceMemory)))
+      AgentState(published: published, recorder: Recorder(limit: configuration.given.traceMemory)))
     loop = datagrams.loop
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
@@ -74,7 +74,7 @@ final class Agent: Sendable {
     _ operation: AgreedOperation, by writer: History.Source?, within timeout: Duration?,
     completion: @escaping UnumNode.Completion
   ) {
-    let client = AgentCore.Client(
+    let client = AgentState.Client(
       request: operation.change == .read ? .read : .agreedWrite, writer: writer, completion: completion)
     request(for: client) { .operationRequested(operation, $0, within: timeout) }
   }
@@ -93,7 +93,7 @@ final class Agent: Sendable {
     of stamp: Stamp, _ goal: CopyGoal, within time: Duration, until cancellation: Cancellation,
     completion: @escaping UnumNode.Completion
   ) {
-    let client = AgentCore.Client(request: .copies(of: stamp), completion: completion)
+    let client = AgentState.Client(request: .copies(of: stamp), completion: completion)
     let identity = request(for: client) { .copiesWanted(stamp, goal, within: time, $0) }
     cancellation.whenCancelled { [weak self] in self?.handle(.copiesUnwanted(identity)) }
   }
@@ -116,7 +116,7 @@ extension Agent {
   func handle(_ event: Event, moreFollow: Bool = false) { _ = take(event, moreFollow: moreFollow) }
 
   /// The same, and returns the outcome.
-  private func take(_ event: Event, moreFollow: Bool) -> AgentCore.PendingWork? {
+  private func take(_ event: Event, moreFollow: Bool) -> AgentState.PendingWork? {
     let outcome = core.withLockedValue { $0.handle(event, moreFollow: moreFollow) }
     if let outcome { perform(outcome) }
     return outcome
@@ -138,10 +138,10 @@ extension Agent {
   /// once.
   @discardableResult
   private func request(
-    for client: AgentCore.Client,
+    for client: AgentState.Client,
     via sender: History.Client? = nil, _ event: (RequestID) -> Event
   ) -> RequestID {
-    let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentCore.PendingWork, Answer?) in
+    let (identity, outcome, answer) = core.withLockedValue { core -> (RequestID, AgentState.PendingWork, Answer?) in
       core.lastRequest += 1
       let identity = RequestID(core.lastRequest)
       guard var outcome = core.handle(event(identity)) else {
@@ -156,7 +156,7 @@ extension Agent {
     return identity
   }
 
-  func give(_ answer: Answer, to client: AgentCore.Client?) {
+  func give(_ answer: Answer, to client: AgentState.Client?) {
     guard let client else { return }
     let result = answer.result(of: client.request, voters: agreement)
     if let writer = client.writer, case .success(let written) = result {
@@ -172,7 +172,7 @@ extension Agent {
 extension Agent {
   /// Carries out the effects in order. Datagrams are collected and go to the loop in one hop.
   /// - Parameter sender: the client whose notify caused these effects.
-  func perform(_ outcome: AgentCore.PendingWork, via sender: History.Client? = nil) {
+  func perform(_ outcome: AgentState.PendingWork, via sender: History.Client? = nil) {
     for wakeup in outcome.wakeups { wakeup.yield() }
     var outgoing: [(bytes: [UInt8], to: Address)] = []
     var hasAgreed = false
@@ -253,7 +253,7 @@ extension Agent {
 // MARK: Time
 
 extension Agent: NIOScheduledCallbackHandler {
-  /// Sets the timer to the deadline in `AgentCore.armed`. Runs on the loop.
+  /// Sets the timer to the deadline in `AgentState.armed`. Runs on the loop.
   private func arm() {
     let wait = core.withLockedValue { $0.armed } - Instant.sinceBoot
     timer.value?.cancel()

@@ -20,7 +20,7 @@ import struct NIOCore.TimeAmount
 /// The store of one node: the file `value` in a directory that no other process uses.
 package final class Disk: Sendable {
   private struct State {
-    var store: StoreFile
+    var store: DiskFormat
     /// What the file must hold.
     var content: [UInt8]
     /// The latency of each write and sync.
@@ -31,9 +31,9 @@ package final class Disk: Sendable {
   }
 
   /// What the file held at the start.
-  let restored: VersionedStamp
+  let restored: StampWithLineage
   /// The same, if somebody wrote it. Generation 0 is only what an earlier process was started with.
-  var written: VersionedStamp? { restored.stamp.generation > 0 ? restored : nil }
+  var written: StampWithLineage? { restored.stamp.generation > 0 ? restored : nil }
   /// The votes that the file held at the start, with the identity of this disk. Only a voter has cast any.
   let votes: VoterRecord
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
@@ -67,7 +67,7 @@ package final class Disk: Sendable {
       let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster), hasVoters: hasVoters)
       self.file = file
       self.wasTorn = wasTorn
-      restored = VersionedStamp(found.store.last.stamp, found.store.last.lineage)
+      restored = StampWithLineage(found.store.last.stamp, found.store.last.lineage)
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
       if forgotten > 0 { try Disk.forgetMembers(in: directory) }
@@ -112,10 +112,10 @@ package final class Disk: Sendable {
       return (file, State(store: store, content: store.image), false)
     }
     var bytes = try mappingErrors(path) { try content(of: file) }
-    var store: StoreFile
+    var store: DiskFormat
     let wasTorn: Bool
     do {
-      (store, wasTorn) = try StoreFile.reading(bytes, cluster: cluster)
+      (store, wasTorn) = try DiskFormat.reading(bytes, cluster: cluster)
     } catch {
       try? file.close()
       throw .damaged(path, error, hasVoters: hasVoters)
@@ -133,15 +133,15 @@ package final class Disk: Sendable {
 
   /// Reads one byte more than a store has, so that a longer file shows.
   private static func content(of file: FileDescriptor) throws -> [UInt8] {
-    try file.content(limit: StoreFile.size + 1, page: StoreFile.blockSize)
+    try file.content(limit: DiskFormat.size + 1, page: DiskFormat.blockSize)
   }
 
   /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
   private static func create(
     _ path: String, in directory: String, cluster: UInt64
-  ) throws -> (FileDescriptor, StoreFile) {
+  ) throws -> (FileDescriptor, DiskFormat) {
     var system = SystemRandomNumberGenerator()
-    let store = StoreFile(cluster: cluster, identityLow: system.next(), identityHigh: system.next())
+    let store = DiskFormat(cluster: cluster, identityLow: system.next(), identityHigh: system.next())
     let file = try FileDescriptor.own(path + ".new", isNew: true)
     try file.overwrite(store.image, at: 0)
     try file.sync()
@@ -236,7 +236,7 @@ extension Disk {
   /// - Parameters:
   ///   - time: how long to wait for a disk that hangs.
   ///   - loop: for the timer.
-  func close(with latest: VersionedStamp?, within time: Duration, on loop: any EventLoop) async {
+  func close(with latest: StampWithLineage?, within time: Duration, on loop: any EventLoop) async {
     let isDone = Latch()
     let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = isDone.open() }
     thread.submit { [self] work in

@@ -143,7 +143,7 @@ extension StartError {
       with: [.dataDirectory])
   }
 
-  package static func damaged(_ path: String, _ damage: StoreFile.Damage, hasVoters: Bool) -> StartError {
+  package static func damaged(_ path: String, _ damage: DiskFormat.Damage, hasVoters: Bool) -> StartError {
     // A voter with an old file would go back on its promises.
     let restore =
       hasVoters
@@ -152,7 +152,7 @@ extension StartError {
     return switch damage {
     case .unreadable: StartError(.data, "\(path) is damaged", remedy: restore)
     case .length(let length):
-      StartError(.data, "\(path) has \(length) bytes instead of \(StoreFile.size)", remedy: restore)
+      StartError(.data, "\(path) has \(length) bytes instead of \(DiskFormat.size)", remedy: restore)
     case .otherCluster where hasVoters:
       StartError(
         .data, "\(path) belongs to a cluster with another name, other voters or another initial stamp",

@@ -4,7 +4,7 @@ package import UnumCore
 
 extension Answer {
   /// - Parameter voters: who can vote, for error messages.
-  func result(of request: AgentCore.Request, voters: @autoclosure () -> AgreementStatus?) -> Result<
+  func result(of request: AgentState.Request, voters: @autoclosure () -> AgreementStatus?) -> Result<
     WriteResult, StoreError
   > {
     switch (self, request) {

@@ -26,12 +26,13 @@ public struct MetricsReporter: Service {
     self.interval = interval
   }
 
-  /// Reports until a graceful shutdown or the task's cancellation.
+  /// Reports until a graceful shutdown or the task's cancellation, and once more then.
   public func run() async {
     var series = ReportedSeries(factory: factory)
     repeat {
       series.update(read())
     } while (try? await cancelWhenGracefulShutdown { [interval] in try await Task.sleep(for: interval) }) != nil
+    series.update(read())
   }
 }
 

@@ -8,7 +8,7 @@ import UnumText
 /// Prints the key with which each member encrypts.
 struct KeysCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "keys", abstract: "Print which key each member encrypts its datagrams with.",
+    commandName: "keys", abstract: "Print which key each member encrypts with.",
     discussion: """
       Remove an old key from the files only when no active member uses it any more.
 

@@ -25,7 +25,7 @@ enum Program {
       CurrentProcess.end(failure)
     }
     do {
-      try Subcommand.refuseUnknown(in: CommandLine.arguments.dropFirst())
+      try SubcommandDescriptor.refuseUnknown(in: CommandLine.arguments.dropFirst())
       var command = try RootCommand.parseAsRoot()
       try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
       warnOfVariables(for: command)
@@ -45,7 +45,7 @@ enum Program {
   /// Commands that run nodes do this in their log, which may be JSON.
   private static func warnOfVariables(for command: any ParsableCommand) {
     guard !(command is ServeCommand || command is LocalCommand),
-      let subcommand = Subcommand.all.first(where: { $0.type == type(of: command) })
+      let subcommand = SubcommandDescriptor.all.first(where: { $0.type == type(of: command) })
     else { return }
     for warning in UnknownVariables.warnings(for: subcommand) { Terminal.printError(warning) }
   }
@@ -78,7 +78,7 @@ enum Program {
       Terminal.say(Completions.completed(message))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
-      let command = Subcommand.selected(by: CommandLine.arguments.dropFirst().first)
+      let command = SubcommandDescriptor.selected(by: CommandLine.arguments.dropFirst().first)
       let line = UnknownOption.explanation(for: first, command: command) ?? first
       let help = first.hasPrefix("Unknown command") ? "unum --help" : "unum help \(command.name)"
       Terminal.printError(code == .validationFailure ? "\(line) (see \(help))" : line)

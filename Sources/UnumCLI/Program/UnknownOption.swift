@@ -18,7 +18,7 @@ enum UnknownOption {
 
   /// - Parameter message: ArgumentParser's message about an option that it does not know, with or without a suggestion.
   /// - Returns: the message with a better suggestion, or none; nil if it is about something else.
-  static func explanation(for message: String, command: Subcommand) -> String? {
+  static func explanation(for message: String, command: SubcommandDescriptor) -> String? {
     // Unknown option '--port'. Did you mean '--join'?
     let parts = message.split(separator: "'", omittingEmptySubsequences: false)
     guard parts.count >= 3, parts[0] == "Unknown option " else { return nil }
@@ -46,7 +46,7 @@ enum UnknownOption {
   }
 
   /// What the word means in other programs, if this command has such a thing.
-  private static func meant(by word: String, _ command: Subcommand) -> String? {
+  private static func meant(by word: String, _ command: SubcommandDescriptor) -> String? {
     if let setting = setting(called: word), command.options.contains(setting.name) { return setting.usage }
     guard ["port", "p", "http", "http-port", "http-addr", "listen", "address", "addr", "host", "url"].contains(word)
     else { return nil }

@@ -19,23 +19,23 @@ enum UnknownVariables {
 
   /// Logs the warnings of a command that runs nodes.
   static func warn(_ logger: Logger, for type: any ParsableCommand.Type, node: GivenOptions? = nil) {
-    for line in warnings(for: Subcommand(type: type), node: node) {
+    for line in warnings(for: SubcommandDescriptor(type: type), node: node) {
       logger.warning("\(UntrustedText.visible(line, limit: .max))")
     }
   }
 
   /// One line for each such variable of this process.
   /// - Parameter node: the options of the node, if the command is `serve`.
-  static func warnings(for command: Subcommand, node: GivenOptions? = nil) -> [String] {
+  static func warnings(for command: SubcommandDescriptor, node: GivenOptions? = nil) -> [String] {
     let ours = ProcessInfo.processInfo.environment.filter { name, value in
       name.hasPrefix(prefix) && !value.isEmpty && !isFromKubernetes(name, value)
     }
     return ours.keys.sorted().compactMap { warning(about: $0, command, node) }
   }
 
-  private static func warning(about name: String, _ command: Subcommand, _ node: GivenOptions?) -> String? {
+  private static func warning(about name: String, _ command: SubcommandDescriptor, _ node: GivenOptions?) -> String? {
     let word = UnknownOption.spelledAsOption(name.dropFirst(prefix.count))
-    guard ([command] + Subcommand.all).contains(where: { $0.variables.contains(name) }) else {
+    guard ([command] + SubcommandDescriptor.all).contains(where: { $0.variables.contains(name) }) else {
       return "\(name) is ignored: there is no such variable"
         + (meant(by: word, command).map { "; did you mean \($0)?" } ?? "")
     }
@@ -47,10 +47,11 @@ enum UnknownVariables {
   }
 
   /// A variable that the command reads, or else one of its options.
-  private static func meant(by word: String, _ command: Subcommand) -> String? {
+  private static func meant(by word: String, _ command: SubcommandDescriptor) -> String? {
     let named = command.variables
     let settings = Setting.all.filter { named.contains($0.variable) }
-    let clients = command.takesAddresses ? Subcommand.all.flatMap(\.variables).filter { $0.hasPrefix(prefix) } : []
+    let clients =
+      command.takesAddresses ? SubcommandDescriptor.all.flatMap(\.variables).filter { $0.hasPrefix(prefix) } : []
     let meanings =
       clients.map { (word: UnknownOption.spelledAsOption($0.dropFirst(prefix.count)), name: $0) }
       + settings.map { (word: $0.name, name: $0.variable) }

@@ -68,7 +68,8 @@ public struct StampSequence: AsyncSequence, Sendable {
       do {
         return try await base.next(isolation: actor) as? Stamp
       } catch {
-        throw error as? StoreError ?? StoreError(.unavailable, "\(error)", causes: [error])
+        let code: StoreError.Code = error is CancellationError ? .cancelled : .unavailable
+        throw error as? StoreError ?? StoreError(code, "\(error)", causes: [error])
       }
     }
   }

@@ -59,17 +59,19 @@ extension Node {
   package var activeMembers: (count: Int, digest: UInt64) { (context.members.activeCount, context.members.digest) }
 
   /// The claim held about the member at this position of the list, which is in address order.
-  package func claim(at index: Int) -> HeldClaim {
+  package func claim(at index: Int) -> RecordSnapshot {
     let record = context.members[index].record
-    return HeldClaim(address: record.address, incarnation: record.incarnation, state: record.state)
+    return RecordSnapshot(address: record.address, incarnation: record.incarnation, state: record.state)
   }
 
   /// The claim held about this address; nil if the address is not listed in any state.
-  package func claim(about address: Address) -> HeldClaim? { context.members.index(of: address).map { claim(at: $0) } }
+  package func claim(about address: Address) -> RecordSnapshot? {
+    context.members.index(of: address).map { claim(at: $0) }
+  }
 
   /// What we know of the stamp held by the member at this position of the list.
-  package func copy(at index: Int) -> ShownCopy {
-    ShownCopy(
+  package func copy(at index: Int) -> PeerCopySnapshot {
+    PeerCopySnapshot(
       address: context.members[index].address, incarnation: context.members[index].incarnation,
       stamp: context.members[index].stamp,
       convergence: Convergence(
@@ -77,7 +79,9 @@ extension Node {
   }
 
   /// What we know of the stamp held by the member at this address; nil if the address is not listed.
-  package func copy(of address: Address) -> ShownCopy? { context.members.index(of: address).map { copy(at: $0) } }
+  package func copy(of address: Address) -> PeerCopySnapshot? {
+    context.members.index(of: address).map { copy(at: $0) }
+  }
 
   /// When the current probe fails if nobody answers it, by the caller's clock; nil between two probes.
   package var probeEnd: Instant? { detector.probe.attempt.map { $0.time(of: context.settings.probeTimeout) + stalled } }

@@ -44,7 +44,8 @@ package struct Node: Equatable, Sendable {
   ///   - lastSeen: where members were when the node last ran. It contacts them there, as it does lost members.
   ///   - votes: what its disk has, if its name is a voter's.
   package init(
-    identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now, restored: VersionedStamp = .initial,
+    identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
+    restored: StampWithLineage = .initial,
     lastSeen: [LastSeen] = [], votes: VoterRecord? = nil
   ) {
     let start = now.monotonic
@@ -114,7 +115,7 @@ package struct Node: Equatable, Sendable {
         value, request, readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context,
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
-      replica.notified(of: VersionedStamp(stamp, lineage), by: notifier, request, context, into: &outbox)
+      replica.notified(of: StampWithLineage(stamp, lineage), by: notifier, request, context, into: &outbox)
     case .copiesWanted(let stamp, let goal, let time, let request):
       replica.waitForCopies(of: stamp, goal, within: time, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)

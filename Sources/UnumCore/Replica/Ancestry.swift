@@ -16,7 +16,7 @@ struct Ancestry: Equatable, Sendable {
   /// With voters there are no concurrent stamps.
   private let isAgreed: Bool
 
-  init(of write: VersionedStamp, isAgreed: Bool = false) {
+  init(of write: StampWithLineage, isAgreed: Bool = false) {
     self.isAgreed = isAgreed
     follow(write)
   }
@@ -34,7 +34,7 @@ struct Ancestry: Equatable, Sendable {
   func stillContains(_ stamp: Stamp) -> Bool? { (origin..<first).contains(stamp.generation) ? true : contains(stamp) }
 
   /// This write is the latest now. We keep what we knew up to the last ancestor that its lineage shares with us.
-  mutating func follow(_ write: VersionedStamp) {
+  mutating func follow(_ write: StampWithLineage) {
     // After a stamp without a lineage, the next one's may reach further back than we do.
     if first > 0, first <= write.generation, write.lineage.entry(write.generation - first + 1) != 0 {
       hashes.removeAll()

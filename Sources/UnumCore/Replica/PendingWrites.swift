@@ -15,7 +15,7 @@ struct PendingWrites: Equatable, Sendable {
     /// For the cluster's stamp, because the write goes on top of it.
     case firstStamp(value: Int64)
     /// For the disk.
-    case disk(VersionedStamp)
+    case disk(StampWithLineage)
   }
 
   private struct Waiting: Equatable, Sendable {
@@ -58,7 +58,7 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
-  mutating func add(_ write: VersionedStamp, _ request: RequestID) {
+  mutating func add(_ write: StampWithLineage, _ request: RequestID) {
     list.append(Waiting(request: request, state: .disk(write)))
   }
 
@@ -89,7 +89,7 @@ struct PendingWrites: Equatable, Sendable {
 
   /// The disk has stored the stamp that was on its way.
   /// - Returns: the writes that need not wait any longer, oldest first.
-  mutating func finishedStoring() -> [(write: VersionedStamp, request: RequestID)] {
+  mutating func finishedStoring() -> [(write: StampWithLineage, request: RequestID)] {
     isHung = false
     guard let stamp = inFlight else { return [] }
     stored = stamp
@@ -136,7 +136,7 @@ struct PendingWrites: Equatable, Sendable {
 
   private func stamped(
     _ waiting: ArraySlice<Waiting>
-  ) -> [(write: VersionedStamp, request: RequestID)] {
+  ) -> [(write: StampWithLineage, request: RequestID)] {
     waiting.compactMap { if case .disk(let write) = $0.state { (write, $0.request) } else { nil } }
   }
 

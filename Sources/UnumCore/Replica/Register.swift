@@ -9,7 +9,7 @@
 /// This node's stamp and the outcomes of its own writes.
 package struct Register: Equatable, Sendable {
   /// The stamp, with what it was written on top of.
-  private(set) var held: VersionedStamp
+  private(set) var held: StampWithLineage
   /// When this stamp became ours: a member that we have heard from since then and holds an older one is behind.
   private(set) var changed: Instant
   package private(set) var ownWrites = OwnWrites()
@@ -18,12 +18,12 @@ package struct Register: Equatable, Sendable {
   /// How often this node retracted a stamp that was above the ceiling.
   package private(set) var retractions: UInt64 = 0
   /// Our latest write, until it is accepted: nobody may see it yet, and the next write is made on top of it.
-  private var unaccepted: VersionedStamp?
+  private var unaccepted: StampWithLineage?
 
   /// - Parameters:
   ///   - restored: what this node held when it last ran, or its initial value.
   ///   - isAgreed: whether voters put all writes into one order.
-  init(_ restored: VersionedStamp = .initial, isAgreed: Bool = false, at now: Instant) {
+  init(_ restored: StampWithLineage = .initial, isAgreed: Bool = false, at now: Instant) {
     held = restored
     ancestry = Ancestry(of: restored, isAgreed: isAgreed)
     changed = now
@@ -33,10 +33,10 @@ package struct Register: Equatable, Sendable {
   /// What the stamp was written on top of.
   var lineage: Lineage { held.lineage }
   /// What the next write is made on top of.
-  package var latest: VersionedStamp { unaccepted ?? held }
+  package var latest: StampWithLineage { unaccepted ?? held }
 
   /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
-  mutating func write(_ value: Int64, ceiling: UInt64) -> VersionedStamp? {
+  mutating func write(_ value: Int64, ceiling: UInt64) -> StampWithLineage? {
     guard latest.generation < ceiling else { return nil }
     let new = latest.next(value)
     ancestry.follow(new)
@@ -45,7 +45,7 @@ package struct Register: Equatable, Sendable {
   }
 
   /// Accepts a write of ours, which the disk has if there is one. A greater stamp may have come meanwhile.
-  mutating func accept(_ write: VersionedStamp, at now: Instant) {
+  mutating func accept(_ write: StampWithLineage, at now: Instant) {
     ownWrites.accept(write.stamp)
     if unaccepted?.stamp == write.stamp { unaccepted = nil }
     if write.stamp > stamp { hold(write, at: now) }
@@ -59,7 +59,7 @@ package struct Register: Equatable, Sendable {
 
   /// Keeps the greater of our stamp and another's, if somebody wrote that.
   /// - Returns: whether that is the other one.
-  mutating func merge(_ other: VersionedStamp, at now: Instant) -> Bool {
+  mutating func merge(_ other: StampWithLineage, at now: Instant) -> Bool {
     guard other.generation > 0 else { return false }
     if other.stamp > latest.stamp {
       ancestry.follow(other)
@@ -82,14 +82,14 @@ package struct Register: Equatable, Sendable {
 
   /// Holds this stamp in place of a greater one. Nobody can say what led to either.
   mutating func giveUp(for other: Stamp, at now: Instant) -> OwnWrites.Losses {
-    hold(VersionedStamp(other), at: now)
+    hold(StampWithLineage(other), at: now)
     ancestry = Ancestry(of: held)
     unaccepted = nil
     retractions += 1
     return ownWrites.judge { _ in nil }
   }
 
-  private mutating func hold(_ write: VersionedStamp, at now: Instant) {
+  private mutating func hold(_ write: StampWithLineage, at now: Instant) {
     held = write
     changed = now
   }

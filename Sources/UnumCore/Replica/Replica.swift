@@ -15,10 +15,10 @@ package struct Replica: Equatable, Sendable {
   package private(set) var register: Register
   var copies = CopyWaits()
   private var writes: PendingWrites
-  private var spreadTime = SpreadTime()
+  private var propagationTimer = PropagationTimer()
   private var skew: SkewReports
 
-  init(_ restored: VersionedStamp, hasDisk: Bool, at now: Instant, _ settings: Settings) {
+  init(_ restored: StampWithLineage, hasDisk: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, isAgreed: settings.voters != nil, at: now)
     writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
     skew = SkewReports(at: now)
@@ -78,7 +78,7 @@ package struct Replica: Equatable, Sendable {
   private mutating func publishOwnWrite(at now: Instant, into outbox: inout Outbox) {
     outbox.emit(.publish(register.stamp))
     outbox.tell(.stampChanged(.write))
-    spreadTime.wrote(register.stamp, at: now)
+    propagationTimer.wrote(register.stamp, at: now)
   }
 
   /// A client wants to know when enough members hold its write.
@@ -146,7 +146,7 @@ package struct Replica: Equatable, Sendable {
   /// Merges a stamp that came through `/notify`, from anyone. If ours is above the ceiling for unverified peers,
   /// members still post it, and that changes nothing.
   mutating func notified(
-    of write: VersionedStamp, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+    of write: StampWithLineage, by notifier: String, _ request: RequestID, _ context: Context, into outbox: inout Outbox
   ) {
     guard context.settings.voters == nil else {
       let isAhead = write.stamp > register.stamp
@@ -162,8 +162,8 @@ package struct Replica: Equatable, Sendable {
 
   /// Shows a stamp that the voters have committed. Its proposer sends it to all.
   mutating func agreed(_ stamp: Stamp, isOurs: Bool, at now: Instant, into outbox: inout Outbox) {
-    if isOurs, stamp > register.stamp { spreadTime.wrote(stamp, at: now) }
-    merge(VersionedStamp(stamp), from: "the voters", because: isOurs ? .write : .directMail, at: now, into: &outbox)
+    if isOurs, stamp > register.stamp { propagationTimer.wrote(stamp, at: now) }
+    merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, at: now, into: &outbox)
   }
 
   /// Merges the stamp of a datagram, and notes what its sender holds.
@@ -180,7 +180,7 @@ package struct Replica: Equatable, Sendable {
       let isSentToAll = message.body.kind == .directMail || message.body.kind == .agreement
       let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
       merge(
-        VersionedStamp(message.stamp, message.lineage),
+        StampWithLineage(message.stamp, message.lineage),
         from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause, at: now,
         into: &outbox)
     } else {
@@ -202,7 +202,7 @@ package struct Replica: Equatable, Sendable {
 
   private mutating func note(_ stamp: Stamp, heldBy member: Int, _ context: inout Context, into outbox: inout Outbox) {
     let before = context.members[member].stamp
-    if let time = spreadTime.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
+    if let time = propagationTimer.heard(stamp, before: before, of: context.members.activeCount, at: context.time) {
       outbox.counters.spread(in: time)
     }
     context.members.observe(at: member) { $0.showed(stamp) }
@@ -215,7 +215,7 @@ package struct Replica: Equatable, Sendable {
   }
 
   private mutating func merge(
-    _ write: VersionedStamp, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
+    _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
     into outbox: inout Outbox
   ) {
     let held = register.stamp

@@ -41,6 +41,26 @@ public struct Member: Equatable, Sendable {
   /// Its part in consensus; nil if the cluster has no voters, and in the events of `/watch`.
   public var role: Role?
 
+  /// Makes a member, as a test may need one. The properties of the same names say what the parameters mean.
+  public init(
+    name: String, address: Address, httpPort: UInt16 = 0, status: MemberStatus = .alive, incarnation: UInt64 = 1,
+    stamp: Stamp? = nil, lastHeard: Duration? = nil, roundTrip: Duration? = nil, convergence: Convergence? = nil,
+    isSelf: Bool = false, encryptionKey: KeyID? = nil, role: Role? = nil
+  ) {
+    self.name = name
+    self.address = address
+    self.httpPort = httpPort
+    self.status = status
+    self.incarnation = incarnation
+    self.stamp = stamp
+    self.lastHeard = lastHeard
+    self.roundTrip = roundTrip
+    self.convergence = convergence
+    self.isSelf = isSelf
+    self.encryptionKey = encryptionKey
+    self.role = role
+  }
+
   /// Whether it is alive or suspect, and so may hold the value.
   public var isActive: Bool { status == .alive || status == .suspect }
 }

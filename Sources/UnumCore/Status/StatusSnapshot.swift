@@ -33,14 +33,14 @@ public struct StatusSnapshot: Equatable, Sendable {
 }
 
 /// A node's record of one address, reduced to what merging compares.
-package struct HeldClaim: Equatable, Sendable {
+package struct RecordSnapshot: Equatable, Sendable {
   package var address: Address
   package var incarnation: UInt64
   package var state: Record.State
 }
 
 /// A node's view of one member's copy of the value.
-package struct ShownCopy: Equatable, Sendable {
+package struct PeerCopySnapshot: Equatable, Sendable {
   package var address: Address
   package var incarnation: UInt64
   package var stamp: Stamp?

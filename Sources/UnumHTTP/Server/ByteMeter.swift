@@ -3,11 +3,11 @@
 
 import NIOCore
 
-/// The part of `ConnectionGuard` that sits in front of the decoder.
+/// The part of `HTTPConnection` that sits in front of the decoder.
 final class ByteMeter: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
-  /// The bytes since the read in which the last request was complete. `ConnectionGuard` resets it.
+  /// The bytes since the read in which the last request was complete. `HTTPConnection` resets it.
   var pending = 0
   /// Whether input still matters. After the last request it is thrown away here, so that the decoder cannot keep any.
   var takesMore = true

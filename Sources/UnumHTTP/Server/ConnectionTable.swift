@@ -26,7 +26,7 @@ final class ConnectionTable {
   /// Sweeps so far.
   private(set) var tick = 0
   private let limits: HTTPLimits
-  private var connections: [ObjectIdentifier: (guard: ConnectionGuard, share: Share, number: Int)] = [:]
+  private var connections: [ObjectIdentifier: (guard: HTTPConnection, share: Share, number: Int)] = [:]
   private var machines: [Address: Share] = [:]
   /// The memory of each large body, from its arrival until its response, and the sum.
   private var bodies: [ObjectIdentifier: Int] = [:]
@@ -84,7 +84,7 @@ final class ConnectionTable {
   /// Counts that a connection was closed or refused for lack of room.
   func noteRefusal() { routes.counts.connections.withLockedValue { $0?.refused += 1 } }
 
-  func add(_ connection: ConnectionGuard) {
+  func add(_ connection: HTTPConnection) {
     if ordinary >= limits.connections { makeRoom() }
     let machine = Client.machine(at: connection.client.address)
     let share = machines[machine] ?? Share()
@@ -96,7 +96,7 @@ final class ConnectionTable {
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
-  func remove(_ connection: ConnectionGuard) {
+  func remove(_ connection: HTTPConnection) {
     releaseBody(of: connection)
     guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
     share.connections -= 1
@@ -107,7 +107,7 @@ final class ConnectionTable {
   /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. A client
   /// that waits for us goes last, and only when the spare connections are used up too.
   private func makeRoom() {
-    var lowest: (rank: (Int, ConnectionGuard.Activity, Int), guard: ConnectionGuard)?
+    var lowest: (rank: (Int, HTTPConnection.Activity, Int), guard: HTTPConnection)?
     for (connection, share, number) in connections.values {
       let activity = connection.activity
       let isBusy = if case .busy = activity { true } else { false }
@@ -122,7 +122,7 @@ final class ConnectionTable {
 
   /// Notes the memory that a connection's large body takes now. If all take too much, the machine with the most loses
   /// its largest unfinished ones.
-  func charge(_ connection: ConnectionGuard, forBody bytes: Int) {
+  func charge(_ connection: HTTPConnection, forBody bytes: Int) {
     releaseBody(of: connection)
     guard let share = connections[ObjectIdentifier(connection)]?.share else { return }
     bodies[ObjectIdentifier(connection)] = bytes
@@ -131,15 +131,15 @@ final class ConnectionTable {
     while bodyBytes > HTTPLimits.largeBodies, let greediest { greediest.dropBody() }
   }
 
-  func releaseBody(of connection: ConnectionGuard) {
+  func releaseBody(of connection: HTTPConnection) {
     guard !bodies.isEmpty, let bytes = bodies.removeValue(forKey: ObjectIdentifier(connection)) else { return }
     connections[ObjectIdentifier(connection)]?.share.bodyBytes -= bytes
     bodyBytes -= bytes
   }
 
   /// The connection whose body goes first; of equal ones, the oldest.
-  private var greediest: ConnectionGuard? {
-    let ranked = bodies.compactMap { key, bytes -> (rank: (Int, Int, Int), guard: ConnectionGuard)? in
+  private var greediest: HTTPConnection? {
+    let ranked = bodies.compactMap { key, bytes -> (rank: (Int, Int, Int), guard: HTTPConnection)? in
       guard let entry = connections[key], entry.guard.isReceivingBody else { return nil }
       return ((entry.share.bodyBytes, bytes, -entry.number), entry.guard)
     }

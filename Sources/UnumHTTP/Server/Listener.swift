@@ -12,13 +12,13 @@ import Unum
 
 /// A bound TCP socket. It must be served, which also closes it.
 struct Listener {
-  private let socket: NIOAsyncChannel<GuardedChannel.Value, Never>
+  private let socket: NIOAsyncChannel<ConnectionFactory.Value, Never>
   private let quiescing: ServerQuiescingHelper
-  private let connections: GuardedChannel
+  private let connections: ConnectionFactory
   private let logger: Logger
 
   init(
-    at address: Address, for connections: GuardedChannel, table: NIOLoopBound<ConnectionTable>, limits: HTTPLimits,
+    at address: Address, for connections: ConnectionFactory, table: NIOLoopBound<ConnectionTable>, limits: HTTPLimits,
     logger: Logger
   ) async throws {
     let quiescing = ServerQuiescingHelper(group: table.eventLoop)

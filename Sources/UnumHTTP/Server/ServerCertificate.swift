@@ -53,7 +53,7 @@ public struct ServerCertificate: Sendable {
     // RFC 8996 forbids the older versions.
     configuration.minimumTLSVersion = .tlsv12
     configuration.applicationProtocols = ["http/1.1"]
-    // `ConnectionGuard` decides how long a client has to close. One that is evicted must not keep its socket any
+    // `HTTPConnection` decides how long a client has to close. One that is evicted must not keep its socket any
     // longer.
     configuration.shutdownTimeout = .zero
     do {

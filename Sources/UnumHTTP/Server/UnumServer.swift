@@ -159,7 +159,7 @@ public final class UnumServer: Service {
     try await withThrowingDiscardingTaskGroup { tasks in
       var real = addresses
       for (setting, address) in addresses.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-        let connections = GuardedChannel(
+        let connections = ConnectionFactory(
           routes: routes, table: table, isSecure: setting == .https, certificate: certificate)
         do {
           let listener = try await Listener(at: address, for: connections, table: table, limits: limits, logger: logger)

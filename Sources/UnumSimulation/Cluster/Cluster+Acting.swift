@@ -74,7 +74,7 @@ extension Cluster {
     Identity(address: hosts[host].advertised ?? hosts[host].address, name: name(of: host), httpPort: DefaultPort.http)
   }
 
-  private mutating func makeNode(on host: Int, restored: VersionedStamp) -> Node {
+  private mutating func makeNode(on host: Int, restored: StampWithLineage) -> Node {
     let settings = mutation?.settings(host, hosts[host].settings) ?? hosts[host].settings
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(

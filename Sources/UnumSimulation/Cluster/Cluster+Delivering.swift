@@ -215,17 +215,17 @@ extension Cluster {
   /// What a new process finds on its disk. The process rewrites that record before using it, or creates a file if there
   /// is none.
   /// - Returns: nil if that fails; the process then ends.
-  mutating func openStore(on host: Int) -> VersionedStamp? {
-    let initial = VersionedStamp(roles?.initial ?? .initial)
+  mutating func openStore(on host: Int) -> StampWithLineage? {
+    let initial = StampWithLineage(roles?.initial ?? .initial)
     guard let disk = hosts[host].disk else { return initial }
     hosts[host].disk?.repair()
     let cluster = Hash.of(hosts[host].settings.clusterIdentity)
     // Only voters need to tell disks apart.
     let identity = roles == nil ? UInt64(host) : diskGenerator.next()
-    var store = StoreFile(cluster: cluster, identityLow: identity, identityHigh: 0)
+    var store = DiskFormat(cluster: cluster, identityLow: identity, identityHigh: 0)
     var record = (offset: 0, slot: store.image)
     if let content = disk.content {
-      guard let (found, _) = try? StoreFile.reading(mutation?.file(host, content) ?? content, cluster: cluster) else {
+      guard let (found, _) = try? DiskFormat.reading(mutation?.file(host, content) ?? content, cluster: cluster) else {
         breaks(.writesAreStored, host, "the disk's file cannot be read")
         return nil
       }
@@ -238,7 +238,7 @@ extension Cluster {
     hosts[host].store = store
     noteSynced(store.last.stamp, on: host)
     return roles != nil && store.last.stamp.generation == 0
-      ? initial : VersionedStamp(store.last.stamp, store.last.lineage)
+      ? initial : StampWithLineage(store.last.stamp, store.last.lineage)
   }
 
   /// Tells the rules that the disk has the last record of the host's process.

@@ -5,7 +5,7 @@ internal import UnumCore
 
 extension Cluster {
   /// From now on these hosts have only this processor.
-  mutating func share(_ id: FaultID, _ processor: Processor, among sharers: [Int]) {
+  mutating func share(_ id: FaultID, _ processor: CPUModel, among sharers: [Int]) {
     runQueues[id] = RunQueue(processor)
     for host in sharers where hosts[host].processor == nil { hosts[host].processor = id }
   }
@@ -47,7 +47,7 @@ extension Cluster {
     repeat {
       if hosts[host].activity == .running { handled += readSocket(of: host) }
       used = processor.perDatagram * (handled + hosts[host].sent.datagrams - sentBefore)
-    } while hosts[host].activity == .running && !hosts[host].socket.isEmpty && used < Processor.timeSlice
+    } while hosts[host].activity == .running && !hosts[host].socket.isEmpty && used < CPUModel.timeSlice
     if !hosts[host].socket.isEmpty { waitForCore(host) }
     queue.add(.coreIsFree(id), at: time + used + processor.perTurn)
   }

@@ -46,7 +46,7 @@ package enum Action: Equatable, Sendable {
   /// The host is busy: everything on it happens late, by up to this much. Zero ends that.
   case slow(Int, Duration)
   /// These hosts have to share one processor.
-  case share(FaultID, Processor, among: [Int])
+  case share(FaultID, CPUModel, among: [Int])
   /// From now on the host's HTTP port refuses connections, as one that is bound to loopback does, or accepts them
   /// again. A process that starts accepts them.
   case refuseHTTP(Int, Bool)

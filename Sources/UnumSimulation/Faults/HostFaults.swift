@@ -84,7 +84,7 @@ enum HostFaults {
     episodes.planSwitch(every: 20, lasting: 5) { episodes, id in
       let first = episodes.randomHost()
       let sharers = (0..<episodes.hosts).filter { $0 == first || episodes.generator.chance(0.3) }
-      let processor = Processor(cores: 1, perDatagram: .microseconds(500 + episodes.generator.below(19_500)))
+      let processor = CPUModel(cores: 1, perDatagram: .microseconds(500 + episodes.generator.below(19_500)))
       return .share(id, processor, among: sharers)
     }
   }

@@ -64,7 +64,7 @@ package struct Schedule: Sendable {
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
-      VoterFaults.plan(kind, roles, &episodes)
+      VoterEpisodes.plan(kind, roles, &episodes)
     }
   }
 

@@ -43,7 +43,7 @@ package struct Host: Sendable {
   /// How much longer than usual a sync takes.
   var syncDelay = Duration.zero
   /// The state of the file that its process writes there.
-  var store: StoreFile?
+  var store: DiskFormat?
   /// Its HTTP port refuses connections, while datagrams pass.
   var refusesHTTP = false
   /// A proxy on another machine accepts the connections to its HTTP port.

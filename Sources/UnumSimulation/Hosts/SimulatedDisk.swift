@@ -2,7 +2,7 @@
 //
 // Each eight bytes of unsynced data either survive or do not: disks promise no more. The same goes for the name of a
 // new file, until its directory is synced. Now and then a bit or a whole block is lost as well. The file and its
-// recovery are the real ones (`StoreFile`).
+// recovery are the real ones (`DiskFormat`).
 
 internal import UnumCore
 

@@ -14,7 +14,7 @@ struct CopyRules {
   private let cluster: UInt64
   /// Whether the process advertises another's address. Its claims about itself then do not count.
   private let isImpostor: Bool
-  /// The process's number in `StampsByProcess`, and its incarnation.
+  /// The process's number in `StampHistory`, and its incarnation.
   private let life: Int
   private var incarnation: UInt64 = 0
   private var changed = Instant(microseconds: 0)
@@ -31,7 +31,7 @@ struct CopyRules {
   }
 
   /// Notes the incarnation of a process that has just started or raised it.
-  mutating func noteLife(of node: Node, _ lives: inout StampsByProcess) {
+  mutating func noteLife(of node: Node, _ lives: inout StampHistory) {
     guard !isImpostor, let own = node.claim(about: node.identity.address), own.incarnation != incarnation else {
       return
     }
@@ -40,7 +40,7 @@ struct CopyRules {
   }
 
   /// Records what this step changed, and checks what the node shows then.
-  mutating func check(_ step: Step, _ node: Node, _ lives: inout StampsByProcess, _ findings: inout Findings) {
+  mutating func check(_ step: Step, _ node: Node, _ lives: inout StampHistory, _ findings: inout Findings) {
     noteLife(of: node, &lives)
     for effect in step.effects { if case .publish(let stamp) = effect { noteCopy(stamp, at: step.time, &lives) } }
     for case .report(.stalled) in step.effects { stalled = step.time }
@@ -57,13 +57,13 @@ struct CopyRules {
     checkCopy(node.copy(at: turn), step, node, lives, &findings)
   }
 
-  private mutating func noteCopy(_ stamp: Stamp, at time: Instant, _ lives: inout StampsByProcess) {
+  private mutating func noteCopy(_ stamp: Stamp, at time: Instant, _ lives: inout StampHistory) {
     if lives.holds(life, stamp) { changed = time }
   }
 
   /// Checks what the node shows about one member.
   private func checkCopy(
-    _ shown: ShownCopy, _ step: Step, _ node: Node, _ lives: StampsByProcess, _ findings: inout Findings
+    _ shown: PeerCopySnapshot, _ step: Step, _ node: Node, _ lives: StampHistory, _ findings: inout Findings
   ) {
     guard shown.address != node.identity.address else { return }
     // An incarnation that a liar gave it belongs to nobody.
@@ -77,20 +77,20 @@ struct CopyRules {
   /// Checks everything in the node's status.
   func check(_ view: StatusSnapshot, _ findings: inout Findings) {
     for member in view.members where !member.isSelf {
-      let shown = ShownCopy(
+      let shown = PeerCopySnapshot(
         address: member.address, incarnation: member.incarnation, stamp: member.stamp, convergence: member.convergence)
       checkClass(shown, holding: view.stamp, &findings)
     }
   }
 
   /// Checks the class in which one member is shown.
-  private func checkClass(_ shown: ShownCopy, holding stamp: Stamp, _ findings: inout Findings) {
+  private func checkClass(_ shown: PeerCopySnapshot, holding stamp: Stamp, _ findings: inout Findings) {
     guard let what = misplaced(shown, holding: stamp) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) \(what)")
   }
 
   /// Why a member is in the wrong class; nil when it is in the right one.
-  private func misplaced(_ shown: ShownCopy, holding stamp: Stamp) -> String? {
+  private func misplaced(_ shown: PeerCopySnapshot, holding stamp: Stamp) -> String? {
     guard let copy = shown.stamp else {
       return shown.convergence == nil || shown.convergence == .unheard ? nil : "with no stamp and in a class"
     }
@@ -107,7 +107,7 @@ struct CopyRules {
 
   /// A datagram of an active member just arrived, with its cookie, so the member counts as heard.
   private func checkHeard(
-    _ shown: ShownCopy, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout Findings
+    _ shown: PeerCopySnapshot, _ bytes: [UInt8], _ step: Step, _ node: Node, _ findings: inout Findings
   ) {
     guard shown.convergence == .unheard, shown.stamp != nil,
       // Two microseconds of true time may be just one on a slow clock.

@@ -3,7 +3,7 @@
 //
 // Each rule, or group of rules about one thing, is a type with its own state. It knows no other rule. Here they get
 // what they need: the step, the node, and the ground truth that several of them share (`WriteHistory`, `Incarnations`,
-// `Accusation`, `StampsByProcess`).
+// `Accusation`, `StampHistory`).
 //
 // Whether a cluster converges after the faults is checked by `ConvergenceRules`.
 
@@ -41,7 +41,7 @@ struct Invariants {
   private(set) var history = WriteHistory()
   private(set) var incarnations = Incarnations()
   private var accusations: Set<Accusation> = []
-  private var lives = StampsByProcess()
+  private var lives = StampHistory()
   private var reach = WriteBaseRule()
   private var load = LoadRule()
   private var processes: [Process] = []

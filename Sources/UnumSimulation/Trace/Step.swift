@@ -18,5 +18,5 @@ struct Step {
   var wall: UInt64
   /// What the node thought of the sender before, if the datagram comes from a newer incarnation of it; nil if nothing
   /// is in question.
-  var heldBefore: HeldClaim?
+  var heldBefore: RecordSnapshot?
 }

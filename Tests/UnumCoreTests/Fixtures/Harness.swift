@@ -100,7 +100,7 @@ struct Harness {
       identity: Identity(address: Harness.address(name), name: name, httpPort: 8080), settings: settings,
       seed: Harness.address(name).low &* 7919 &+ starts, key: SecretKey(low: Harness.address(name).low, high: starts),
       now: Now(monotonic: Instant(microseconds: time), wall: wall),
-      restored: VersionedStamp(disk?.stamp ?? settings.voters?.initial ?? .initial),
+      restored: StampWithLineage(disk?.stamp ?? settings.voters?.initial ?? .initial),
       votes: disk?.votes ?? VoterRecord(identity: Harness.address(name).low &+ starts << 32))
   }
 

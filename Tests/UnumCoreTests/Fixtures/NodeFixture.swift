@@ -87,7 +87,7 @@ struct NodeFixture {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: VersionedStamp(restored), lastSeen: lastSeen, votes: votes)
+      restored: StampWithLineage(restored), lastSeen: lastSeen, votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
   }

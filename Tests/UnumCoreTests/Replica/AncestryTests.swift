@@ -7,7 +7,7 @@ import Testing
 @Suite struct AncestryTests {
   /// A tree in which each write knows its whole path from the first stamp.
   private struct Tree {
-    var writes: [(write: VersionedStamp, path: [Stamp])] = [(.initial, [.initial])]
+    var writes: [(write: StampWithLineage, path: [Stamp])] = [(.initial, [.initial])]
 
     /// Adds a few writes on top of a recent one. No two stamps of a generation have the same hash.
     mutating func grow(using generator: inout Generator) {
@@ -47,7 +47,7 @@ import Testing
 
   @Test func `an ancestry forgets its older half when it is twice its reach`() {
     let reach = UInt64(Ancestry.reach)
-    var (write, ancestry) = (VersionedStamp.initial, Ancestry(of: .initial))
+    var (write, ancestry) = (StampWithLineage.initial, Ancestry(of: .initial))
     func contains(_ generations: UInt64...) -> [Bool?] {
       generations.map { ancestry.contains(Stamp(generation: $0, value: 42)) }
     }
@@ -60,7 +60,7 @@ import Testing
   }
 
   @Test func `a lineage that reaches before the first generation does no harm`() {
-    let write = VersionedStamp(Stamp(generation: 2, value: 1), Lineage(recent: .max, older: .max))
+    let write = StampWithLineage(Stamp(generation: 2, value: 1), Lineage(recent: .max, older: .max))
     var ancestry = Ancestry(of: .initial)
     ancestry.follow(write)
     #expect(ancestry.contains(write.stamp) == true && ancestry.contains(.initial) == false)

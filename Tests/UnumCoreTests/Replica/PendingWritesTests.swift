@@ -9,7 +9,7 @@ import Testing
     var writes = PendingWrites(hasDisk: true, stored: .initial)
     let stamps = (1...3).map { Stamp(generation: UInt64($0), value: 5) }
     for (index, stamp) in stamps.enumerated() {
-      writes.add(VersionedStamp(stamp), RequestID(UInt64(index)))
+      writes.add(StampWithLineage(stamp), RequestID(UInt64(index)))
     }
     func store(_ stamp: Stamp) -> Bool { writes.beginStoring(stamp, at: start) }
     #expect(store(stamps[1]))

@@ -21,7 +21,7 @@ extension Register {
   /// Merges a stamp, and returns the verdict on our own writes.
   @discardableResult
   mutating func hear(_ stamp: Stamp, _ lineage: Lineage = .unknown) -> OwnWrites.Losses {
-    _ = merge(VersionedStamp(stamp, lineage), at: Instant(microseconds: 0))
+    _ = merge(StampWithLineage(stamp, lineage), at: Instant(microseconds: 0))
     return judge()
   }
 
@@ -52,7 +52,7 @@ extension Register {
 
   @Test func `the time of the last change is set when a stamp is adopted, not when it arrives again`() {
     var register = Register(after: [])
-    let write = VersionedStamp(Stamp(generation: 3, value: 1))
+    let write = StampWithLineage(Stamp(generation: 3, value: 1))
     #expect([10, 20].map { register.merge(write, at: Instant(microseconds: $0)) } == [true, false])
     #expect(register.changed == Instant(microseconds: 10))
   }

@@ -5,8 +5,8 @@ import Testing
 @testable import UnumCore
 
 @Suite struct RivalCopiesTests {
-  private static let ours = VersionedStamp.initial.next(5)
-  private static let rival = VersionedStamp.initial.next(9)
+  private static let ours = StampWithLineage.initial.next(5)
+  private static let rival = StampWithLineage.initial.next(9)
 
   /// A node with one silent peer, and a client that waits until the peer holds its write.
   private static func waiting(hasDisk: Bool = false) -> NodeFixture {
@@ -39,7 +39,7 @@ import Testing
   }
 
   @Test(arguments: [Self.ours, Self.rival])
-  func `a client learns at once if no lineage can tell what became of its write`(base: VersionedStamp) {
+  func `a client learns at once if no lineage can tell what became of its write`(base: StampWithLineage) {
     var fixture = Self.waiting()
     let effects = fixture.hear(base.followed(by: 9))
     #expect(effects.results == [.unknown] && effects.receipts.map(\.copies) == [0])
@@ -47,7 +47,7 @@ import Testing
 
   @Test(arguments: [(Self.ours, Receipt.Outcome.copied), (Self.rival, .overwritten)], [1, 8])
   func `after a notify without a lineage, the datagram with that stamp decides`(
-    fate: (base: VersionedStamp, outcome: Receipt.Outcome), later: Int
+    fate: (base: StampWithLineage, outcome: Receipt.Outcome), later: Int
   ) {
     var fixture = Self.waiting()
     let write = fate.base.followed(by: later)
@@ -84,7 +84,7 @@ import Testing
   }
 
   /// What a node with a disk says while it stores the second write, when the disk has the first.
-  private static func says(stored: VersionedStamp, storing: VersionedStamp) throws -> Message {
+  private static func says(stored: StampWithLineage, storing: StampWithLineage) throws -> Message {
     var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
     fixture.hear(stored)
     _ = fixture.handle(.stored)
@@ -97,7 +97,7 @@ import Testing
   /// In a stream, a member is always storing, and with many clients its stamp jumps further than a lineage reaches.
   @Test(arguments: [Self.ours, Self.rival], [1, 20])
   func `the disk of a member that is storing counts if it holds a later write, but not a rival`(
-    base: VersionedStamp, jump: Int
+    base: StampWithLineage, jump: Int
   )
     throws
   {
@@ -113,9 +113,9 @@ import Testing
   }
 }
 
-extension VersionedStamp {
+extension StampWithLineage {
   /// So many more writes on top of this one, of the same value.
-  fileprivate func followed(by count: Int) -> VersionedStamp {
+  fileprivate func followed(by count: Int) -> StampWithLineage {
     (0..<count).reduce(self) { write, _ in write.next(stamp.value) }
   }
 }
@@ -138,7 +138,7 @@ extension NodeFixture {
 
   /// The first peer shows that it holds this write.
   @discardableResult
-  fileprivate mutating func hear(_ write: VersionedStamp, _ durability: Durability = .inMemory) -> [Effect] {
+  fileprivate mutating func hear(_ write: StampWithLineage, _ durability: Durability = .inMemory) -> [Effect] {
     var peer = Peer(1)
     (peer.stamp, peer.lineage) = (write.stamp, write.lineage)
     var message = peer.message(.gossip)

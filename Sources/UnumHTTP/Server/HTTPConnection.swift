@@ -13,7 +13,7 @@ import Unum
 
 /// Sits between NIO's decoder and Hummingbird, which gets only requests that wait or stream. Confined to its event
 /// loop.
-final class ConnectionGuard: ChannelDuplexHandler {
+final class HTTPConnection: ChannelDuplexHandler {
   typealias InboundIn = HTTPServerRequestPart
   typealias InboundOut = HTTPServerRequestPart
   typealias OutboundIn = HTTPServerResponsePart
@@ -367,7 +367,7 @@ final class ConnectionGuard: ChannelDuplexHandler {
 
 // MARK: Timeouts and eviction
 
-extension ConnectionGuard {
+extension HTTPConnection {
   var activity: Activity {
     switch phase {
     case .closing(let isFlushed): isFlushed ? .answered(since: lastActive) : .blocked(since: lastActive)

@@ -15,7 +15,7 @@ import Unum
 typealias Handover = NIOLockedValueBox<(request: RouteRequest, result: RouteResult)?>
 
 /// Sets up and serves the connections of one server.
-struct GuardedChannel {
+struct ConnectionFactory {
   /// A connection on its way to `handle`. It may never get there, if its set-up fails or the listener closes meanwhile.
   /// NIO traps if such a channel is just dropped, so we close it.
   final class Value: Sendable {
@@ -69,7 +69,7 @@ struct GuardedChannel {
       if isSecure, let tls { try pipeline.addHandler(NIOSSLServerHandler(context: tls), position: .first) }
       let wire = try pipeline.context(handlerType: HTTPResponseEncoder.self)
       let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
-      let connection = ConnectionGuard(client: client, table: table.value, wire: wire, handover: handover)
+      let connection = HTTPConnection(client: client, table: table.value, wire: wire, handover: handover)
       try pipeline.addHandler(connection.meter, position: .before(decoder))
       try pipeline.addHandler(connection, position: .after(decoder))
       return value

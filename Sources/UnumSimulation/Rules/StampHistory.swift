@@ -3,7 +3,7 @@
 internal import UnumCore
 
 /// What every process that ever ran held, by the incarnations that it gave itself.
-struct StampsByProcess {
+struct StampHistory {
   private struct Key: Hashable {
     var address: Address
     var incarnation: UInt64

@@ -4,19 +4,19 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct SpreadTimeTests {
+@Suite struct PropagationTimerTests {
   private static let before = Stamp(generation: 6, value: 60)
   private static let write = Stamp(generation: 7, value: 70)
 
   /// Passes on the stamp that a member showed, in a cluster of five.
   private static func hear(
-    _ spread: inout SpreadTime, _ stamp: Stamp = write, before: Stamp? = before, after time: Duration
+    _ spread: inout PropagationTimer, _ stamp: Stamp = write, before: Stamp? = before, after time: Duration
   ) -> Duration? {
     spread.heard(stamp, before: before, of: 5, at: Instant(microseconds: 0) + time)
   }
 
   @Test func `the spread time ends when three of five hold the write, and repeats do not count`() {
-    var spread = SpreadTime()
+    var spread = PropagationTimer()
     #expect(Self.hear(&spread, after: .milliseconds(1)) == nil)
     spread.wrote(Self.write, at: Instant(microseconds: 0))
     #expect(Self.hear(&spread, Self.before, after: .milliseconds(1)) == nil)
@@ -28,7 +28,7 @@ import Testing
 
   @Test(arguments: [(9_999, 10_001), (10_000, 1)])
   func `a write is followed for ten seconds, and then the next one`(second: Int, took: Int) {
-    var spread = SpreadTime()
+    var spread = PropagationTimer()
     spread.wrote(Self.write, at: Instant(microseconds: 0))
     spread.wrote(Stamp(generation: 8, value: 80), at: Instant(microseconds: 0) + .milliseconds(second))
     let newest = Stamp(generation: 9, value: 90)

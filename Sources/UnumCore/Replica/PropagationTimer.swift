@@ -5,7 +5,7 @@
 // most are replaced before they have arrived.
 
 /// Follows one write of this node.
-struct SpreadTime: Equatable, Sendable {
+struct PropagationTimer: Equatable, Sendable {
   private struct Sample: Equatable, Sendable {
     let stamp: Stamp
     let since: Instant
@@ -19,7 +19,7 @@ struct SpreadTime: Equatable, Sendable {
 
   /// This node accepted a write.
   mutating func wrote(_ stamp: Stamp, at now: Instant) {
-    if let sample, now - sample.since < SpreadTime.longest { return }
+    if let sample, now - sample.since < PropagationTimer.longest { return }
     sample = Sample(stamp: stamp, since: now)
   }
 

@@ -179,7 +179,7 @@ struct Gossip: Equatable, Sendable {
   ///   - loss: the share of pings that got lost lately.
   ///   - nextMonitored: the member whose connection the next notify should keep open.
   mutating func advance(
-    _ held: VersionedStamp, loss: Double, nextMonitored: (Instant) -> Address?, _ context: Context,
+    _ held: StampWithLineage, loss: Double, nextMonitored: (Instant) -> Address?, _ context: Context,
     using generator: inout Generator, into outbox: inout Outbox
   ) {
     antiEntropy.advance(context, using: &generator, into: &outbox)

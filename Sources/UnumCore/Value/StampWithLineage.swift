@@ -1,7 +1,7 @@
 // A stamp, and what it was written on top of.
 
 /// A stamp with its lineage.
-package struct VersionedStamp: Equatable, Sendable {
+package struct StampWithLineage: Equatable, Sendable {
   package var stamp: Stamp
   package var lineage: Lineage
 
@@ -11,12 +11,12 @@ package struct VersionedStamp: Equatable, Sendable {
   }
 
   /// What a node holds before anyone has written, unless it is given another initial value.
-  package static let initial = VersionedStamp(.initial)
+  package static let initial = StampWithLineage(.initial)
 
   var generation: UInt64 { stamp.generation }
 
   /// The next write, on top of this one.
-  func next(_ value: Int64) -> VersionedStamp {
-    VersionedStamp(Stamp(generation: generation + 1, value: value), lineage.child(of: stamp))
+  func next(_ value: Int64) -> StampWithLineage {
+    StampWithLineage(Stamp(generation: generation + 1, value: value), lineage.child(of: stamp))
   }
 }

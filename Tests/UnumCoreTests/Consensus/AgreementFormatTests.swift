@@ -158,13 +158,13 @@ import Testing
     VoterFixture.record(0xFEED, VoterFixture.state().next(holder: Seat.vacant, batch: 0)),
   ])
   func `a voter's record is read back, and stays when only the stamp is written`(votes: VoterRecord) throws {
-    var store = StoreFile(cluster: 1, identityLow: 0xFEED, identityHigh: 2)
+    var store = DiskFormat(cluster: 1, identityLow: 0xFEED, identityHigh: 2)
     var file = store.image
     for (offset, slot) in [
       store.next(.initial, .unknown, votes: votes), store.next(VoterFixture.stamp, .unknown), store.again(),
     ] {
       file.replaceSubrange(offset..<offset + slot.count, with: slot)
-      #expect(try StoreFile.reading(file, cluster: 1).store.last.votes == votes)
+      #expect(try DiskFormat.reading(file, cluster: 1).store.last.votes == votes)
       #expect(slot[328..<504].allSatisfy { $0 == 0 })
     }
   }
@@ -175,7 +175,7 @@ import Testing
     record +=
       little(SipHash.hash(of: record[...], key: SecretKey(low: 1, high: 2))) + [UInt8](repeating: 0, count: 3584)
     let file = Array(repeatElement(record, count: 6).joined())
-    let (store, isDamaged) = try StoreFile.reading(file, cluster: 1)
+    let (store, isDamaged) = try DiskFormat.reading(file, cluster: 1)
     #expect(!isDamaged && store.last.stamp == VoterFixture.stamp && store.last.lineage == Lineage(recent: 5, older: 6))
     // Its identity is 0, which must not pass for a vacant seat.
     #expect(store.last.votes == VoterRecord(identity: 1) && store.image == file)

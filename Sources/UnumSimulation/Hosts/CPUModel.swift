@@ -7,7 +7,7 @@
 internal import UnumCore
 
 /// The cores that some hosts share, and what their work costs.
-package struct Processor: Equatable, Sendable {
+package struct CPUModel: Equatable, Sendable {
   package var cores: Int
   /// The time to handle one datagram, or to send one.
   package var perDatagram: Duration
@@ -27,11 +27,11 @@ package struct Processor: Equatable, Sendable {
 
 /// The processes that wait for a processor, in the order in which they got something to do.
 struct RunQueue {
-  let processor: Processor
+  let processor: CPUModel
   private var idleCores: Int
   private var waiting: ArraySlice<Int> = []
 
-  init(_ processor: Processor) {
+  init(_ processor: CPUModel) {
     self.processor = processor
     idleCores = processor.cores
   }

@@ -4,14 +4,16 @@
 import ArgumentParser
 
 /// One of the program's commands.
-struct Subcommand {
+struct SubcommandDescriptor {
   let type: any ParsableCommand.Type
 
-  static var all: [Subcommand] { RootCommand.configuration.subcommands.map { Subcommand(type: $0) } }
+  static var all: [SubcommandDescriptor] {
+    RootCommand.configuration.subcommands.map { SubcommandDescriptor(type: $0) }
+  }
 
   /// The command of a line that begins with this word.
-  static func selected(by word: String?) -> Subcommand {
-    all.first { $0.name == word } ?? Subcommand(type: ServeCommand.self)
+  static func selected(by word: String?) -> SubcommandDescriptor {
+    all.first { $0.name == word } ?? SubcommandDescriptor(type: ServeCommand.self)
   }
 
   /// Refuses a word that stands where a command should. ArgumentParser would take it for an argument of `serve`.

@@ -22,7 +22,7 @@
 // that is replaced by renaming a new file (two more syncs for each write).
 
 /// Makes the next record of a store, and reads records.
-package struct StoreFile: Sendable {
+package struct DiskFormat: Sendable {
   /// What a record says.
   package struct Entry: Equatable, Sendable {
     package var cluster: UInt64
@@ -75,13 +75,13 @@ package struct StoreFile: Sendable {
   ///   it.
   package static func reading(
     _ bytes: [UInt8], cluster: UInt64
-  ) throws(Damage) -> (store: StoreFile, isDamaged: Bool) {
+  ) throws(Damage) -> (store: DiskFormat, isDamaged: Bool) {
     guard bytes.count == size else { throw .length(bytes.count) }
     let offsets = stride(from: 0, to: size, by: blockSize)
     let records = offsets.compactMap { record(in: bytes[$0..<$0 + recordSize]) }
     guard let newest = records.max(by: { $0.sequence < $1.sequence }) else { throw .unreadable }
     guard records.allSatisfy({ $0.cluster == cluster }) else { throw .otherCluster }
-    return (StoreFile(last: newest), records.count < slots * copies)
+    return (DiskFormat(last: newest), records.count < slots * copies)
   }
 
   private init(last: Entry) { self.last = last }
@@ -98,7 +98,7 @@ package struct StoreFile: Sendable {
     last.stamp = stamp
     last.lineage = lineage
     last.votes = votes ?? last.votes
-    return (Int(last.sequence % UInt64(StoreFile.slots)) * StoreFile.slotSize, slot)
+    return (Int(last.sequence % UInt64(DiskFormat.slots)) * DiskFormat.slotSize, slot)
   }
 
   /// The last record again. A new process writes and syncs it before anything else, because it may not be on the disk
@@ -107,15 +107,15 @@ package struct StoreFile: Sendable {
 
   private var slot: [UInt8] {
     var record: [UInt8] = []
-    record.reserveCapacity(StoreFile.slotSize)
+    record.reserveCapacity(DiskFormat.slotSize)
     let fields = [
-      StoreFile.magic, last.cluster, last.identityLow, last.identityHigh, last.sequence, last.stamp.generation,
+      DiskFormat.magic, last.cluster, last.identityLow, last.identityHigh, last.sequence, last.stamp.generation,
       UInt64(bitPattern: last.stamp.value), last.lineage.recent, last.lineage.older,
     ]
-    for field in fields + last.votes.words { StoreFile.append(field, to: &record) }
-    record.append(contentsOf: repeatElement(0, count: StoreFile.checksumOffset - record.count))
-    StoreFile.append(SipHash.hash(of: record[...], key: StoreFile.key), to: &record)
-    let rest = repeatElement(0 as UInt8, count: StoreFile.blockSize - record.count)
+    for field in fields + last.votes.words { DiskFormat.append(field, to: &record) }
+    record.append(contentsOf: repeatElement(0, count: DiskFormat.checksumOffset - record.count))
+    DiskFormat.append(SipHash.hash(of: record[...], key: DiskFormat.key), to: &record)
+    let rest = repeatElement(0 as UInt8, count: DiskFormat.blockSize - record.count)
     return record + rest + record + rest
   }
 

@@ -3,7 +3,7 @@
 import UnumCore
 
 /// Everything that the node's lock guards.
-struct AgentCore {
+struct AgentState {
   /// What is left to do after the lock is released.
   struct PendingWork {
     var effects: [Effect] = []
@@ -73,7 +73,7 @@ struct AgentCore {
     guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
     var outcome = PendingWork(effects: effects)
     for effect in effects { publish(effect, waking: &outcome.wakeups) }
-    if !moreFollow, let deadline = node?.nextDeadline, deadline < armed || deadline - armed > AgentCore.slack {
+    if !moreFollow, let deadline = node?.nextDeadline, deadline < armed || deadline - armed > AgentState.slack {
       armed = deadline
       outcome.mustArm = true
     }

@@ -1,7 +1,7 @@
 // A store after every accident: torn writes, lost bits, lost ends. Whatever a crash leaves, the node finds the last
 // stamp that was synced or the one that was on its way; or it refuses, and never guesses.
 //
-// `UNUM_IMAGES=2000000 swift test --filter StoreFileTests` looks at that many images drawn at random.
+// `UNUM_IMAGES=2000000 swift test --filter DiskFormatTests` looks at that many images drawn at random.
 
 import Dispatch
 import Foundation
@@ -9,12 +9,12 @@ import Testing
 
 @testable import UnumCore
 
-@Suite struct StoreFileTests {
+@Suite struct DiskFormatTests {
   private static let cluster = Hash.of("unum")
 
   /// A store with so many records, its last stamp, and its content.
-  private func store(_ records: Int) -> (store: StoreFile, file: [UInt8]) {
-    var store = StoreFile(cluster: StoreFileTests.cluster, identityLow: 0xFEED, identityHigh: 0xBEEF)
+  private func store(_ records: Int) -> (store: DiskFormat, file: [UInt8]) {
+    var store = DiskFormat(cluster: DiskFormatTests.cluster, identityLow: 0xFEED, identityHigh: 0xBEEF)
     var file = store.image
     for number in 0..<records { write(stamp(number), to: &file, &store) }
     return (store, file)
@@ -24,14 +24,14 @@ import Testing
     Stamp(generation: UInt64(number) + 1, value: number.isMultiple(of: 2) ? Int64.min + Int64(number) : Int64(number))
   }
 
-  private func write(_ stamp: Stamp, to file: inout [UInt8], _ store: inout StoreFile) {
+  private func write(_ stamp: Stamp, to file: inout [UInt8], _ store: inout DiskFormat) {
     let (offset, slot) = store.next(stamp, Lineage(recent: stamp.generation, older: 7))
     file.replaceSubrange(offset..<offset + slot.count, with: slot)
   }
 
-  private func read(_ file: [UInt8]) -> Result<StoreFile.Entry, StoreFile.Damage> {
-    do throws(StoreFile.Damage) {
-      return .success(try StoreFile.reading(file, cluster: StoreFileTests.cluster).store.last)
+  private func read(_ file: [UInt8]) -> Result<DiskFormat.Entry, DiskFormat.Damage> {
+    do throws(DiskFormat.Damage) {
+      return .success(try DiskFormat.reading(file, cluster: DiskFormatTests.cluster).store.last)
     } catch {
       return .failure(error)
     }
@@ -41,7 +41,7 @@ import Testing
   /// - Returns: the first image that was read wrongly.
   private func beside(_ work: @escaping @Sendable () -> String?) async -> String? {
     await withCheckedContinuation { continuation in
-      StoreFileTests.queue.async { continuation.resume(returning: work()) }
+      DiskFormatTests.queue.async { continuation.resume(returning: work()) }
     }
   }
 
@@ -50,8 +50,8 @@ import Testing
   @Test func `the last record written is read back, with its lineage`() throws {
     for records in 0..<5 {
       let (store, file) = store(records)
-      #expect(file.count == StoreFile.size)
-      let (read, isDamaged) = try StoreFile.reading(file, cluster: StoreFileTests.cluster)
+      #expect(file.count == DiskFormat.size)
+      let (read, isDamaged) = try DiskFormat.reading(file, cluster: DiskFormatTests.cluster)
       #expect(read.last == store.last && !isDamaged)
       #expect(read.last.stamp == (records == 0 ? .initial : stamp(records - 1)))
       #expect(read.last.lineage == (records == 0 ? .unknown : Lineage(recent: UInt64(records), older: 7)))
@@ -81,7 +81,7 @@ import Testing
       for filling in Filling.allCases {
         for subset in 0..<(1 << (2 * words.count)) {
           var torn = file
-          for (index, word) in (words + words.map { $0 + StoreFile.blockSize / 8 }).enumerated() {
+          for (index, word) in (words + words.map { $0 + DiskFormat.blockSize / 8 }).enumerated() {
             let place = offset + word * 8
             if subset >> index & 1 == 1 {
               torn.replaceSubrange(place..<place + 8, with: slot[word * 8..<word * 8 + 8])
@@ -133,7 +133,7 @@ import Testing
   private func loseBits() -> String? {
     let (store, file) = store(5)
     // Nobody reads the rest of a block.
-    for byte in file.indices where byte % StoreFile.blockSize < 1024 {
+    for byte in file.indices where byte % DiskFormat.blockSize < 1024 {
       for bit in 0..<8 {
         var damaged = file
         damaged[byte] ^= 1 << UInt8(bit)
@@ -164,9 +164,9 @@ import Testing
   }
 
   @Test func `a file without a whole record is refused, and so is another cluster's`() {
-    #expect(read([UInt8](repeating: 0, count: StoreFile.size)) == .failure(.unreadable))
-    #expect(read([UInt8](repeating: 0xFF, count: StoreFile.size)) == .failure(.unreadable))
-    let foreign = StoreFile(cluster: 1, identityLow: 2, identityHigh: 3).image
+    #expect(read([UInt8](repeating: 0, count: DiskFormat.size)) == .failure(.unreadable))
+    #expect(read([UInt8](repeating: 0xFF, count: DiskFormat.size)) == .failure(.unreadable))
+    let foreign = DiskFormat(cluster: 1, identityLow: 2, identityHigh: 3).image
     #expect(read(foreign) == .failure(.otherCluster))
   }
 

@@ -8,7 +8,7 @@
 internal import UnumCore
 
 /// Plans faults and load for voters.
-enum VoterFaults {
+enum VoterEpisodes {
   static func plan(_ kind: FaultKind, _ roles: Roles, _ episodes: inout Episodes) {
     switch kind {
     case .operations:
