@@ -1,4 +1,4 @@
-// Hummingbird's HTTP/1.1, with our guard in each connection's pipeline. Only requests that wait or stream get past it.
+// Hummingbird's HTTP/1.1, with an `HTTPConnection` in each connection's pipeline. Only requests that wait or stream get past it.
 //
 // Each TLS connection uses the certificate that is current when it opens. Rejected: HummingbirdTLS, which fixes the
 // certificate at the start.
@@ -11,7 +11,7 @@ import NIOHTTP1
 import NIOSSL
 import Unum
 
-/// Where a connection's guard leaves the request that Hummingbird's task is to finish.
+/// Where an `HTTPConnection` leaves the request that Hummingbird's task is to finish.
 typealias Handover = NIOLockedValueBox<(request: RouteRequest, result: RouteResult)?>
 
 /// Sets up and serves the connections of one server.

@@ -21,7 +21,7 @@ import Testing
     var notices: [(at: Int, nonce: UInt64)] = []
     var line: [(at: Int, effect: Effect)] = []
     var millisecond = 0
-    var end = Int(duration.microseconds / 1000)
+    let end = Int(duration.microseconds / 1000)
     while millisecond < end {
       let quiet = min(fixture.quietMilliseconds, (notices.first?.at ?? end) - millisecond, end - millisecond)
       millisecond += quiet
