@@ -13,7 +13,7 @@ import UnumSimulation
 struct TrialPlan: Equatable, Sendable {
   var count = 1
   var first: UInt64 = 1
-  /// If nil, the seed decides (`Sweep.hosts`).
+  /// If nil, the seed decides (`TrialSweep.hosts`).
   var nodes: Int?
   var faults: Duration = TrialPlan.usualFaults
   var hasVoters = false
@@ -24,7 +24,8 @@ struct TrialPlan: Equatable, Sendable {
   func trial(_ number: Int) -> Trial {
     let seed = first + UInt64(number)
     return hasVoters
-      ? Sweep.trialWithVoters(seed, hosts: nodes, faults: faults) : Sweep.trial(seed, hosts: nodes, faults: faults)
+      ? TrialSweep.trialWithVoters(seed, hosts: nodes, faults: faults)
+      : TrialSweep.trial(seed, hosts: nodes, faults: faults)
   }
 
   /// A line for each fault, each report of a node and each answer to a client in this trial.
@@ -46,18 +47,18 @@ struct TrialPlan: Equatable, Sendable {
   /// Runs all trials, on as many threads as there are cores.
   ///
   /// - Parameter progress: called after every few trials with the share that is done.
-  func run(progress: (Double) -> Void) async -> Sweep {
+  func run(progress: (Double) -> Void) async -> TrialSweep {
     let cores = ProcessInfo.processInfo.activeProcessorCount
-    var sweep = Sweep()
+    var sweep = TrialSweep()
     let size = max(1, min(TrialPlan.batch, count / (4 * cores)))
-    await withTaskGroup(of: Sweep.self) { group in
+    await withTaskGroup(of: TrialSweep.self) { group in
       var next = 0
       func addBatch() {
         guard next < count else { return }
         let batch = next..<min(next + size, count)
         next = batch.upperBound
         group.addTask {
-          var part = Sweep()
+          var part = TrialSweep()
           for number in batch { part.run(trial(number)) }
           return part
         }

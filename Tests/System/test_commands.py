@@ -1,5 +1,8 @@
 """The client commands as a script or a person at a terminal uses them: what they print, and their exit statuses."""
 
+import contextlib
+import http.server
+import json
 import os
 import pty
 import re
@@ -8,6 +11,7 @@ import signal
 import socket
 import subprocess
 import termios
+import threading
 
 import pytest
 
@@ -45,6 +49,45 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
     until(lambda: one.stamp() == "4.5")
     one.kill()
     assert write.wait(PATIENCE) == 3 and "unknown" in write.output() and two.stamp() == "0.42"
+
+
+@contextlib.contextmanager
+def fake_node(status, body, kind="application/json"):
+    """The address of a server that calls itself a ready node, and gives this answer to every request."""
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(status)
+            self.send_header("Unum-State", "ready")
+            self.send_header("Content-Type", kind)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+        do_POST = do_GET
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def test_an_unconfirmed_write_without_a_receipt_is_unknown():
+    with fake_node(504, json.dumps({"reason": "too_few_copies", "detail": "Too few."})) as address:
+        assert "outcome of the write is unknown" in complaint(unum(f"set 5 --wait 2 {address}"), 3)
+
+
+def test_a_node_of_another_cluster_does_not_hide_that_ours_is_down():
+    with fake_node(409, json.dumps({"reason": "other_cluster", "detail": "Not ours."})) as address:
+        assert f"nobody listens at {NOBODY}" in complaint(unum(f"get {address} {NOBODY}"), 1)
+
+
+def test_a_watcher_of_members_shows_one_that_is_forgotten(spawn):
+    event = 'event: member\ndata: {"address":"10.0.0.2:7946","status":"forgotten"}\n\n'
+    with fake_node(200, event, "text/event-stream") as address:
+        members = spawn(f"members {address} --watch")
+        until(lambda: "10.0.0.2:7946 forgotten\n" in members.output())
 
 
 def test_watchers_show_changes_and_end_when_nobody_reads(start, spawn, tmp_path):

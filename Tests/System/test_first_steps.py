@@ -56,6 +56,12 @@ def test_a_node_warns_in_its_log_and_names_its_own_variables(start):
         ("UNUM_TOKEN_FILE", "TOKEN_FILE?")]
 
 
+def test_a_log_line_in_json_has_its_event_and_fields(start):
+    node = start("--log-format", "json", name="one")
+    (line,) = [json.loads(line) for line in node.log().splitlines() if f"UDP {node.address}, HTTP" in line]
+    assert line.items() >= {"event": "started", "member": "one", "address": node.address}.items()
+
+
 def test_directories_are_made_as_needed(start, tmp_path):
     node = start("--data", tmp_path / "a/b/data").writable()
     assert (tmp_path / "a/b/data").stat().st_mode & 0o777 == 0o700

@@ -107,8 +107,12 @@ def test_a_running_cluster_gets_its_first_key_and_a_second_one_and_drops_no_data
 
 def test_a_node_with_a_wrong_key_joins_once_its_key_file_is_corrected(start):
     right, wrong = run([PROGRAM, "keygen"]), run([PROGRAM, "keygen"])
-    seed = start(keys=right).writable()
-    node = start("--join", seed.address, keys=wrong)
+    # Each is the other's seed, as in Compose and on Kubernetes. The size keeps the second waiting until the first calls.
+    with socket.socket(type=socket.SOCK_DGRAM) as free:
+        free.bind(("127.0.0.1", 0))
+        node_address = "{}:{}".format(*free.getsockname())
+    seed = start("--join", node_address, keys=right).writable()
+    node = start("--join", seed.address, "--size", "2", keys=wrong, bind=node_address)
     await_refusal(node, "with a key that this node does not have")
     node.reload("keys", right)
     until(lambda: node.ask("GET /readyz").status == 200 and node.stamp() == "1.42")

@@ -144,7 +144,7 @@ def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster
     until(lambda: unum("health", "--voter", "b", node=cluster["d"])[:2] == (1, "not voting: b is away"))
     # Its own disk says that it has the seat, but no majority can confirm that.
     status, line, _ = unum("health", "--voter", "a", node=cluster["d"])
-    assert status == 1 and "no majority" in line
+    assert status == 1 and "no quorum" in line
 
 
 # Slow disks.

@@ -8,7 +8,7 @@ struct Sample {
   var members: [Member] = []
   var overwrittenWrites: UInt64 = 0
   var unknownWrites: UInt64 = 0
-  var addressProblem: RefusedAddress?
+  var addressProblem: AdvertisedAddressProblem?
 
   func status() -> StatusSnapshot {
     StatusSnapshot(

@@ -40,20 +40,20 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   /// `SWEEP=1-1000` runs that range, with every kind of fault and three to twenty hosts.
   @Test(arguments: replayed.map { [$0] } ?? sweep)
   func `a cluster comes together after everything at once`(seed: UInt64) {
-    expectHolds(Sweep.trial(seed))
+    expectHolds(TrialSweep.trial(seed))
   }
 
   /// The rest of a few hundred seeds, each shorter: a minute of one core in a debug build. Those that break run again
   /// to be printed.
   @Test func `two hundred more clusters come together after ten seconds of everything at once`() async {
-    let trials = (replayed.map { [$0] } ?? Array(100_001...100_200)).map { Sweep.trial($0, faults: .seconds(10)) }
+    let trials = (replayed.map { [$0] } ?? Array(100_001...100_200)).map { TrialSweep.trial($0, faults: .seconds(10)) }
     let sweeps = await Parallel.map(trials) { trial in
-      var sweep = Sweep()
+      var sweep = TrialSweep()
       sweep.run(trial)
       return sweep
     }
     for (trial, sweep) in zip(trials, sweeps) where !sweep.broken.isEmpty || replayed != nil { expectHolds(trial) }
-    var all = Sweep()
+    var all = TrialSweep()
     for sweep in sweeps { all.add(sweep) }
     print("two hundred clusters settled: \(all.settling)")
     #expect(all.slowness(after: .seconds(10)) == nil)
@@ -83,8 +83,8 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   }
 
   @Test func `a few hundred seeds give clusters of every size, most of them small`() {
-    let sizes = (1...256 as ClosedRange<UInt64>).map { Sweep.trial($0).hosts }
-    #expect(Set(sizes) == Set(Sweep.sizes))
+    let sizes = (1...256 as ClosedRange<UInt64>).map { TrialSweep.trial($0).hosts }
+    #expect(Set(sizes) == Set(TrialSweep.sizes))
     #expect(sizes.count { $0 > 7 } == 16)
   }
 

@@ -81,4 +81,17 @@ private final class Backend: MetricsFactory {
     }
     #expect(backend["unum_value"] == 7)
   }
+
+  @Test(.timeLimit(.minutes(20))) func theServiceReportsOnceMoreWhenItEnds() async throws {
+    let one = try await TestNode.start()
+    let reporter = MetricsReporter(node: one.node, factory: backend, interval: .seconds(3600))
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { await reporter.run() }
+      try await eventually("it has reported") { backend["unum_value"] == 42 }
+      try await one.node.set(5)
+      tasks.cancelAll()
+    }
+    #expect(backend["unum_value"] == 5)
+    try await one.stop()
+  }
 }

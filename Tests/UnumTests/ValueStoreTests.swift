@@ -43,6 +43,8 @@ private actor StandIn: ValueStore {
     #expect(try await stamps.next() == next)
     let error = await #expect(throws: StoreError.self) { try await store.add(1) }
     #expect(error?.code == .noVoters && error?.code.wasWritten == false && error?.code.isRetryable == false)
+    let conditional = await #expect(throws: StoreError.self) { try await store.set(7, ifCurrent: .initial) }
+    #expect(conditional?.code == .noVoters)
   }
 
   @Test func `a node reads, writes and watches`() async throws {

@@ -92,6 +92,16 @@ import UnumCore
     try await stop(d, a)
   }
 
+  @Test func `without voters, nothing is added, compared or read linearizably`() async throws {
+    let one = try await TestNode.start()
+    await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
+    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
+    await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
+    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, timeout: .seconds(1)) }
+    #expect(one.node.current == .initial)
+    try await one.stop()
+  }
+
   @Test(arguments: [Duration.zero, .seconds(-1), .seconds(121)])
   func `a timeout that the voters do not take is refused`(timeout: Duration) async throws {
     let a = try await start("a", of: ["a"])

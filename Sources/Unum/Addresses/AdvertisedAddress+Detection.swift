@@ -78,7 +78,7 @@ extension AdvertisedAddress {
   private static var machine: [InterfaceAddress] { (try? InterfaceAddress.all()) ?? [] }
 
   private static func best(_ choice: AddressSelector) -> AdvertisedAddress? {
-    choice.best(of: machine, route: Sockets.source)
+    choice.best(of: machine, route: SocketCalls.source)
   }
 
   private static func checked(_ configured: Address, bound: Address) throws(StartError) -> AdvertisedAddress {

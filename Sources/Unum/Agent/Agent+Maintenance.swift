@@ -90,7 +90,7 @@ extension Agent {
     let choice = AddressSelector(
       bound: datagramAddress, port: current.address.port, scope: current.source.scope,
       seeds: Array(zip(configuration.seeds, resolver.addresses.map(inOrder))), members: inOrder(members.map(\.address)))
-    guard let next = choice.successor(of: current, on: machine, route: Sockets.source) else { return nil }
+    guard let next = choice.successor(of: current, on: machine, route: SocketCalls.source) else { return nil }
     encryption.addressesChanged()
     return (next, reason)
   }

@@ -32,7 +32,7 @@ final class DatagramHandler: ChannelInboundHandler {
 
   func handlerAdded(context: ChannelHandlerContext) {
     // The kernel records arrival times only after the first query for one.
-    _ = context.channel.withSocket(Sockets.ageOfLastDatagram)
+    _ = context.channel.withSocket(SocketCalls.ageOfLastDatagram)
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -47,7 +47,7 @@ final class DatagramHandler: ChannelInboundHandler {
 
   private func takeBatch(from channel: any Channel) {
     let isStale = backlog.isStale(
-      count: batch.count, age: channel.withSocket(Sockets.ageOfLastDatagram) ?? .zero, at: .sinceBoot)
+      count: batch.count, age: channel.withSocket(SocketCalls.ageOfLastDatagram) ?? .zero, at: .sinceBoot)
     defer { batch.removeAll(keepingCapacity: true) }
     for envelope in batch {
       guard let sender = Address(envelope.remoteAddress) else { continue }

@@ -82,7 +82,7 @@ package final class UDPTransport: Sendable {
     let target = localAddress.isUnspecified ? Address(ipv4: 0x7F00_0001, port: localAddress.port) : localAddress
     let sending = loop.submit { [self] () -> Errno? in
       let failure = state.value.channel?.withSocket {
-        Sockets.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
+        SocketCalls.transmit(selfTest, to: target, on: $0, isV6: !localAddress.isIPv4)
       }
       if case .some(.none) = failure { state.value.selfTest = selfTest }
       return failure ?? .socketNotConnected
@@ -133,7 +133,7 @@ package final class UDPTransport: Sendable {
     let isV6 = !localAddress.isIPv4
     let sent: Void? = channel?.withSocket { socket in
       for (bytes, target) in datagrams {
-        if let failure = Sockets.transmit(bytes, to: target, on: socket, isV6: isV6) { count(failure, times: 1) }
+        if let failure = SocketCalls.transmit(bytes, to: target, on: socket, isV6: isV6) { count(failure, times: 1) }
       }
     }
     if sent == nil { count(.socketNotConnected, times: datagrams.count) }

@@ -155,7 +155,7 @@ package struct LogText: Sendable {
     return LogLine(.info, isWhole ? "Members: \(list)" : "Members: \(active) active, \(changed)")
   }
 
-  private func refusedLine(by member: Address, _ why: RefusedAddress) -> LogLine {
+  private func refusedLine(by member: Address, _ why: AdvertisedAddressProblem) -> LogLine {
     let reason =
       switch why {
       case .unreachable: "cannot reach us at our advertised address"
@@ -164,7 +164,7 @@ package struct LogText: Sendable {
     return LogLine(.error, "Member \(member) \(reason)\(remedy(why))")
   }
 
-  private func remedy(_ why: RefusedAddress) -> String {
+  private func remedy(_ why: AdvertisedAddressProblem) -> String {
     let usual = "set the setting `advertise` to one that leads here"
     guard let advertised, why == .unreachable else { return "; \(usual)" }
     guard advertised.source == .configured else {

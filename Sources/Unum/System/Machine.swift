@@ -8,6 +8,7 @@
   import Darwin
 #endif
 
+/// The host name, the limit on open files, and the allocator.
 package enum Machine {
   /// The host name; empty if the machine has none that fits.
   package static var hostName: String {

@@ -24,7 +24,7 @@ struct ClientOptions: ParsableArguments {
   static let statuses = """
     An address is host, host:port, or an http or https URL. A node connected to its cluster is preferred. Default: \
     UNUM_ADDR, else 127.0.0.1:8080. UNUM_TOKEN_FILE stands in for --token-file, \
-    UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session.
+    UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session where there is one.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
     itself is wrong.

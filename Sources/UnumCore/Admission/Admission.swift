@@ -20,7 +20,7 @@ struct Admission: Equatable, Sendable {
     /// Our own `join` to this address came back.
     case ownJoin(to: Address)
     /// The owner of the address that we advertise says that it is not ours.
-    case notice(RefusedAddress, by: Address)
+    case notice(AdvertisedAddressProblem, by: Address)
     /// Our `join` was answered by a node of another version or cluster.
     case foreignAnswer(IncompatiblePeer)
     /// It cannot be decoded.

@@ -270,7 +270,7 @@ struct Verifications: Equatable, Sendable {
     schedule()
   }
 
-  private mutating func conclude(_ entry: Entry, with refused: RefusedAddress?, into outbox: inout Outbox) {
+  private mutating func conclude(_ entry: Entry, with refused: AdvertisedAddressProblem?, into outbox: inout Outbox) {
     list.removeAll { $0.address == entry.address }
     guard let refused, let claim = entry.claim, let nonce = claim.join else { return }
     outbox.notice(refused, to: claim.source, nonce: nonce)

@@ -88,7 +88,7 @@ struct Outbox: Equatable, Sendable {
   }
 
   /// Tells a newcomer what is wrong with the address that it advertises.
-  mutating func notice(_ refused: RefusedAddress, to source: Address, nonce: UInt64) {
+  mutating func notice(_ refused: AdvertisedAddressProblem, to source: Address, nonce: UInt64) {
     send(Outgoing(body: .notice(refused), destination: source, nonce: nonce, isUnverifiedPeer: true))
   }
 

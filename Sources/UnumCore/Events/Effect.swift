@@ -95,7 +95,7 @@ package enum Report: Equatable, Sendable {
   /// This process did not run for this long. Nobody is accused because of it.
   case stalled(Duration)
   /// Another process says that our advertised address cannot be reached, or that someone else answers there.
-  case advertisedAddressRefused(by: Address, RefusedAddress)
+  case advertisedAddressRefused(by: Address, AdvertisedAddressProblem)
   /// A member reaches us at our advertised address, which others had said was wrong; nil when nobody says so any more.
   case advertisedAddressReached(by: Address?)
   /// Seed number `seed` does not resolve. Reported at the first failure, and then more and more rarely.
@@ -145,7 +145,7 @@ package enum DetailedNodeState: Equatable, Sendable {
   case ready(Connectivity)
   /// A member says that our advertised address does not lead to us. Members do not list us, and would not take our
   /// writes from a datagram, so we refuse them. Can move to: any other.
-  case unreachable(RefusedAddress, by: Address)
+  case unreachable(AdvertisedAddressProblem, by: Address)
   /// The value may be where we cannot read it, and no compatible node has sent an authoritative stamp. Can move to: any
   /// other.
   case heldBack(IncompatiblePeer)

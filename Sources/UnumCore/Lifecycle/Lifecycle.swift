@@ -114,7 +114,9 @@ struct Lifecycle: Equatable, Sendable {
 
   /// A node that we contacted could not reach us at the address that we advertise. Its ack may still have arrived,
   /// because acks go to the source of our `join`.
-  mutating func noticed(_ refused: RefusedAddress, by sender: Address, _ context: Context, into outbox: inout Outbox) {
+  mutating func noticed(
+    _ refused: AdvertisedAddressProblem, by sender: Address, _ context: Context, into outbox: inout Outbox
+  ) {
     outbox.counters.addressNotices += 1
     if reachability.noticed(refused, by: sender, among: context.others, at: context.time) {
       outbox.report(.advertisedAddressRefused(by: sender, refused))

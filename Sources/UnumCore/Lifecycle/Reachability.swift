@@ -33,7 +33,7 @@ struct Reachability: Equatable, Sendable {
 
   /// A notice that we accept.
   struct Complaint: Equatable, Sendable {
-    var why: RefusedAddress
+    var why: AdvertisedAddressProblem
     var by: Address
   }
 
@@ -59,7 +59,8 @@ struct Reachability: Equatable, Sendable {
   /// A member could not reach us, or found another process at our address. We ignore that while other members ping us.
   /// - Parameter others: how many other members are active.
   /// - Returns: whether to report it: at first, and then more and more rarely.
-  mutating func noticed(_ why: RefusedAddress, by member: Address, among others: Int, at now: Instant) -> Bool {
+  mutating func noticed(_ why: AdvertisedAddressProblem, by member: Address, among others: Int, at now: Instant) -> Bool
+  {
     listedBy = nil
     listings = 0
     if let reachedAt, now - reachedAt < Reachability.recheckInterval { return false }

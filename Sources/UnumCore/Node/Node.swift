@@ -179,11 +179,15 @@ package struct Node: Equatable, Sendable {
     gossip.compareLists(with: incoming, context, into: &outbox)
     detector.receive(incoming, owing: owed, &context, using: &generator, into: &outbox)
     gossip.receive(incoming, learnt: learnt, context, into: &outbox)
+    if case .pull = incoming.message.body { answerPull(incoming) }
+    gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, context, into: &outbox)
+  }
+
+  private mutating func answerPull(_ incoming: Incoming) {
     let page = gossip.page(
       answering: incoming.message, at: incoming.replyAddress, limit: incoming.size,
-      prepare: { detector.suspicions.withAccuser($0) }, context)
+      prepare: detector.suspicions.withAccuser, context)
     if let page { outbox.send(page) }
-    gossip.reply(to: incoming, owing: owed, stamp: replica.register.stamp, context, into: &outbox)
   }
 
   /// Forgets the members, and joins again as at the start.

@@ -10,7 +10,7 @@ public struct StatusSnapshot: Equatable, Sendable {
   /// Nil until the node is ready.
   package var readiness: Connectivity?
   /// What members say is wrong with our advertised address; nil when they say nothing.
-  package var addressProblem: RefusedAddress?
+  package var addressProblem: AdvertisedAddressProblem?
   package var isLeaving: Bool
   /// In address order, ourselves among them.
   public var members: [Member]

@@ -124,7 +124,7 @@ package struct Message: Equatable, Sendable {
     /// Answers `pull`: the rumours are the requested records. `more` says that some did not fit.
     case page(more: Bool)
     /// "Your advertised address does not lead to you", sent to the address that a newcomer's datagram came from.
-    case notice(RefusedAddress)
+    case notice(AdvertisedAddressProblem)
     /// News, too. The sender sends its stamp to all members itself, so the receiver need not pass it on at once (see
     /// `Push`).
     case directMail
@@ -152,7 +152,7 @@ package struct Message: Equatable, Sendable {
 }
 
 /// What is wrong with an advertised address.
-package enum RefusedAddress: UInt8, Equatable, Sendable, CaseIterable {
+package enum AdvertisedAddressProblem: UInt8, Equatable, Sendable, CaseIterable {
   /// Nobody answered there.
   case unreachable = 1
   /// Another process answered there.

@@ -27,7 +27,7 @@
 //                   pull      1 byte (bit 0: an address follows; bits 1-3: how often the buckets were folded),
 //                             address to go on after, 128 digests of 8 bytes, halved by each folding
 //                   page      1 byte (bit 0: there are more records)
-//                   notice    1 byte: `RefusedAddress`
+//                   notice    1 byte: `AdvertisedAddressProblem`
 //                   ack       8 bytes of a challenge, or nothing; never with D
 //                   agreement see `Wire+Agreement.swift`
 //                   misdirected, join, nack, gossip, direct mail   nothing

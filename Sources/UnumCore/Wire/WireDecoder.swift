@@ -117,7 +117,7 @@ struct WireDecoder {
       try Wire.requireKnown(flags)
       return .page(more: flags & 1 != 0)
     // If we do not know the reason, we can say nothing about it.
-    case .notice: return RefusedAddress(rawValue: try integer()).map { .notice($0) } ?? .gossip
+    case .notice: return AdvertisedAddressProblem(rawValue: try integer()).map { .notice($0) } ?? .gossip
     }
   }
 

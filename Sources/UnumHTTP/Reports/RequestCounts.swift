@@ -17,20 +17,32 @@ final class RequestCounts: Sendable {
   }
 
   private struct Tally {
-    var statuses: [Int: UInt64] = [:]
+    /// Nil is for requests that matched no route, or were refused before that.
+    let route: Route?
+    var statuses: [(status: Int, count: UInt64)] = []
     var times = TimeHistogram()
+
+    mutating func add(status: Int, after time: Duration?) {
+      if let index = statuses.firstIndex(where: { $0.status == status }) {
+        statuses[index].count += 1
+      } else {
+        statuses.append((status, 1))
+      }
+      if let time { times.add(time) }
+    }
   }
 
-  /// By route; nil is for requests that matched none, or were refused before that.
-  private let tallies = NIOLockedValueBox([Route?: Tally]())
+  /// With dictionaries, counting took a twentieth of a read's instructions.
+  private let tallies = NIOLockedValueBox((Route.allCases + [nil]).map { Tally(route: $0) })
   let connections = NIOLockedValueBox<Connections?>(nil)
 
   /// Counts a response.
   /// - Parameter time: from the complete request to its response; nil if the client asked to wait.
   func count(_ route: Route?, status: Int, after time: Duration?) {
     tallies.withLockedValue { tallies in
-      tallies[route, default: Tally()].statuses[status, default: 0] += 1
-      if let time { tallies[route]?.times.add(time) }
+      if let index = tallies.firstIndex(where: { $0.route == route }) {
+        tallies[index].add(status: status, after: time)
+      }
     }
   }
 
@@ -51,12 +63,12 @@ final class RequestCounts: Sendable {
           value: Double(now.refused)),
       ]
     }
-    let named = tallies.withLockedValue { $0 }.map { (route: $0.key?.name ?? "other", tally: $0.value) }
+    let named = tallies.withLockedValue { $0 }.map { (route: $0.route?.name ?? "other", tally: $0) }
     return metrics + named.sorted { $0.route < $1.route }.flatMap(RequestCounts.metrics)
   }
 
   private static func metrics(route: String, tally: Tally) -> [Metric] {
-    let answers = tally.statuses.sorted { $0.key < $1.key }.map { status, count in
+    let answers = tally.statuses.sorted { $0.status < $1.status }.map { status, count in
       Metric(
         name: "unum_http_requests_total", help: "HTTP requests answered, by route and status.",
         labels: [("route", route), ("status", "\(status)")], value: Double(count))

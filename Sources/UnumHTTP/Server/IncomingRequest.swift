@@ -6,7 +6,7 @@ import NIOHTTP1
 import Unum
 
 /// A request whose head has arrived, and as much of its body as has.
-struct IncomingRequest {
+final class IncomingRequest {
   let method: HTTPMethod
   let target: RequestTarget
   /// Nil if no route matches the path.
@@ -79,7 +79,7 @@ struct IncomingRequest {
     return "/" + rest[authority.endIndex...]
   }
 
-  mutating func add(_ more: ByteBuffer) throws(HTTPProblem) {
+  func add(_ more: ByteBuffer) throws(HTTPProblem) {
     guard (body?.readableBytes ?? 0) + more.readableBytes <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
     body.setOrWriteImmutableBuffer(more)
   }

@@ -32,7 +32,7 @@ struct Listener {
       .serverChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
           try channel.pipeline.syncOperations.addHandlers(
-            AcceptGuard(table: table.value, limits: limits), quiescing.makeServerChannelHandler(channel: channel))
+            ConnectionShedder(table: table.value, limits: limits), quiescing.makeServerChannelHandler(channel: channel))
         }
       }
       .bind(to: SocketAddress(address)) { connections.setup(channel: $0, logger: logger) }

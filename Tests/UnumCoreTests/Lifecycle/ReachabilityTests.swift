@@ -14,7 +14,7 @@ import Testing
 
   /// Lets time pass, with a member that acks each join, and says 0.6 s later that nobody is at our address.
   private static func refused(
-    _ fixture: inout NodeFixture, for duration: Duration, _ why: RefusedAddress = .unreachable
+    _ fixture: inout NodeFixture, for duration: Duration, _ why: AdvertisedAddressProblem = .unreachable
   )
     -> [(at: Int, effect: Effect)]
   {
@@ -136,7 +136,7 @@ import Testing
   }
 
   @Test func `a single notice of an unreachable address is ignored, but one of a taken address counts`() {
-    for (why, isBelieved) in [(RefusedAddress.unreachable, false), (.taken, true)] {
+    for (why, isBelieved) in [(AdvertisedAddressProblem.unreachable, false), (.taken, true)] {
       var fixture = Self.fixture()
       let contact = fixture.handle(.resolved(seed: 0, [Peer(2).address], failure: nil)).sent(.join)[0]
       let effects = fixture.receive(.notice(why), from: Peer(2), nonce: contact.message.nonce)
@@ -145,8 +145,10 @@ import Testing
     }
   }
 
-  @Test(arguments: [RefusedAddress.unreachable, .taken])
-  func `one liar among the members that list us is ignored, however often it sends a notice`(why: RefusedAddress) {
+  @Test(arguments: [AdvertisedAddressProblem.unreachable, .taken])
+  func `one liar among the members that list us is ignored, however often it sends a notice`(
+    why: AdvertisedAddressProblem
+  ) {
     var fixture = Self.fixture()
     fixture.join([Peer(2)])
     var refusals = 0

@@ -12,7 +12,7 @@ import Unum
 import UnumCore
 
 /// Belongs to the listener's channel, on the same loop as the connections.
-final class AcceptGuard: ChannelInboundHandler {
+final class ConnectionShedder: ChannelInboundHandler {
   typealias InboundIn = any Channel
   typealias InboundOut = any Channel
 
@@ -39,13 +39,13 @@ final class AcceptGuard: ChannelInboundHandler {
     else {
       return context.fireChannelRead(data)
     }
-    switch AcceptGuard.isProbe(connection) {
+    switch ConnectionShedder.isProbe(connection) {
     case true?: context.fireChannelRead(data)
     case nil where undecided > 0:
       undecided -= 1
-      context.eventLoop.assumeIsolated().scheduleTask(in: AcceptGuard.firstBytes) { [self] in
+      context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionShedder.firstBytes) { [self] in
         undecided += 1
-        guard AcceptGuard.isProbe(connection) == true, context.channel.isActive else { return reject(connection) }
+        guard ConnectionShedder.isProbe(connection) == true, context.channel.isActive else { return reject(connection) }
         context.fireChannelRead(wrapInboundOut(connection))
         context.fireChannelReadComplete()
       }
@@ -74,7 +74,7 @@ final class AcceptGuard: ChannelInboundHandler {
 
   /// Whether a connection begins with a request for the node's health; nil if it has not begun yet.
   private static func isProbe(_ connection: any Channel) -> Bool? {
-    guard let bytes = connection.withSocket({ Sockets.peek(16, on: $0) }) else { return false }
+    guard let bytes = connection.withSocket({ SocketCalls.peek(16, on: $0) }) else { return false }
     return bytes.map { bytes in probes.contains { bytes.starts(with: $0) } }
   }
 }

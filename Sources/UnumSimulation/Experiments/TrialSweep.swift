@@ -6,7 +6,7 @@
 internal import UnumCore
 
 /// The sum of some trials.
-package struct Sweep: Sendable {
+package struct TrialSweep: Sendable {
   /// A trial that broke a rule.
   package struct Broken: Equatable, Sendable {
     package var seed: UInt64
@@ -35,7 +35,7 @@ package struct Sweep: Sendable {
   /// The trial of a seed: every kind of fault at its own rate, and as many hosts as the seed says, unless their number
   /// is given.
   package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
-    var trial = Trial(seed: seed, hosts: hosts ?? Sweep.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
+    var trial = Trial(seed: seed, hosts: hosts ?? TrialSweep.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
     trial.drawsRates = true
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
@@ -65,8 +65,8 @@ package struct Sweep: Sendable {
     var shape = Generator(seed: seed, for: "voters")
     let wanted = shape.chance(0.05) ? 1 : shape.chance(0.65) ? 3 : 5
     let drawn = wanted + (wanted == 1 ? 2 : 1) + shape.below(2)
-    let hosts = hosts ?? (seed.isMultiple(of: 64) ? Sweep.hosts(of: seed / 4) : drawn)
-    var trial = Sweep.trial(seed, hosts: hosts, faults: faults)
+    let hosts = hosts ?? (seed.isMultiple(of: 64) ? TrialSweep.hosts(of: seed / 4) : drawn)
+    var trial = TrialSweep.trial(seed, hosts: hosts, faults: faults)
     trial.isIntroduced = false
     let share = [0.1, 0.3, 1][shape.below(3)]
     trial.kinds = FaultKind.allCases.filter { shape.chance(share) || !FaultKind.plain.contains($0) }
@@ -103,9 +103,9 @@ package struct Sweep: Sendable {
   ///
   /// - Parameter faults: how long each trial had faults: longer faults leave more to repair.
   package func slowness(after faults: Duration) -> String? {
-    guard settling.count >= Sweep.enough else { return nil }
-    let ofLong = settling.count < Sweep.many ? Sweep.pace : Sweep.paceOfMany
-    let pace = faults <= .seconds(10) ? Sweep.paceAfterShortFaults : ofLong
+    guard settling.count >= TrialSweep.enough else { return nil }
+    let ofLong = settling.count < TrialSweep.many ? TrialSweep.pace : TrialSweep.paceOfMany
+    let pace = faults <= .seconds(10) ? TrialSweep.paceAfterShortFaults : ofLong
     let ninetyNine = settling.percentile(99)
     if settling.median > pace.median { return "median \(Distribution.short(settling.median)) s, above \(pace.median)" }
     return ninetyNine > pace.most ? "99 % \(Distribution.short(ninetyNine)) s, above \(pace.most)" : nil
@@ -143,7 +143,7 @@ package struct Sweep: Sendable {
   }
 
   /// Adds the totals of other trials.
-  package mutating func add(_ other: Sweep) {
+  package mutating func add(_ other: TrialSweep) {
     trials += other.trials
     steps += other.steps
     tally.add(other.tally)

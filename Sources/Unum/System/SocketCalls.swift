@@ -14,7 +14,8 @@ import UnumFiles
   import Darwin
 #endif
 
-package enum Sockets {
+/// The system calls on sockets that NIO does not offer.
+package enum SocketCalls {
   /// Up to `count` unread bytes that have arrived on a connected socket. They stay in the socket.
   /// - Returns: nil if none have arrived yet.
   package static func peek(_ count: Int, on socket: CInt) -> [UInt8]? {
