@@ -89,7 +89,10 @@ private struct VoterHistory {
 
   private mutating func unusualStep() throws(BrokenRule) {
     switch input.below(8) {
-    case 0: try handle(.storeFailed("no room"))
+    case 0:
+      // An error is final, so the record on its way never counts as synced.
+      storing = nil
+      try handle(.storeFailed("no room"))
     case 1: try handle(.leaveRequested)
     case 2, 3: try pass(.seconds(1))
     default: silent = input.byte()
