@@ -55,14 +55,15 @@ extension UnumNode {
 
   /// Makes a write, without waiting for its copies.
   package func submit(_ write: Write, by writer: History.Source, completion: @escaping Completion) {
+    do { try write.validate() } catch { return completion(.failure(error)) }
     guard !hasVoters else {
       return propose(AgreedOperation(write), by: writer, within: write.timeLimit, completion: completion)
     }
-    guard case .set(let value) = write.change, !write.needsVoters, write.timeout == nil || write.copies != nil else {
+    guard !write.needsVoters, write.timeout == nil || write.copies != nil else {
       return completion(.failure(.noVoters))
     }
     guard let agent = writingAgent else { return completion(.failure(.notReady(readiness))) }
-    agent.set(value, by: writer, completion: completion)
+    agent.write(write.change, by: writer, completion: completion)
   }
 
   /// Makes a linearizable read.

@@ -129,6 +129,12 @@ extension UnumNode {
   /// Until the node is ready, this is what its disk held, or ``Configuration/initialValue``.
   public var current: Stamp { published.stamp }
 
+  /// How long ``current`` still holds if it is a timed write, by this node's count; nil if it is not, and before the
+  /// node's start. It stays at zero while voters have yet to agree on the end.
+  public var timeLeft: Duration? {
+    current.timer == nil ? nil : agent?.core.withLockedValue { $0.node?.timeLeft(at: .system) }
+  }
+
   /// The present stamp, and then always the newest. A slow reader skips those in between.
   ///
   /// It ends with the node, and for a service as soon as that service is told to stop. A service group stops its
@@ -212,6 +218,9 @@ extension UnumNode {
   package var hasBegun: Bool { agent != nil }
 
   package var readiness: DetailedNodeState { published.readiness }
+
+  /// What is left of this stamp's timer; nil unless the node holds that stamp. An untimed one takes no lock.
+  package func timeLeft(of stamp: Stamp) -> Duration? { stamp.timer == nil ? nil : agent?.timeLeft(of: stamp) }
 
   /// How the node became ready, also while it drains; nil if it does not serve clients.
   package var serving: Connectivity? { published.serving }

@@ -180,7 +180,9 @@ public struct NodeEvent: Equatable, Sendable {
   public private(set) var data = ""
 
   /// The node's stamp, if this is a `value`.
-  public var stamp: Stamp? { name == "value" ? Stamp(json: data) : nil }
+  public var stamp: Stamp? { reading?.stamp }
+  /// The same with the time that its timer has left.
+  public var reading: Reading? { name == "value" ? Reading(json: data) : nil }
   /// The change of the members, if this is a `member`.
   public var member: MemberEvent? {
     guard name == "member" else { return nil }
@@ -219,8 +221,10 @@ public struct NodeEvent: Equatable, Sendable {
 public struct MemberList: Decodable, Equatable, Sendable {
   /// Every member that the node lists, itself included.
   public let members: [Member]
+  /// The node's own stamp, with the time that its timer has left.
+  public let reading: Reading
   /// The node's own stamp.
-  public let stamp: Stamp
+  public var stamp: Stamp { reading.stamp }
   /// How many writes the node has accepted since its start.
   public let sets: UInt64
   /// How many of them were overwritten by a concurrent write.
@@ -233,7 +237,8 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public let agreement: Agreement?
 
   private enum CodingKeys: String, CodingKey {
-    case members, stamp, sets, agreement
+    case members, sets, agreement
+    case reading = "stamp"
     case overwrittenWrites = "overwritten_writes"
     case unknownWrites = "unknown_writes"
     case localHealth = "local_health"

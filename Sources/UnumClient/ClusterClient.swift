@@ -153,15 +153,18 @@ public final class ClusterClient: ValueStore {
 
   /// Reads the value from the best node that is ready.
   /// - Throws: `unavailable`, `refused` or `cancelled`.
-  public func read() async throws(StoreError) -> Stamp {
-    let (stamp, head): (Stamp, NodeHeaders) = try await best { node throws(NodeFailure) in
+  public func read() async throws(StoreError) -> Stamp { try await readWithTimeLeft().stamp }
+
+  /// The same as ``read()``, with the time that a timed write has left.
+  public func readWithTimeLeft() async throws(StoreError) -> Reading {
+    let (reading, head): (Reading, NodeHeaders) = try await best { node throws(NodeFailure) in
       let answer = try await ask(node, ClientRequest("get", query: sessionQuery))
       guard answer.head.state != .unready else { throw NodeFailure(node, .unready) }
       return ((try answer.decoded(), answer.head), answer.head.state)
     }
     // Only now: the session would carry the stamp of a node that is cut off to the next one.
-    keep(head.session(at: stamp))
-    return stamp
+    keep(head.session(at: reading.stamp))
+    return reading
   }
 
   /// Reads the value through the voters, so that it includes every write that was answered before this call.
@@ -169,14 +172,19 @@ public final class ClusterClient: ValueStore {
   ///   most. Nil for two seconds.
   /// - Throws: as ``read()`` does, and `noVoters`.
   public func readLinearizable(timeout: Duration?) async throws(StoreError) -> Stamp {
+    try await readLinearizableWithTimeLeft(timeout: timeout).stamp
+  }
+
+  /// The same as ``readLinearizable(timeout:)``, with the time that a timed write has left by that node's count.
+  public func readLinearizableWithTimeLeft(timeout: Duration? = nil) async throws(StoreError) -> Reading {
     var request = ClientRequest("get", query: ["linearizable": ""])
     request.query["timeout"] = timeout?.asParameter
     return try await best { node throws(NodeFailure) in
       let answer = try await ask(node, request, within: self.timeout + (timeout ?? .zero))
-      let stamp: Stamp = try answer.decoded()
-      keep(answer.head.session(at: stamp))
+      let reading: Reading = try answer.decoded()
+      keep(answer.head.session(at: reading.stamp))
       // The stamp comes from the voters, so the state of the node that asked them does not matter.
-      return (stamp, .ready)
+      return (reading, .ready)
     }
   }
 
@@ -184,13 +192,9 @@ public final class ClusterClient: ValueStore {
   ///
   /// Its timeout counts for each node that is asked, in whole milliseconds.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    let path =
-      switch write.change {
-      case .set(let value): "set/\(value)"
-      case .add(let amount): "add/\(amount)"
-      }
+    try write.validate()
     return try await bestAfterProbing { node throws(NodeFailure) in
-      var request = ClientRequest(path, query: sessionQuery, isWrite: true)
+      var request = ClientRequest(write.change, query: sessionQuery)
       request.condition = write.condition
       request.query["wait"] = write.copies?.text
       request.query["timeout"] = write.timeLimit?.asParameter
@@ -280,6 +284,22 @@ public final class ClusterClient: ValueStore {
     let exchange = Exchange(
       node, request, connectTime: Self.connectTime(within: timeout), time: time, take: take, end: end)
     return exchange.start(token: token, tls: tls, with: node.pin?.connections ?? connections, on: loop)
+  }
+}
+
+extension ClientRequest {
+  /// The request for a change that is valid.
+  fileprivate init(_ change: Write.Change, query: [String: String]) {
+    switch change {
+    case .set(let value): self.init("set/\(value)", query: query, isWrite: true)
+    case .add(let amount): self.init("add/\(amount)", query: query, isWrite: true)
+    case .setBit(let bit, let isOn): self.init("set/bit-\(bit)/\(isOn ? "on" : "off")", query: query, isWrite: true)
+    case .setTimed(let value, let duration, let then):
+      self.init("set/\(value)", query: query, isWrite: true)
+      // Rounded up, so that it never ends early.
+      self.query["for"] = (duration + .nanoseconds(999_999)).asParameter
+      self.query["then"] = then.map { "\($0)" }
+    }
   }
 }
 

@@ -27,7 +27,7 @@ extension UnumRoutes {
     case .metrics: report { [self] in metrics($0) }
     case .summary where request.wantsPage:
       report { [self] in PageText.page($0.sortedByName, warning: warning($0), node.recentLines) }
-    case .summary where request.format == .text: .ready(PageText.summary(node.current, hasVoters: node.hasVoters))
+    case .summary where request.format == .text: .ready(summary(of: node.current))
     case .summary, .openapi: .ready(RouteResponse(PageText.openapi, type: "application/json"))
     }
   }
@@ -40,6 +40,10 @@ extension UnumRoutes {
       guard let status = node.status() else { throw .notNow("not_ready", "This node has not started.") }
       return .ready(make(status))
     }
+  }
+
+  private func summary(of stamp: Stamp) -> RouteResponse {
+    PageText.summary(stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
   }
 
   private func memberList(_ status: StatusSnapshot, _ format: Format) -> RouteResponse {
@@ -174,13 +178,16 @@ extension UnumRoutes {
 
   /// The response to a read. Caches may keep it, but must revalidate it before each use.
   private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
-    prepared.response(.value(isJSON: format == .json), at: stamp, in: node.servingState) {
-      tagged(RouteResponse(stamp, format, caching: "no-cache"), with: stamp)
+    func make() -> RouteResponse {
+      response(about: stamp) { RouteResponse(stamp, format, timeLeft: $0, caching: "no-cache") }
     }
+    // The time that is left differs for each client.
+    guard stamp.timer == nil else { return make() }
+    return prepared.response(.value(isJSON: format == .json), at: stamp, in: node.servingState, otherwise: make)
   }
 
   private func unchanged(after stamp: Stamp, _ status: HTTPResponse.Status) -> RouteResponse {
-    tagged(RouteResponse(status: status, caching: "no-cache"), with: stamp)
+    response(about: stamp) { _ in RouteResponse(status: status, caching: "no-cache") }
   }
 
   /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
@@ -219,7 +226,8 @@ extension UnumRoutes {
     let stream = EventStream(
       node: node, members: members, topics: topics, isForFlags: request["flags"] != nil, seen: last ?? after)
     return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
-      var response = tagged(RouteResponse(type: EventStream.mediaType), with: nil)
+      var response = RouteResponse(type: EventStream.mediaType)
+      response.fields.add(clusterField)
       // This keeps nginx from holding back the stream.
       response.fields.add("X-Accel-Buffering", "no")
       guard !request.isHead else { return .ready(response) }
@@ -272,7 +280,7 @@ extension UnumRoutes {
         node.submit(write, by: .client(writer(of: request)), completion: $0)
       } then: { [self] result throws(HTTPProblem) in
         let stamp = try result.mapError(HTTPProblem.init).get().stamp
-        return .ready(tagged(RouteResponse(stamp, request.format), with: stamp))
+        return .ready(response(about: stamp) { RouteResponse(stamp, request.format, timeLeft: $0) })
       }
     }
   }
@@ -289,7 +297,9 @@ extension UnumRoutes {
         }
         let written = try result.mapError(HTTPProblem.init).get()
         return .ready(
-          tagged(RouteResponse(request.format, text: String(written.stamp.value), json: written), with: written.stamp))
+          response(about: written.stamp) {
+            RouteResponse(request.format, text: String(written.stamp.value), json: JSON.WithTimeLeft(written, $0))
+          })
       }
     }
   }

@@ -58,7 +58,7 @@ public final class UnumRoutes: Sendable {
   let prepared = PreparedResponses()
   private let browsers: BrowserRules
   private let access: NIOLockedValueBox<AccessRules>
-  private let clusterField: ResponseFields
+  let clusterField: ResponseFields
   /// Where the server of these routes speaks TLS, if it does.
   let securePort = NIOLockedValueBox<UInt16?>(nil)
 
@@ -160,9 +160,10 @@ extension UnumRoutes {
   func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
     problem.detail = node.configuration.renameSettings(problem.detail)
-    let response = RouteResponse(problem, request.format)
-    guard let stamp = problem.current ?? problem.receipt?.stamp else { return .ready(response) }
-    return .ready(tagged(response, with: stamp))
+    guard let stamp = problem.current ?? problem.receipt?.stamp else {
+      return .ready(RouteResponse(problem, request.format))
+    }
+    return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
   }
 
   /// Waits for whatever a route waits for, in a task of Hummingbird's.
@@ -196,9 +197,14 @@ extension UnumRoutes {
     return response
   }
 
-  /// Names the stamp that a response is about, if there is one, and its cluster.
-  func tagged(_ response: consuming RouteResponse, with stamp: Stamp?) -> RouteResponse {
-    if let stamp { response.fields.add("ETag", "\"" + stamp.text + "\"") }
+  /// A response whose headers name a stamp, its timer and its cluster.
+  /// - Parameter make: gets the time that is left, so that the body and the header say the same.
+  func response(about stamp: Stamp, _ make: (_ timeLeft: Duration?) -> RouteResponse) -> RouteResponse {
+    let timeLeft = node.timeLeft(of: stamp)
+    var response = make(timeLeft)
+    response.fields.add("ETag", "\"" + stamp.text + "\"")
+    if let timeLeft { response.fields.add("Unum-Time-Left", timeLeft.inDecimalSeconds) }
+    if let timer = stamp.timer { response.fields.add("Unum-Then", String(timer.then)) }
     response.fields.add(clusterField)
     return response
   }

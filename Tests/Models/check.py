@@ -1,6 +1,6 @@
 """Two checks that a history is linearizable: a quick one, and a plain search to compare it with.
 
-An operation has kind, argument, condition, start, end, status and stamp. Status 503: it did not happen. 504, or no
+An operation has kind, argument, condition, timer, start, end, status and stamp. Status 503: it did not happen. 504, or no
 answer: it may happen at any time after its start, or never. A local read is a read that started before everything.
 """
 
@@ -8,13 +8,14 @@ from voter import INITIAL, run
 
 
 class Op:
-    def __init__(self, kind, argument, condition, start, deadline=0):
+    def __init__(self, kind, argument, condition, start, deadline=0, timer=None):
         self.kind, self.argument, self.condition, self.start, self.deadline = kind, argument, condition, start, deadline
+        self.timer = timer
         self.end = self.status = self.stamp = None
 
 
 def split(history):
-    answered = [op for op in history if op.status in (200, 412)]
+    answered = [op for op in history if op.status in (200, 409, 412)]
     return answered, [op for op in history if op.status in (504, None) and op.kind != "read"]
 
 
@@ -22,6 +23,7 @@ def by_search(history):
     """Tries every order. Any operations, short histories."""
     answered, unknown = split(history)
     ops, seen = answered + unknown, set()
+    stamps = {op.stamp[0]: op.stamp for op in answered}  # A generation has one stamp, so no order that gives it another can fit.
 
     def extend(done, stamp):
         ends = [op.end for i, op in enumerate(answered) if not done >> i & 1]
@@ -33,7 +35,8 @@ def by_search(history):
         for i, op in enumerate(ops):
             if not done >> i & 1 and op.start < min(ends):
                 result = run(op, stamp)
-                if (i >= len(answered) or result == (op.status, op.stamp)) and extend(done | 1 << i, result[1]):
+                fits = result == (op.status, op.stamp) if i < len(answered) else result[0] == 200
+                if fits and stamps.get(result[1][0], result[1]) == result[1] and extend(done | 1 << i, result[1]):
                     return True
         return False
 

@@ -7,6 +7,7 @@ restart, so each batch carries a forwarding token: it names one process of one v
 from collections import namedtuple
 
 from polling import Poller
+from timers import Countdown
 from voter import INITIAL, Request
 
 ForwardingToken = namedtuple("ForwardingToken", "process expires")
@@ -74,9 +75,11 @@ class Follower:
         self.waiting, self.forward, self.forwarded_to = [], None, None
         self.voter, self.token, self.fresh_until = world.random.choice(world.names), None, 0
         self.shown = INITIAL
+        self.countdown = Countdown(world)  # It only passes the time left on.
 
     def show(self, stamp):
         self.shown = max(self.shown, stamp)
+        self.countdown.start(self.shown)
 
     def request(self, op):
         self.waiting.append(op)

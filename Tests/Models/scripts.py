@@ -3,6 +3,7 @@
 A script fails if its history is not linearizable, or if it returns False: something that had to succeed did not.
 """
 
+from timers import Timer
 from voter import blank
 from world import World
 
@@ -52,6 +53,17 @@ class ScriptedWorld(World):
         ops = [self.ask(process, "add", timeout=timeout) for process in processes]
         self.until(lambda: all(op.status for op in ops), timeout + 100)
         return all(op.status == 200 for op in ops)
+
+    def start_timer(self):
+        """Sets 1 for 10 s, then 0, and returns when that was."""
+        began = self.now
+        self.ask(self.voters[0], "set", timer=Timer(10_000, 0))
+        self.play()
+        return began
+
+    def ends_by(self, time):
+        self.run(time)
+        return all(voter.shown == (2, 0) for voter in self.voters)
 
     def slow_down(self, sync_time):
         self.sync_times = dict.fromkeys(self.names, sync_time)
@@ -223,6 +235,44 @@ def forget_while_awaited(world):
     return world.adds(world.followers[0], timeout=60_000)
 
 
+def takeover_restarts_count(world):
+    began = world.start_timer()
+    world.play(duration=6000)
+    world.voters.remove(world.proposer_first()[0])
+    refused = world.ask(world.voters[0], "add")  # It makes another voter take over.
+    return world.ends_by(began + 10_100) and refused.status == 409
+
+
+def only_proposer_ends(world):
+    began = world.start_timer()
+    world.voters.remove(world.proposer_first()[0])
+    return world.ends_by(began + 10_100)
+
+
+def end_not_retried(world):
+    world.start_timer()
+    world.play(lambda sender, name, kind: sender.name != name, duration=15_000)
+    world.lose = nothing
+    return world.shown[1] == 1 and world.ends_by(world.now + 2000)
+
+
+def time_left_not_sent(world):
+    began = world.start_timer()
+    for voter in list(world.voters):  # Each disk still has the whole duration.
+        world.play(duration=2000)
+        world.restart(voter, voter.disk)
+    return world.ends_by(began + 10_200)
+
+
+def time_left_not_stored(world):
+    world.save_period = 500
+    began = world.start_timer()
+    world.play(duration=6000)
+    for voter in list(world.voters):
+        world.restart(voter, voter.disk)
+    return world.ends_by(began + 10_000 + world.save_period + 200)
+
+
 # By mistake. Some scripts catch two.
 SCRIPTS = {
     script.__name__: script
@@ -230,5 +280,6 @@ SCRIPTS = {
         *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, answer_before_sync, below_known, vacate_at_once),
         *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
         *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited),
+        *(takeover_restarts_count, only_proposer_ends, end_not_retried, time_left_not_sent, time_left_not_stored),
     )
 } | {"datagram_without_stamp": below_known, "any_commit_resets_timeout": fixed_cap}

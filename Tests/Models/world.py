@@ -6,6 +6,7 @@ import random
 
 from check import Op
 from forwarding import Follower, Host
+from timers import Clock, Timer, timer_of
 from voter import INITIAL, blank, run
 
 
@@ -15,12 +16,15 @@ class World:
     batch_limit, period, timeout, forwarding_token_life = 100, 5, 2000, 4000
     patience, brief_patience, most_patience = 20, 1000, 120_000  # a takeover's least timeout, its cap if the proposer is down, and if not
     poll_period, silence, longest_sync = 1000, 4000, 8000  # An answer counts for `silence`; after `longest_sync` a disk is hung.
+    save_period = 60_000  # how often the time left goes to the disk
+    drift = 0  # A timer's clock runs at a rate of 1, plus or minus this.
 
     def __init__(self, seed, bug=None, size=3, followers=0):
         self.random, self.bug, self.names, self.majority = random.Random(seed), bug, range(size), size // 2 + 1
         self.now, self.queue, self.order, self.history, self.shown = 0, [], itertools.count(), [], INITIAL
         self.voters, self.followers = [], []
         self.floors = {}  # for each operation, what its node showed when it came
+        self.times_left = {}  # by disk: a timed stamp, and the time that it had left
         for name in self.names:
             self.start(name, blank(self.unique()))
         for name in range(-followers, 0):
@@ -28,6 +32,9 @@ class World:
 
     def unique(self):
         return self.random.getrandbits(63) + 1
+
+    def new_clock(self):
+        return Clock(1, 0)
 
     def sync_time(self, voter):
         return 0.1
@@ -50,6 +57,8 @@ class World:
     def start(self, name, disk):
         voter = Host(self, name, disk)
         self.voters.append(voter)
+        if disk.identity in self.times_left:
+            voter.restore_time_left(*self.times_left[disk.identity])
         self.later(self.random.random() * self.period, voter, self.tick, voter)
         return voter
 
@@ -65,17 +74,19 @@ class World:
         for receiver in self.voters + self.followers:
             if receiver.name == name:
                 for delay in self.delays(sender, receiver):
-                    self.later(delay, None, self.deliver, receiver.address, sender.name, sender.shown, message)
+                    self.later(delay, None, self.deliver, receiver.address, sender.name, sender.shown, sender.countdown.time_left(), message)
 
-    def deliver(self, address, sender, shown, message):
+    def deliver(self, address, sender, shown, time_left, message):
         for receiver in self.voters + self.followers:  # perhaps a later process
             if receiver.address == address:
                 if self.bug != "datagram_without_stamp":
                     receiver.show(shown)
+                if self.bug != "time_left_not_sent":
+                    receiver.countdown.correct(shown, time_left)
                 getattr(receiver, "on_" + message[0])(sender, *message[1:])
 
-    def ask(self, process, kind, condition=None, timeout=None):
-        op = Op(kind, 1, condition, self.now, self.now + (timeout or self.timeout))
+    def ask(self, process, kind, condition=None, timeout=None, argument=1, timer=None):
+        op = Op(kind, argument, condition, self.now, self.now + (timeout or self.timeout), timer)
         self.floors[op] = process.shown
         self.history.append(op)
         process.request(op)
@@ -95,6 +106,15 @@ class World:
             self.shown = stamp
             self.history.append(Op("read", 0, None, -1))
             self.decide(self.history[-1:], stamp)
+            self.allow_end(stamp)
+
+    def allow_end(self, stamp):
+        """The history has none of the ends that voters submit, but this one write without an answer for each timed stamp.
+
+        So an end that comes early by the fastest clock, comes twice, or undoes a write on top is not linearizable.
+        """
+        if timer := timer_of(stamp):
+            self.history.append(Op("set", timer.then, stamp, self.now + timer.duration / (1 + self.drift)))
 
     def stays_above_shown(self):
         """No node has issued a stamp at or below one that it showed, or read one below. This holds even if disks are restored."""
@@ -182,7 +202,7 @@ class Storm(World):
             until = self.now + 1500
             while self.now < until and not all(op.status for op in ops):
                 self.run(self.now + 50)
-        if all(op.status == 200 for op in ops):
+        if all(op.status in (200, 409) for op in ops):
             return "recovered"
         disks = {voter.disk.identity: voter.disk for voter in self.voters}
         newest = max(disks.values(), key=lambda disk: (disk.accepted, disk.state.round)).state
@@ -190,3 +210,35 @@ class Storm(World):
         if newest.round == 1 and present < len(self.names):
             return "lost a disk during the bootstrap"
         return "lost a majority of disks" if newest.round > 1 and present < self.majority else "stuck"
+
+
+class TimedStorm(Storm):
+    """A storm with timed writes, on clocks that differ and drift. It has fewer clients, so that timers run out and a search is quick."""
+
+    save_period = 10
+    drift = 0.1
+
+    def new_clock(self):
+        return Clock(1 + self.drift * self.random.choice([-1, 0, 1]), self.random.uniform(0, 100))
+
+    def client(self):
+        pick = self.random.choice
+        kind = pick(["read", "add", "set", "set", "set"])
+        condition = None if kind == "read" else pick([None, None, self.shown])
+        argument = self.random.randrange(1000)
+        timer = pick([None, Timer(pick([5, 20, 60]), None), Timer(pick([5, 20, 60]), 0)]) if kind == "set" else None
+        if timer and timer_of(self.shown) and self.random.random() < 0.5:  # a renewal
+            argument = self.shown[1]
+            timer = timer_of(self.shown)
+        self.ask(pick(self.voters + self.followers), kind, condition, argument=argument, timer=timer)
+        self.later(self.random.expovariate(1 / 10), None, self.client)
+
+    def recovers(self):
+        """The last timer must end too. Only `add` is asked meanwhile, which cannot cancel it."""
+        ending = super().recovers()
+        until = self.now + 2 * self.brief_patience
+        while ending == "recovered" and any(timer_of(voter.shown) for voter in self.voters):
+            if self.now > until:
+                return "stuck"
+            self.run(self.now + 50)
+        return ending

@@ -30,7 +30,7 @@ def resolved(document, item):
 
 
 def filled(path):
-    return re.sub(r"{\w+}", "1", path.replace("{key}", "on"))
+    return re.sub(r"{\w+}", "1", path.replace("{key}", "on").replace("{state}", "on"))
 
 
 def operations(document):
@@ -59,13 +59,17 @@ def test_each_operation_takes_the_format_that_generated_clients_send(start, docu
 
 
 def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answer(node, start, document):
+    timed = start().writable()
+    assert timed.ask("POST /set/1?for=1h").status == 200
     circumstances = [
+        (timed, "?for=1h&then=0", []), (timed, "?for=1h&wait=1", []), (timed, "?for=1h&wait=2&timeout=1ms", []),
         (node, "", []), (node, "?x=1", []), (node, "?cluster=other", []), (node, "?wait=1", []), (node, "?wait=2&timeout=1ms", []),
         (node, "?after=99999999.1&wait=1ms", []), (node, "", ["If-None-Match: *"]), (node, "", ["Sec-Fetch-Site: cross-site"]),
         (node, "?last=1s", ["Via: 1.1 proxy"]), (start(tokens="read " + "r" * 24), "", []), (start("--trace-memory", "0"), "", [])]
     for method, path, _, responses in operations(document):
         for server, query, fields in circumstances if path != "/watch" else []:
-            line = f"{method} {filled(path)}{query}"
+            # The writes on that node keep its timer running, and the other requests meet it.
+            line = f"{method} {filled(path)}" + ("" if server is timed and path not in ("/set", "/set/{value}") else query)
             answer = server.ask(line, JSON, *fields, body="5" * (path == "/set"))
             response = resolved(document, responses.get(str(answer.status), responses["default"]))
             assert str(answer.status) in responses or str(answer.status) in response["description"], (line, answer)
@@ -79,6 +83,7 @@ def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answe
 
 @pytest.mark.parametrize("line, name, texts", [
     ("GET /get?", "seen", ["0.-9223372036854775808", "1.9223372036854775807", "01.+5", '"1.5"', 'W/"1.5"', '"1.-5-gzip"']),
+    ("GET /get?", "after", ["1.5.1000.-7", 'W/"1.5.2592000000.0"']),
     ("GET /get?after=0.1&", "wait", ["0", "300", "300s", "5m", "300000ms", "007s"]),
     ("POST /set/{value}?wait=1&", "timeout", ["120s", "2m", "1500ms", "3"]),
     ("POST /set/{value}?timeout=1ms&", "wait", ["all", "01", "100000"]),

@@ -36,6 +36,7 @@ ELSEWHERE = {
     r"docker (build|network|run|compose)": "test_containers.py",
     r"kubectl|unum keygen .* deploy/kubernetes-encrypted": "test_manifests.py, which validates what they would apply",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
+    r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
     r"deploy/chaos": "test_chaos.py",
     r".*(deploy/examples/nginx-maintenance|\bweb[12]\b)": "test_watch_recipes.py",
 }
@@ -234,7 +235,9 @@ def test_the_guide_has_every_route_and_status(node):
 
 def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
     page = start(disk=True, keys=unum("keygen")).writable().ask("GET /metrics").text
-    page += start("--voters", "a", name="a", disk=True).writable().ask("GET /metrics").text
+    voter = start("--voters", "a", name="a", disk=True).writable()
+    assert voter.ask("POST /set/1?for=1h").status == 200
+    page += voter.ask("GET /metrics").text
     # The first appears with the first error, and the others with TLS.
     metrics = set(re.findall(r"^# TYPE (\w+)", page, re.M)) | {
         "unum_datagram_send_errors_total", "unum_certificate_start_timestamp_seconds", "unum_certificate_expiry_timestamp_seconds"}

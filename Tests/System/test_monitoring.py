@@ -27,15 +27,17 @@ def test_each_alert_fires_and_clears_in_its_own_tests():
 
 
 def test_a_nodes_metrics_follow_the_rules_of_prometheus(start):
-    run([tool("promtool"), "check", "metrics"], input=start(disk=True).writable().ask("GET /metrics").text)
+    node = start(disk=True).writable()
+    assert node.ask("POST /set/1?for=1h").status == 200
+    run([tool("promtool"), "check", "metrics"], input=node.ask("GET /metrics").text)
 
 
 def test_the_documents_query_counts_lost_writes(tmp_path):
     pages = [ROOT / "README.md", ROOT / "deploy/README.md", *ROOT.glob("Sources/**/*.md")]
     blocks = [block for page in pages for block in re.findall(r"```promql\n(.*?)```", page.read_text(), re.S)]
-    # Two nodes accept ten writes a minute each, while the generation rises by eighteen.
+    # Two nodes accept ten writes a minute each, one of them timed, while the generation rises by twenty.
     series = [{"series": f'{name}{{instance="{node}"}}', "values": f"0+{step}x60"}
-              for name, step in (("unum_sets_total", 10), ("unum_generation", 18)) for node in "ab"]
+              for name, step in (("unum_sets_total", 10), ("unum_timed_sets_total", 1), ("unum_generation", 20)) for node in "ab"]
     tests = [{"expr": block, "eval_time": "1h", "exp_samples": [{"labels": "{}", "value": 120}]}
              for block in blocks if "unum_sets_total" in block]
     assert tests

@@ -97,6 +97,24 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     assert [entry for entry in console if "status of 400" not in entry["message"]] == []
 
 
+def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start, browse):
+    node = start().writable()
+    assert node.ask("POST /set/1?for=2h&then=-7").status == 200
+    assert re.search(r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0])
+    page = browse(node.url)
+    until(lambda: page["origin"].text == "Generation 1, written here")
+    # From now on no answer of the node corrects the count.
+    page.execute_script("show = () => {}")
+    first = page["countdown"].text
+    until(lambda: page["countdown"].text != first)
+    assert re.fullmatch(r"Timer: 1h 5\dm \d+s left, then -7\.", page["countdown"].text)
+    assert node.ask("POST /set/2?for=1s").status == 200
+    until(lambda: (page["number"].text, page["countdown"].text) == ("-7", ""))
+    until(lambda: page["origin"].text == "Generation 4, the end of a timed write")
+    page.all("#history summary")[0].click()
+    until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
+
+
 def see(page, words, picture):
     """Waits until the page's state begins with these words. Only "Live" may look well."""
     until(lambda: page["link"].text.startswith(words))
@@ -302,6 +320,7 @@ SCHEMATHESIS = """
 "query.seen" = "0.42"
 "query.timeout" = "2s"
 "query.last" = "1s"
+"query.for" = "1s"
 [checks]
 not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
 [[operations]]

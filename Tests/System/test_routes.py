@@ -206,7 +206,7 @@ SERIES = [
     *"""value generation sets_total overwritten_writes_total unknown_writes_total values_discarded_total
     members_clock_ahead probe_failures_total suspicions_total deaths_total refutations_total advertised_address_failures_total
     stalls_total member_syncs_total local_health advertised_address_unreachable seed_incompatible ready
-    datagram_receive_errors_total datagram_rebinds_total
+    datagram_receive_errors_total datagram_rebinds_total timed_sets_total
     seed_lookup_failures_total http_connections http_connections_limit http_watchers http_watchers_limit
     http_connections_refused_total log_lines_dropped_total""".split(),
     *labelled("members", "status", "alive suspect dead left replaced"),

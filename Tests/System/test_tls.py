@@ -280,8 +280,10 @@ def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
     assert unum("set", "-5", *trust) == unum("get", trust[-1], UNUM_CA_FILE=trust[1]) == (0, "-5")
     commands = re.findall(r"^  ([a-z]+) ", unum("--help")[1].partition("SUBCOMMANDS:")[2], re.M)
     asking = {command for command in commands if "<address>" in unum("help", command)[1]}
-    for command in asking - {"watch", "health"}:
+    for command in asking - {"watch", "health", "lock"}:
         assert unum(command, *trust, UNUM_CA_FILE="/overridden")[0] == 0, command
+    # Only the node can have said that it has no voters.
+    assert "needs voters" in subprocess.run([PROGRAM, "lock", *trust, "--", "true"], capture_output=True, text=True).stderr
     assert len(asking) > 5 and unum("watch", *trust, "--exec", "sh", "-c", "echo $UNUM_VALUE; kill $PPID") == (0, "-5")
 
 

@@ -60,6 +60,10 @@ def test_the_maintenance_switch_turns_two_servers_off_and_on(network, tmp_path):
     nodes[1].start()
     until(lambda: statuses() == ["503 120"] * 2)
 
+    # Nobody has to open the site again.
+    hosts[0].run(typed(session[0].line.replace("30m", "1s")))
+    until(lambda: statuses() == ["200"] * 2)
+
 
 @pytest.mark.parametrize("version", ["1.29", "1.32"])
 def test_the_sidecars_manifest_is_valid(version):

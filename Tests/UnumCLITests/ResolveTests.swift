@@ -221,13 +221,15 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
   }
 
   @Test func `only voters begin with a generation`() throws {
-    for (text, generation, value) in [("7.-5", 7 as UInt64, -5 as Int64), ("\"7.5\"", 7, 5), ("-5", 0, -5)] {
+    for (text, generation, value) in [
+      ("7.-5", 7 as UInt64, -5 as Int64), ("\"7.5\"", 7, 5), ("-5", 0, -5), ("0x10", 0, 16),
+    ] {
       let node = try configuration(["voters": "a,b,c", "initial": text]).node
       #expect(node.initialGeneration == generation && node.initialValue == value)
     }
     let lonely = #expect(throws: ConfigurationError.self) { try configuration(["initial": "0.5"]) }
     #expect(lonely?.remedy.hasSuffix("needs --voters") == true)
-    for text in ["7.", "-1.5", "1000000000000001.5"] {
+    for text in ["7.", "-1.5", "1000000000000001.5", "7.1.1800000.0"] {
       let error = #expect(throws: ConfigurationError.self) { try configuration(["voters": "a,b,c", "initial": text]) }
       #expect(error?.given == "--initial \(text)")
     }

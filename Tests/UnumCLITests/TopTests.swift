@@ -78,6 +78,25 @@ struct TopTests {
     #expect(!plain.contains { $0.contains("ROLE") || $0.contains("Voters") })
   }
 
+  @Test func `a timed write counts down, and each answer corrects the count`() throws {
+    let start = ContinuousClock.now
+    var picture = TopView(of: "node", at: start)
+    func take(_ stamp: String) throws {
+      let rest = #""members":[],"sets":0,"overwritten_writes":0,"unknown_writes":0,"local_health":0"#
+      let list = Data(#"{"stamp":{\#(stamp)},\#(rest)}"#.utf8)
+      picture.take(try JSONDecoder().decode(MemberList.self, from: list), at: start)
+    }
+    func line(after seconds: Int) -> String { picture.lines(rows: 24, columns: 80, at: start + .seconds(seconds))[2] }
+    let timed = #""generation":7,"value":1,"timer":{"for_ms":172800000,"then":0}"#
+    try take(timed + #","left_ms":90000500"#)
+    #expect(line(after: 0) == "Ends in 1d 1h 0m 1s; 0 follows")
+    try take(timed + #","left_ms":61000"#)
+    #expect(line(after: 2) == "Ends in 59s; 0 follows")
+    #expect(line(after: 61) == "Its time is up; 0 follows")
+    try take(#""generation":8,"value":0"#)
+    #expect(line(after: 0) == "No other active member is known")
+  }
+
   @Test func `a node that no longer answers is out of date`() throws {
     let lines = try picture([]).lines(rows: 24, columns: 80, at: .now + .seconds(60))
     #expect(lines[0].contains("OUT OF DATE: no answer for "))

@@ -73,6 +73,54 @@ private struct TestServer {
     try await one.stop()
   }
 
+  @Test(arguments: [[], ["a"]])
+  func `a timed write shows what is left and what follows, and only a whole value replaces it`(voters: [String])
+    async throws
+  {
+    let one = try await start(of: voters)
+    if !voters.isEmpty { try await one.waitUntilAgreeing() }
+    #expect(try await one.ask("POST /set/0b1000").has(200, "8", tag: "1.8"))
+    #expect(try await one.ask("POST /set/bit-0/on").has(200, "9", tag: "2.9"))
+    #expect(try await one.ask("POST /set/bit-3/off").has(200, "1", tag: "3.1"))
+    let tag: Substring = "4.5.3600000.-1"
+    let written = try await one.ask("POST /set/5?for=1h&then=0xffffffffffffffff&wait=1", json)
+    let read = try await one.ask("GET /get", json)
+    let refused = try await one.ask("POST /set/bit-1/on", json)
+    #expect(refused.has(409, #""timer_running""#, tag: tag))
+    for answer in [written, read, refused] {
+      #expect(answer.tag == tag && answer.head.contains(/Unum-Then: -1\b/.ignoresCase()), "\(answer)")
+      let left = try #require(answer.head.firstMatch(of: /Unum-Time-Left: (3\d{3})\.(\d{3})/.ignoresCase()))
+      #expect(answer.body.contains("\"left_ms\":\(left.1)\(left.2),"))
+    }
+    try await eventually("a later read has less time left") { try await one.ask("GET /get", json).body != read.body }
+    #expect(try await one.ask("GET /members", json).body.contains(/"stamp":\{"generation":4,"left_ms":3\d{6},/))
+    #expect(try await one.ask("GET /members").body.contains(/Timer: .*s left, then -1\./))
+    #expect(try await one.ask("GET /metrics").has(200, "\nunum_timer_then -1\n"))
+    let plain = try await one.ask("POST /set/6", json)
+    #expect(plain.status == 200 && !(plain.head + plain.body).contains(/left|then/.ignoresCase()))
+    try await one.stop()
+  }
+
+  @Test(arguments: [
+    "set/1?for=999ms", "set/1?for=2592000001ms", "set/1?for=", "set/1?for=1.5h", "set/1?then=0", "set/1?for=1h&then=x",
+    "set/bit-3/on?for=1h", "set/bit-64/on", "set/bit-03/on", "set/bit-3/1", "add/1?for=1h", "notify/1/9?for=1h",
+    "notify/1/9?then=0", "notify/1/9?for=0&then=0",
+  ])
+  func `a wrong timer or bit writes and merges nothing`(target: String) async throws {
+    let one = try await start(of: [])
+    #expect(try await one.ask("POST /\(target)\(target.contains("?") ? "&" : "?")seen=7.7").status == 400)
+    #expect(one.server.node.current == .initial)
+    try await one.stop()
+  }
+
+  @Test func `a notify and a seen stamp carry their timers`() async throws {
+    let one = try await start(of: [])
+    #expect(try await one.ask("POST /notify/1/9?for=2592000000ms&then=-3").status == 200)
+    #expect(try await one.ask("GET /get").has(200, "1", tag: "9.1.2592000000.-3"))
+    #expect(try await one.ask("GET /get?seen=12.2.3600000.0").has(200, "2", tag: "12.2.3600000.0"))
+    try await one.stop()
+  }
+
   @Test func `adding needs the token for writing`() async throws {
     let token = String(repeating: "w", count: 24)
     let one = try await start(tokens: AccessTokens(text: "write \(token)"))

@@ -7,17 +7,21 @@ import UnumSimulation
 extension AgreedOperation {
   /// What the guide promises. The sweep asks the core, so without this a mistake of the core would be its own judge.
   fileprivate func outcome(changing stamp: inout Stamp) -> AgreedOutcome {
-    if let condition, (condition.generation, condition.value) != (stamp.generation, stamp.value) {
-      return .conditionFailed(stamp)
-    }
+    if let condition, condition != stamp { return .conditionFailed(stamp) }
     let exact: Int128
+    var timer: Stamp.Timer?
     switch change {
     case nil: return .done(stamp)
     case .set(let value): exact = Int128(value)
+    case .setTimed(let value, let duration, let then):
+      exact = Int128(value)
+      timer = Stamp.Timer(duration: duration, then: then ?? stamp.timer?.then ?? stamp.value)
+    case .add where stamp.timer != nil, .setBit where stamp.timer != nil: return .timerRunning(stamp)
+    case .setBit(let bit, let isOn): exact = Int128(isOn ? stamp.value | 1 << bit : stamp.value & ~(1 << bit))
     case .add(let amount): exact = Int128(stamp.value) + Int128(amount)
     }
     guard let value = Int64(exactly: exact) else { return .overflow(stamp) }
-    stamp = Stamp(generation: stamp.generation + 1, value: value)
+    stamp = Stamp(generation: stamp.generation + 1, value: value, timer: timer)
     return .done(stamp)
   }
 }
@@ -27,6 +31,7 @@ extension ClientHistory {
   fileprivate var hasOrder: Bool {
     func extend(_ left: [Entry], from stamp: Stamp) -> Bool {
       guard let firstEnd = left.filter({ !$0.isOpen }).map(\.end).min() else { return true }
+      if let end = stamp.end, extend(left, from: end) { return true }
       return left.indices.contains { index in
         var (rest, next) = (left, stamp)
         let entry = rest.remove(at: index)
@@ -40,12 +45,18 @@ extension ClientHistory {
   }
 
   /// A correct history, in which some writes are then lost or made twice, and some answers falsified.
-  fileprivate static func random(using generator: inout Generator) -> ClientHistory {
+  fileprivate static func random(hasTimers: Bool = false, using generator: inout Generator) -> ClientHistory {
     var history = ClientHistory(initial: Stamp(generation: UInt64(generator.below(3)), value: 42))
     var (stamp, stamps) = (history.initial, [history.initial])
     for number in 0...generator.below(7) {
       let set: AgreedOperation.Change = .set(Int64(number + 1) * spacing)
-      let changes = [.read, .read, set, set, .add(1), .add(1), .add(1), .add(.max)]
+      var changes = [.read, .read, set, set, .add(1), .add(1), .add(1), .add(.max)]
+      if hasTimers {
+        let value = Int64(number + 1) * spacing
+        changes += [nil, nil, 5, 6].map { .setTimed(value, for: .seconds(1), then: $0) }
+        changes += [.setBit(40, to: true), .setBit(40, to: false)]
+        if generator.chance(0.4) { stamp = stamp.end ?? stamp }
+      }
       var operation = AgreedOperation(changes[generator.below(changes.count)])
       let near = stamps[max(0, stamps.count - 1 - generator.below(3))]
       if generator.chance(0.3) {
@@ -82,6 +93,35 @@ extension ClientHistory {
       if flaw != nil { wrong += 1 }
     }
     #expect((4_000...16_000).contains(wrong), "both verdicts must be common")
+  }
+
+  @Test func `with timers and bits, each flaw that is found is real, and few are missed`() throws {
+    var generator = Generator(seed: 1)
+    var wrong = 0
+    var found = 0
+    for _ in 0..<5_000 {
+      let history = ClientHistory.random(hasTimers: true, using: &generator)
+      let flaw = history.flaw
+      let hasOrder = history.hasOrder
+      try #require(flaw == nil || !hasOrder, "\(flaw ?? ""): \(history)")
+      if !hasOrder { wrong += 1 }
+      if flaw != nil { found += 1 }
+    }
+    #expect(wrong > 500 && found * 10 > wrong * 9, "\(found) of \(wrong)")
+  }
+
+  @Test func `an end cannot follow a write on top of its timed write`() {
+    let timed = Stamp(generation: 1, value: 7, timer: Stamp.Timer(duration: .seconds(1), then: 42))
+    var history = ClientHistory(initial: .initial)
+    history.entries = [
+      .init(AgreedOperation(.setTimed(7, for: .seconds(1), then: nil)), start: 1, end: 2, outcome: .done(timed)),
+      .init(AgreedOperation(.read), start: 5, end: 6, outcome: .done(Stamp(generation: 2, value: 42))),
+    ]
+    #expect(history.flaw == nil)
+    history.entries[1].outcome = .done(Stamp(generation: 3, value: 42))
+    history.entries.append(
+      .init(AgreedOperation(.set(8)), start: 3, end: 4, outcome: .done(Stamp(generation: 2, value: 8))))
+    #expect(history.flaw?.hasPrefix("no operation can have written generation 3") == true)
   }
 
   @Test func `a write with an unknown outcome explains one generation, and not two`() {

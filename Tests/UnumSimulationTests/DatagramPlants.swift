@@ -156,7 +156,7 @@ enum DatagramPlants {
       }
     },
     Plant("a write is missing in what a node records", .replaysAreExact, onlyIt: true) { bug in
-      bug.record = { _, event in if case .setRequested = event { nil } else { event } }
+      bug.record = { _, event in if case .writeRequested = event { nil } else { event } }
     },
   ]
 }

@@ -14,8 +14,8 @@ enum DiskPlants {
           guard case .answer(let request, _) = effect else { return true }
           return !answered.contains(request)
         }
-        guard case .setRequested(_, let request) = event, !effects.contains(where: \.isAnswer) else { return late }
-        for case .store(let stamp, _) in effects {
+        guard case .writeRequested(_, let request) = event, !effects.contains(where: \.isAnswer) else { return late }
+        for case .store(let stamp, _, _) in effects {
           answered.append(request)
           return late + [.answer(request, .accepted(stamp))]
         }
@@ -24,8 +24,8 @@ enum DiskPlants {
     },
     Plant("a write is shown before the disk has it", .writesAreStored, under: [.writes], onDisk: true) { bug in
       bug.plant { event, effects in
-        guard case .setRequested = event else { return effects }
-        return effects + effects.compactMap { if case .store(let stamp, _) = $0 { .publish(stamp) } else { nil } }
+        guard case .writeRequested = event else { return effects }
+        return effects + effects.compactMap { if case .store(let stamp, _, _) = $0 { .publish(stamp) } else { nil } }
       }
     },
     onAllDisks("a failed sync is taken for a good one", under: .brokenDisk) { bug in

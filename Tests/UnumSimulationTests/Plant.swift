@@ -72,12 +72,15 @@ struct Plant: Sendable {
   static let hosts = 4
   /// The host that has the bug.
   static let place = 2
-  static let all: [Plant] = ValuePlants.all + DiskPlants.all + DatagramPlants.all + MemberPlants.all + VoterPlants.all
+  static let all: [Plant] =
+    ValuePlants.all + DiskPlants.all + DatagramPlants.all + MemberPlants.all + VoterPlants.all
+    + TimerPlants.all
 }
 
 // MARK: What bugs are made with
 
-private let cluster = Hash.of(Settings().cluster)
+/// The cluster of all bugs that need no voters.
+let plainCluster = Hash.of(Settings().cluster)
 
 /// The cookies on members' datagrams to one host. A bug that trusts unverified peers uses them to pass one off as a
 /// member.
@@ -104,7 +107,7 @@ extension Event {
   /// The datagram's message and source; nil for other events and for bytes that are not a message.
   var message: (message: Message, from: Address)? {
     guard case .received(let bytes, let from) = self else { return nil }
-    return (try? Wire.decode(bytes, cluster: cluster)).map { ($0, from) }
+    return (try? Wire.decode(bytes, cluster: plainCluster)).map { ($0, from) }
   }
   /// A datagram from outside the cluster.
   var unverifiedPeer: (bytes: [UInt8], address: Address)? {
@@ -113,8 +116,12 @@ extension Event {
   }
 
   /// The same datagram with different content and a correct checksum.
-  func retold(from source: Address? = nil, _ change: (inout Message) -> Void) -> Event {
-    guard let (original, from) = message else { return self }
+  func retold(from source: Address? = nil, in cluster: UInt64 = plainCluster, _ change: (inout Message) -> Void)
+    -> Event
+  {
+    guard case .received(let bytes, let from) = self, let original = try? Wire.decode(bytes, cluster: cluster) else {
+      return self
+    }
     var message = original
     change(&message)
     guard message != original || source != nil else { return self }
@@ -124,7 +131,7 @@ extension Event {
 
 extension [Effect] {
   /// The same with other contents in the datagrams, and correct checksums.
-  func retold(_ change: (inout Message, _ to: Address) -> Void) -> [Effect] {
+  func retold(in cluster: UInt64 = plainCluster, _ change: (inout Message, _ to: Address) -> Void) -> [Effect] {
     map { effect in
       guard case .send(let bytes, let to) = effect, let original = try? Wire.decode(bytes, cluster: cluster) else {
         return effect
@@ -167,7 +174,7 @@ extension Mutation {
   mutating func chatter(every interval: Duration, kind body: Message.Body, until age: Duration) {
     var (now, next, end): ([Int: Instant], [Int: Instant], [Int: Instant]) = ([:], [:], [:])
     let sender = Message.Sender(address: Host.address(inSlot: 1), incarnation: 1)
-    let bytes = Wire.encode(Message(sender: sender, stamp: .initial, digest: 0, body: body), cluster: cluster)
+    let bytes = Wire.encode(Message(sender: sender, stamp: .initial, digest: 0, body: body), cluster: plainCluster)
       .dropLast()
     clock = { host, clock in
       now[host] = clock.monotonic

@@ -132,9 +132,9 @@ enum ValuePlants {
       })
     },
     Plant("a ceiling from a wrong clock refuses all writes", .writable, onlyIt: true) { bug in
-      bug.plant(hearing: { event in if case .setRequested = event { nil } else { event } })
+      bug.plant(hearing: { event in if case .writeRequested = event { nil } else { event } })
       bug.plant { event, effects in
-        guard case .setRequested(_, let request) = event else { return effects }
+        guard case .writeRequested(_, let request) = event else { return effects }
         return [.answer(request, .aboveCeiling(0))]
       }
     },
@@ -144,7 +144,7 @@ enum ValuePlants {
   private static func answers(
     _ event: Event, _ effects: [Effect], _ change: (inout Stamp) -> Void
   ) -> [Effect] {
-    guard case .setRequested = event else { return effects }
+    guard case .writeRequested = event else { return effects }
     return effects.map { effect in
       guard case .answer(let request, .accepted(var stamp)) = effect else { return effect }
       change(&stamp)

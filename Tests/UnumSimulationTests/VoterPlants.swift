@@ -91,6 +91,39 @@ enum VoterPlants {
         return status
       }
     },
+    plant("a member's time left is taken for half of it", .timersAreNeverEarly, under: [.timedWrites]) { bug in
+      bug.event = { _, event in event.retold(in: cluster) { $0.timeLeft = $0.timeLeft.map { $0 / 2 } } }
+    },
+    plant("a new proposer tells of the whole duration again", .timeLeftIsTrue, under: [.timedWrites, .powerCut]) {
+      bug in
+      bug.effects = { _, _, effects in
+        effects.retold(in: cluster) { message, _ in
+          if case .agreement(.prepare) = message.body { message.timeLeft = nil }
+        }
+      }
+    },
+    plant("a round is sent only while a client waits", .timersEndWithQuorum, under: [.timedWrites]) { bug in
+      var waiting = 0
+      bug.effects = { _, event, effects in
+        if case .operationRequested = event { waiting += 1 }
+        for case .answer(_, .agreed) in effects { waiting -= 1 }
+        return effects
+      }
+      bug.event = { _, event in
+        guard waiting == 0, case .received(let bytes, _) = event,
+          let message = try? Wire.decode(bytes, cluster: cluster),
+          case .agreement(.accept(_, let state)) = message.body, state.stamp == message.stamp.end
+        else { return event }
+        return nil
+      }
+    },
+    plant("a running timer is reported as a failed condition", .historyIsLinearizable, under: [.timedWrites]) { bug in
+      bug.effects = { _, _, effects in
+        effects.answering { _, outcome in
+          if case .timerRunning(let stamp) = outcome { .conditionFailed(stamp) } else { outcome }
+        }
+      }
+    },
     plant("a node that does not vote forwards nothing", .agreementResumes) { bug in
       bug.plant(on: 3) { _, effects in
         effects.filter { if case .send(let bytes, _) = $0 { Peek(bytes)?.kind != .agreement } else { true } }
@@ -118,16 +151,16 @@ enum VoterPlants {
 }
 
 extension Effect {
-  fileprivate var votes: VoterRecord? { if case .storeVotes(let votes, _) = self { votes } else { nil } }
+  fileprivate var votes: VoterRecord? { if case .storeVotes(let votes, _, _) = self { votes } else { nil } }
 }
 
 extension [Effect] {
   /// The same with other votes for the disk.
   fileprivate func storing(_ change: (inout VoterRecord) -> Void) -> [Effect] {
     map { effect in
-      guard case .storeVotes(var votes, let stamp) = effect else { return effect }
+      guard case .storeVotes(var votes, let stamp, let left) = effect else { return effect }
       change(&votes)
-      return .storeVotes(votes, stamp)
+      return .storeVotes(votes, stamp, timeLeft: left)
     }
   }
 

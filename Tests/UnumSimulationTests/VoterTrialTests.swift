@@ -33,53 +33,53 @@ import UnumSimulation
   }
 
   @Test func `the goodbye of the only voter is no lost majority`() {
-    #expect(TrialSweep.trialWithVoters(4355, faults: .seconds(10)).run().tally.lost == 0)
+    #expect(TrialSweep.trialWithVoters(4355, faults: .seconds(10)).untimed.run().tally.lost == 0)
   }
 
   /// A node got its own name back, and a voter kept listing it as its namesake, which kept that voter from its seat.
   @Test func `a duplicate name that was corrected is forgotten`() {
-    expectHolds(TrialSweep.trialWithVoters(529, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(529, faults: .seconds(10)).untimed)
   }
 
   /// A member that a node only presumed got a ping for each round of a wait for copies, for each ping request, and
   /// for the consensus messages on top of a suspect's pings.
   @Test(arguments: [6060, 7303, 15599, 47584])
   func `an address that has never answered is spared`(seed: UInt64) {
-    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)).untimed)
   }
 
   /// The rules knew neither that disks have the first stamp, nor that late answers slow probes down.
   @Test(arguments: [7782, 13802]) func `the rules raise no false alarm`(seed: UInt64) {
-    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)).untimed)
   }
 
   /// A node listed the only voter without its name, had given up asking for it, and refused writes for ever.
   @Test func `a voter whose name was never heard is found`() {
-    expectHolds(TrialSweep.trialWithVoters(16958, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(16958, faults: .seconds(10)).untimed)
   }
 
   /// Each batch expired before its voter's takeover timeout ended, and the next began the wait anew.
   @Test func `a voter takes over although its batches expire first`() {
-    expectHolds(TrialSweep.trialWithVoters(304, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(304, faults: .seconds(10)).untimed)
   }
 
   /// A voter had lost its seat while it was cut off. Nobody wrote, so it never heard of that, and reported no problem.
   @Test func `an idle voter that has missed a round catches up`() {
-    expectHolds(TrialSweep.trialWithVoters(192, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(192, faults: .seconds(10)).untimed)
   }
 
   /// Only the proposer knew that too many disks were lost, and followers preferred a voter that reported no problem.
   @Test(arguments: [546, 584]) func `every voter reports an impasse`(seed: UInt64) {
-    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)).untimed)
   }
 
   /// Each of two voters that were cut off together showed the other as voting.
   @Test(arguments: [11, 130, 162]) func `no voter of a minority is shown as voting`(seed: UInt64) {
-    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(seed, faults: .seconds(10)).untimed)
   }
 
   /// A voter sent each round to a member that it had only been told about.
   @Test func `an address that has never answered gets no rounds, whatever its name`() {
-    expectHolds(TrialSweep.trialWithVoters(86, faults: .seconds(10)))
+    expectHolds(TrialSweep.trialWithVoters(86, faults: .seconds(10)).untimed)
   }
 }

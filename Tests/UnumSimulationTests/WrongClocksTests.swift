@@ -61,8 +61,9 @@ import UnumSimulation
     #expect(times[20] < 1.4 && times[39] < 2.5, "\(times)")
   }
 
-  /// Every kind of fault except those that turn clocks, because the test turns them.
-  private static let kinds = FaultKind.plain.filter { $0 != .clockJump && $0 != .restartInThePast }
+  /// Every kind of fault except those that turn clocks, because the test turns them, and timed writes, which would
+  /// still end after it.
+  private static let kinds = FaultKind.plain.filter { ![.clockJump, .restartInThePast, .timedWrites].contains($0) }
 
   /// A trial in which each clock is set again and again, wrong by up to this many years.
   private func trial(seed: UInt64, years: Int64, isSetRight: Bool) -> Cluster {

@@ -111,7 +111,8 @@ extension Agent {
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),
       key: SecretKey(low: system.next(), high: system.next()),
-      now: .system, restored: first, lastSeen: disk?.lastSeen ?? [], votes: configuration.votes ? disk?.votes : nil)
+      now: .system, restored: first, timeLeft: disk?.timeLeft, lastSeen: disk?.lastSeen ?? [],
+      votes: configuration.votes ? disk?.votes : nil)
     core.withLockedValue { $0.node = node }
     datagrams.open { [weak self] bytes, sender, moreFollow in
       self?.received(bytes, from: sender, moreFollow: moreFollow)
@@ -176,8 +177,9 @@ extension Agent {
       return core.waiting.values
     }
     for client in waiting { give(.notStored("the node stopped"), to: client) }
+    let latest = core.withLockedValue { $0.node?.replica.register.latest }
     await disk?.close(
-      with: core.withLockedValue { $0.node?.replica.register.latest }, within: Agent.diskCloseTimeout, on: loop)
+      with: latest, timeLeft: latest.flatMap { timeLeft(of: $0.stamp) }, within: Agent.diskCloseTimeout, on: loop)
     await workers?.notifier.close()
     await joinPorts.close()
     await datagrams.close()
@@ -227,6 +229,10 @@ extension Agent {
       Metric(
         name: "unum_datagram_rebinds_total", help: "Times that the UDP socket closed unexpectedly and was bound again.",
         value: Double(counts.rebinds)))
+    metrics.append(
+      .counter(
+        "unum_timed_sets_total", "Timed writes that this node accepted from clients.",
+        timedWrites.withLockedValue { $0 }))
     if let workers = bindings.withLockedValue({ $0.workers }) {
       metrics += workers.notifier.metrics()
       metrics.append(

@@ -29,6 +29,8 @@ final class Agent: Sendable {
   /// What clients see, under its own lock.
   let published: StatePublisher
   let history = NIOLockedValueBox(History())
+  /// How many timed writes were accepted here. In the count of lost writes, each is two.
+  let timedWrites = NIOLockedValueBox<UInt64>(0)
   let bindings: NIOLockedValueBox<Bindings>
   let left = Latch()
   let stopped = Latch()
@@ -65,8 +67,8 @@ final class Agent: Sendable {
 
   // MARK: Client requests; each completion is called exactly once, on any thread
 
-  func set(_ value: Int64, by writer: History.Source?, completion: @escaping UnumNode.Completion) {
-    request(for: .init(request: .write, writer: writer, completion: completion)) { .setRequested(value, $0) }
+  func write(_ change: Write.Change, by writer: History.Source?, completion: @escaping UnumNode.Completion) {
+    request(for: .init(request: .write, writer: writer, completion: completion)) { .writeRequested(change, $0) }
   }
 
   /// Only with voters.
@@ -100,6 +102,11 @@ final class Agent: Sendable {
 
   /// Who can vote now; nil without voters, and before `begin`.
   var agreement: AgreementStatus? { core.withLockedValue { $0.node?.agreement } }
+
+  /// What is left of this stamp's timer; nil unless the node holds that stamp.
+  func timeLeft(of stamp: Stamp) -> Duration? {
+    core.withLockedValue { $0.node?.stamp == stamp ? $0.node?.timeLeft(at: .system) : nil }
+  }
 
   /// The node's whole state; nil before `begin`. It takes time in proportion to the members.
   func status() -> StatusSnapshot? {
@@ -162,6 +169,7 @@ extension Agent {
     if let writer = client.writer, case .success(let written) = result {
       history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
       log.write(accepted: written.stamp, from: writer)
+      if written.stamp.timer != nil { timedWrites.withLockedValue { $0 += 1 } }
     }
     client.completion(result)
   }
@@ -182,7 +190,7 @@ extension Agent {
       case .send(let bytes, let target): outgoing.append((bytes, target))
       case .publish, .retract, .readiness, .publishMembers, .confirmFresh: break
       case .answer(_, .agreed): hasAgreed = true
-      case .report(.valueChanged) where configuration.settings.voters != nil: hasAgreed = true
+      case .report(let report) where configuration.settings.voters != nil && report.newStamp != nil: hasAgreed = true
       case .answer(let request, let answer):
         let client = core.withLockedValue { $0.waiting.removeValue(forKey: request) }
         give(answer, to: client)
@@ -192,9 +200,9 @@ extension Agent {
         PortDialer.dial(http, on: loop).whenSuccess { [weak self] isOpen in
           self?.handle(.portAnswered(member, isOpen: isOpen))
         }
-      case .store(let stamp, let lineage): store(stamp, lineage, votes: nil)
-      case .storeVotes(let votes, let stamp):
-        store(stamp, .unknown, votes: votes)
+      case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, votes: nil)
+      case .storeVotes(let votes, let stamp, let timeLeft):
+        store(stamp, .unknown, timeLeft: timeLeft, votes: votes)
         beginsRound = true
       case .resolve(let seed): workers?.resolver.resolve(seed: seed)
       case .report(let report): note(report, via: sender)
@@ -213,9 +221,7 @@ extension Agent {
     for case .answer(let request, .agreed(let outcome)) in effects {
       give(.agreed(outcome), to: core.withLockedValue { $0.waiting.removeValue(forKey: request) })
     }
-    for case .report(let report) in effects {
-      if case .valueChanged = report { note(report, via: nil) }
-    }
+    for case .report(let report) in effects where report.newStamp != nil { note(report, via: nil) }
   }
 
   private func note(_ report: Report, via sender: History.Client?) {
@@ -223,8 +229,8 @@ extension Agent {
     log.write(report, via: sender, unresolved: workers?.resolver.unresolved ?? [:])
   }
 
-  private func store(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord?) {
-    disk?.store(stamp, lineage, votes: votes) { [weak self] failure in
+  private func store(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord?) {
+    disk?.store(stamp, lineage, timeLeft: timeLeft, votes: votes) { [weak self] failure in
       self?.handle(failure.map { .storeFailed($0) } ?? .stored)
     }
   }

@@ -34,6 +34,8 @@ package final class Disk: Sendable {
   let restored: StampWithLineage
   /// The same, if somebody wrote it. Generation 0 is only what an earlier process was started with.
   var written: StampWithLineage? { restored.stamp.generation > 0 ? restored : nil }
+  /// What was left of its timer when it was last stored; nil without one.
+  let timeLeft: Duration?
   /// The votes that the file held at the start, with the identity of this disk. Only a voter has cast any.
   let votes: VoterRecord
   /// Whether a record in the file was incomplete, as after a crash in the middle of a write.
@@ -68,6 +70,7 @@ package final class Disk: Sendable {
       self.file = file
       self.wasTorn = wasTorn
       restored = StampWithLineage(found.store.last.stamp, found.store.last.lineage)
+      timeLeft = found.store.last.timeLeft
       votes = found.store.last.votes
       state = NIOLockedValueBox(found)
       if forgotten > 0 { try Disk.forgetMembers(in: directory) }
@@ -164,10 +167,13 @@ extension Disk {
   /// has failed.
   /// - Parameter votes: a voter's new record; nil keeps the last one.
   func store(
-    _ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil, completion: @escaping @Sendable (String?) -> Void
+    _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
+    completion: @escaping @Sendable (String?) -> Void
   ) {
     // At shutdown, other threads run the remaining work items while this thread may still be busy.
-    thread.submit { [self] work in if work == .active { completion(put(stamp, lineage, votes: votes)) } }
+    thread.submit { [self] work in
+      if work == .active { completion(put(stamp, lineage, timeLeft: timeLeft, votes: votes)) }
+    }
   }
 
   /// Checks that the next start would find the last stamp. If not, it calls back from the disk's thread, with the
@@ -178,11 +184,11 @@ extension Disk {
 
   /// Writes and syncs a stamp. Runs on the disk's thread.
   /// - Returns: the reason, if the disk has failed.
-  private func put(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil) -> String? {
+  private func put(_ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil) -> String? {
     // The first check keeps us from writing into somebody's backup; the last one ensures that a restart finds the
     // write.
     if let reason = failure() { return reason }
-    let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage, votes: votes) }
+    let (offset, slot) = state.withLockedValue { $0.store.next(stamp, lineage, timeLeft: timeLeft, votes: votes) }
     let start = Instant.sinceBoot
     do {
       try file.overwrite(slot, at: offset)
@@ -234,15 +240,18 @@ extension Disk {
   /// Puts this stamp on the disk, if it is not there yet, and releases the directory.
   ///
   /// - Parameters:
+  ///   - timeLeft: what is left of the stamp's timer; nil for all of it.
   ///   - time: how long to wait for a disk that hangs.
   ///   - loop: for the timer.
-  func close(with latest: StampWithLineage?, within time: Duration, on loop: any EventLoop) async {
+  func close(with latest: StampWithLineage?, timeLeft: Duration? = nil, within time: Duration, on loop: any EventLoop)
+    async
+  {
     let isDone = Latch()
     let timer = loop.scheduleTask(in: .microseconds(time.microseconds)) { _ = isDone.open() }
     thread.submit { [self] work in
       guard work == .active else { return }
       let held = state.withLockedValue { $0.store.last.stamp }
-      if let latest, held != latest.stamp { _ = put(latest.stamp, latest.lineage) }
+      if let latest, held != latest.stamp { _ = put(latest.stamp, latest.lineage, timeLeft: timeLeft) }
       try? file.close()
       try? lock.close()
       _ = isDone.open()

@@ -17,6 +17,7 @@ extension Answer {
     case (.accepted(let stamp), _), (.agreed(.done(let stamp)), _): .success(WriteResult(stamp: stamp))
     case (.agreed(.conditionFailed(let stamp)), _): .failure(.conditionFailed(current: stamp))
     case (.agreed(.overflow(let stamp)), _): .failure(.overflow(current: stamp))
+    case (.timerRunning(let stamp), _), (.agreed(.timerRunning(let stamp)), _): .failure(.timerRunning(current: stamp))
     case (.agreed(.notApplied(let problem)), _): .failure(.notDone(problem.code, because: problem.inWords(voters())))
     case (.agreed(.unknown(let problem)), _): .failure(.undecided(because: problem.inWords(voters())))
     case (.notAgreed(let current), _): .failure(.notAgreed(current: current))
@@ -113,6 +114,13 @@ extension StoreError {
     StoreError(
       .overflow, "Nothing was written, because the sum does not fit into 64 bits: the value is \(current.inWords).",
       current: current)
+  }
+
+  static func timerRunning(current: Stamp) -> StoreError {
+    StoreError(
+      .timerRunning,
+      "Nothing was written, because only a whole value can be written while a timer runs: the value is "
+        + "\(current.inWords). Wait for its end, or write a whole value, which cancels the timer.", current: current)
   }
 
   static func notAgreed(current: Stamp) -> StoreError {

@@ -24,6 +24,8 @@ package struct History: Sendable {
     case disk, initial
     /// It replaced a stamp that was above the ceiling after the clock was set back.
     case clock
+    /// It is the end of a timed write.
+    case timer
   }
 
   private enum Loss {
@@ -50,6 +52,7 @@ package struct History: Sendable {
   mutating func add(_ report: Report, via client: Client?, at time: @autoclosure () -> UInt64) {
     switch report {
     case .valueChanged(_, let stamp, let notifier): add(stamp, from: .notifier(notifier, via: client), at: time())
+    case .timerEnded(let timed): if let end = timed.end { add(end, from: .timer, at: time()) }
     case .stampGivenUp(_, let stamp): add(stamp, from: .clock, at: time())
     case .writeOverwritten(let write, let winner): add(.overwritten(write, by: winner))
     case .writesUnknown(let count, let stamp): add(.unknown(count: count, before: stamp))
@@ -65,9 +68,9 @@ package struct History: Sendable {
   /// The values in the order of their stamps.
   func entries(of node: String) -> [HistoryEntry] {
     var entries = values.map { HistoryEntry($0.stamp, from: $0.source, at: $0.time, on: node) }
-    // With voters, a write here also arrives as an agreed value.
+    // With voters, a write here also arrives as an agreed value, or as the end of a timer if it equals that.
     let written = entries.filter(\.isWrite).map(\.stamp)
-    entries.removeAll { $0.origin == .notifier && written.contains($0.stamp) }
+    entries.removeAll { ($0.origin == .notifier || $0.origin == .timer) && written.contains($0.stamp) }
     entries.sort { $0.stamp < $1.stamp }
     // Our writes for which no loss has been seen yet, in order.
     var open = entries.indices.filter { entries[$0].isWrite }

@@ -19,6 +19,8 @@ public struct HistoryEntry: Codable, Sendable {
     case initial
     /// The node took it when its clock was set back.
     case clock
+    /// It is the end of the timed write before it.
+    case timer
   }
 
   /// What became of a write that no longer leads to the value, as far as its node can tell.
@@ -66,6 +68,7 @@ public struct HistoryEntry: Codable, Sendable {
     case .disk: origin = .disk
     case .initial: origin = .initial
     case .clock: origin = .clock
+    case .timer: origin = .timer
     }
   }
 
@@ -76,7 +79,7 @@ public struct HistoryEntry: Codable, Sendable {
   public static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
       [
-        UntrustedText.visible(entry.time), String(entry.stamp.generation), String(entry.stamp.value),
+        UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.stamp.valueInWords,
         UntrustedText.name(entry.node),
         entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? ""),
         entry.overwrittenBy.map { "overwritten by \($0.text)" } ?? entry.outcome?.rawValue ?? "-",
@@ -94,6 +97,7 @@ public struct HistoryEntry: Codable, Sendable {
     case .disk: "read from the disk"
     case .initial: "the initial value"
     case .clock: "taken when the clock was set back"
+    case .timer: "the end of a timed write"
     }
   }
 }

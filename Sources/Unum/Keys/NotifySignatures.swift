@@ -37,9 +37,11 @@ package struct NotifySignatures: Equatable, Sendable {
     return keys.contains { HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: $0) }
   }
 
-  /// All numbers have a fixed length, so no two notifies have the same bytes.
+  /// All numbers have a fixed length, so no two notifies have the same bytes. No timer runs for 0 ms, so that stands
+  /// for none.
   private static func message(_ stamp: Stamp, _ lineage: Lineage, _ notifier: String) -> [UInt8] {
     let numbers = [stamp.generation, UInt64(bitPattern: stamp.value), lineage.recent, lineage.older]
-    return numbers.flatMap(\.bigEndianBytes) + Array(notifier.utf8)
+    let timer = [UInt64(stamp.timer?.milliseconds ?? 0), UInt64(bitPattern: stamp.timer?.then ?? 0)]
+    return (numbers + timer).flatMap(\.bigEndianBytes) + Array(notifier.utf8)
   }
 }

@@ -7,6 +7,7 @@ extension LogLine {
   func describing(_ report: Report) -> LogLine {
     switch report {
     case .valueChanged(_, let stamp, let notifier): event("value_changed", stamp, ["member": notifier])
+    case .timerEnded(let timed): event("timer_ended", timed.end ?? timed, ["timed_write": timed.text])
     case .writeOverwritten(let write, let winner): event("write_overwritten", write, ["winner": winner.text])
     case .writesUnknown(let count, let stamp): event("writes_unknown", stamp, ["count": count])
     case .stampGivenUp(let stamp, _): event("value_discarded", stamp)
@@ -45,6 +46,10 @@ extension LogLine {
 
   /// The same line as an event about a stamp.
   func event(_ word: String, _ stamp: Stamp, _ fields: [String: (any CustomStringConvertible)?] = [:]) -> LogLine {
-    event(word, fields.merging(["value": stamp.value, "generation": stamp.generation]) { $1 })
+    let own: [String: (any CustomStringConvertible)?] = [
+      "value": stamp.value, "generation": stamp.generation, "for_ms": stamp.timer?.milliseconds,
+      "then": stamp.timer?.then,
+    ]
+    return event(word, fields.merging(own) { $1 })
   }
 }

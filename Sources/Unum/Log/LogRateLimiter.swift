@@ -94,6 +94,17 @@ package struct LogRateLimiter: Sendable {
   }
 }
 
+extension Report {
+  /// The stamp that the node holds now, if this reports a new value.
+  var newStamp: Stamp? {
+    switch self {
+    case .valueChanged(_, let stamp, _): stamp
+    case .timerEnded(let timed): timed.end
+    default: nil
+    }
+  }
+}
+
 extension LogRateLimiter {
   /// Who sent a request over HTTP.
   package struct Writer: Equatable, Sendable {
@@ -128,8 +139,9 @@ extension LogRateLimiter {
     /// The new value, if this is about one.
     fileprivate var newValue: Stamp? {
       switch self {
-      case .written(let stamp, _), .report(.valueChanged(_, let stamp, _), _): stamp
-      case .report, .confirmed: nil
+      case .written(let stamp, _): stamp
+      case .report(let report, _): report.newStamp
+      case .confirmed: nil
       }
     }
   }
@@ -144,7 +156,7 @@ extension LogRateLimiter {
     /// The kind of a report; nil if it needs no rate limit, because only the node itself causes it, and rarely.
     package init?(_ report: Report) {
       switch report {
-      case .valueChanged: self = .valueChanged
+      case .valueChanged, .timerEnded: self = .valueChanged
       case .writeOverwritten: self = .writeOverwritten
       case .writesUnknown: self = .writesUnknown
       case .initialValuesDiffer: self = .initialValuesDiffer

@@ -64,7 +64,7 @@ extension LogText {
 
   /// Says what the node's disk held at the start.
   static func restored(_ disk: Disk) -> [LogLine] {
-    let held = disk.written.map { "\($0.stamp.value) of generation \($0.stamp.generation)" }
+    let held = disk.written.map { $0.stamp.inWords + (disk.timeLeft.map { ", with \($0.asTimeLeft) left" } ?? "") }
     let line = LogLine(.info, "Data: \(disk.path) has \(held ?? "no value yet")")
     let torn = LogLine(
       .notice,

@@ -26,7 +26,7 @@ package struct LogText: Sendable {
       lines = [LogText.newValueLine(stamp, notifier: LogText.ourselves).event("value_written", stamp)]
     case .confirmed(let stamp, _):
       lines = [
-        LogLine(.info, "Written here: \(stamp.value) of generation \(stamp.generation)").event("write_confirmed", stamp)
+        LogLine(.info, "Written here: \(stamp.inWords)").event("write_confirmed", stamp)
       ]
     }
     if others > 0 { lines[lines.count - 1].message += " (and \(others) more before it)" }
@@ -42,7 +42,7 @@ package struct LogText: Sendable {
     if case .summary(let members, let active, let stamp) = report {
       return [
         LogText.membersLine(members, active: active),
-        LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)"),
+        LogLine(.info, "State: Val: \(stamp.value) Gen: \(stamp.generation)\(stamp.timerInWords)"),
       ].map { $0.describing(report) }
     }
     return [line(for: report).describing(report)]
@@ -52,6 +52,8 @@ package struct LogText: Sendable {
     switch report {
     case .valueChanged(_, let to, let notifier):
       LogText.newValueLine(to, notifier: LogText.notifier(notifier))
+    case .timerEnded(let timed):
+      LogText.newValueLine(timed.end ?? timed, notifier: "\(LogText.timer) (the end of the timed write \(timed.text))")
     case .writeOverwritten(let write, let winner): LogText.overwrittenLine(write, winner)
     case .writesUnknown(let count, let stamp): LogText.unknownLine(count, stamp)
     case .stampGivenUp(let stamp, let other):
@@ -99,22 +101,27 @@ package struct LogText: Sendable {
 
   /// The notifier of values written here.
   private static let ourselves = "self"
+  /// The notifier of a timed write's end.
+  private static let timer = "timer"
 
-  /// A notifier must not pass for this node's own writes, by using the same name or a lookalike: a capital I is much
-  /// like an l, and other scripts have letters like ours.
+  /// A notifier must not pass for this node's own writes, or for a timer.
   private static func notifier(_ name: String) -> String {
+    looks(name, like: ourselves) || looks(name, like: timer) ? UntrustedText.quoted(name) : UntrustedText.name(name)
+  }
+
+  /// Whether a name is this word or a lookalike: a capital I is much like an l, and other scripts have letters like
+  /// ours.
+  private static func looks(_ name: String, like word: String) -> Bool {
     let letters = Array(name.unicodeScalars)
-    let isLikeOurs =
-      letters.count == ourselves.unicodeScalars.count
-      && zip(letters, ourselves.unicodeScalars).allSatisfy { letter, own in
+    return letters.count == word.unicodeScalars.count
+      && zip(letters, word.unicodeScalars).allSatisfy { letter, own in
         !letter.isASCII || letter.properties.lowercaseMapping == String(own)
           || own == "l" && "I1".unicodeScalars.contains(letter)
       }
-    return isLikeOurs ? UntrustedText.quoted(name) : UntrustedText.name(name)
   }
 
   private static func newValueLine(_ stamp: Stamp, notifier: String) -> LogLine {
-    LogLine(.info, "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: \(notifier)")
+    LogLine(.info, "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: \(notifier)\(stamp.timerInWords)")
   }
 
   private func seedName(_ seed: Int) -> String {
@@ -208,8 +215,8 @@ package struct LogText: Sendable {
   private static func overwrittenLine(_ write: Stamp, _ winner: Stamp) -> LogLine {
     LogLine(
       .warning,
-      "Overwritten write: \(write.value) of generation \(write.generation), accepted here, lost to \(winner.value) of "
-        + "generation \(winner.generation), which was not written on top of it")
+      "Overwritten write: \(write.inWords), accepted here, lost to \(winner.inWords), which was not written on top "
+        + "of it")
   }
 
   private static func unknownLine(_ count: UInt64, _ stamp: Stamp) -> LogLine {
@@ -286,7 +293,22 @@ extension LogText {
   }
 }
 
+extension Stamp {
+  /// What follows a value in a text: ` (for 30m, then 0)`, or nothing without a timer.
+  var timerInWords: String { timer.map { " (for \($0.duration.inLargestUnit), then \($0.then))" } ?? "" }
+
+  /// The value, with its timer if it has one.
+  package var valueInWords: String { String(value) + timerInWords }
+}
+
 extension Duration {
+  /// What is left of a timer, rounded up to seconds, as in `1h 29m 5s`.
+  package var asTimeLeft: String {
+    let seconds = (Int(wholeMilliseconds) + 999) / 1000
+    let parts = [(seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")]
+    return parts.drop { $0.0 == 0 && $0.1 != "s" }.map { "\($0.0)\($0.1)" }.joined(separator: " ")
+  }
+
   /// The duration for people to read, to a tenth of a second.
   package var inWords: String {
     let tenths = (microseconds + 50_000) / 100_000

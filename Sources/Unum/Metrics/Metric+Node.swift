@@ -5,7 +5,7 @@ package import UnumCore
 extension Metric {
   package static func all(of status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
     let parts: [[Metric]] = [
-      value(status), members(status), detection(status.counters),
+      value(status), timer(status), members(status), detection(status.counters),
       datagrams(status.counters, hasVoters: status.agreement != nil),
       status.agreement.map { voters($0, own: status.members.first(where: \.isSelf)) } ?? [], health(status, readiness),
     ]
@@ -27,6 +27,16 @@ extension Metric {
         "unum_values_discarded_total", "Values discarded because this node's clock had been wrong by years.",
         status.retractions
       ),
+    ]
+  }
+
+  private static func timer(_ status: StatusSnapshot) -> [Metric] {
+    guard let timer = status.stamp.timer, let left = status.timeLeft else { return [] }
+    return [
+      Metric(
+        name: "unum_timer_left_seconds", help: "Time until the timed write ends.", isCounter: false,
+        value: left.inSeconds),
+      gauge("unum_timer_then", "The value that follows the timed write.", timer.then),
     ]
   }
 
@@ -124,7 +134,7 @@ extension Metric {
   private static func outcomes(_ counts: OutcomeCounts) -> [Metric] {
     [
       ("done", counts.done), ("condition_failed", counts.conditionFailed), ("overflow", counts.overflow),
-      ("not_applied", counts.notApplied), ("unknown", counts.unknown),
+      ("timer_running", counts.timerRunning), ("not_applied", counts.notApplied), ("unknown", counts.unknown),
     ].map {
       counter(
         "unum_consensus_operations_total", "Writes and linearizable reads at this node, by outcome.", $1,

@@ -1,5 +1,5 @@
 // Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`,
-// with `&lineage=<hashes>` if it is known.
+// with `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write.
 //
 // This is the slow fallback for the datagrams, and the only transport that the Go tutorial understands. Each peer has
 // at most one request in flight. Meanwhile only the newest stamp waits, because an older one adds nothing to it.
@@ -227,7 +227,8 @@ extension Notifier {
 
   private func deliver(_ connection: NotifyConnection, _ notify: Notify, _ key: Key, isFresh: Bool) {
     let lineage = notify.lineage == .unknown ? "" : "&lineage=\(notify.lineage.text)"
-    let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)"
+    let timer = notify.stamp.timer.map { "&for=\($0.milliseconds)ms&then=\($0.then)" } ?? ""
+    let uri = "/notify/\(notify.stamp.value)/\(notify.stamp.generation)?\(query)\(lineage)\(timer)"
     let signature = state.value.signatures?.signature(of: notify.stamp, notify.lineage, by: name)
     connection.post(uri, signature: signature).assumeIsolated().whenComplete { [self] result in
       switch result {

@@ -123,7 +123,7 @@ extension StoreError {
     switch code {
     case .unavailable: failures.contains(where: \.isFromNode) ? 1 : 2
     case .unknown: 3
-    case .conditionFailed, .overflow: 4
+    case .conditionFailed, .overflow, .timerRunning: 4
     default: 1
     }
   }
@@ -141,10 +141,21 @@ extension StoreError {
 extension Quantity {
   /// Parses a duration option. As on a node, a bare number means seconds.
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
-    guard let time = time(text) ?? time(text + "s"), time <= longest else {
+    guard let time = time(text, atMost: longest) ?? time(text + "s", atMost: longest) else {
       throw ConfigurationError(
         given: "\(flag) \(text)", problem: "not a time of at most \(Quantity.seconds(longest))",
         remedy: "give one such as 500ms or 30s")
+    }
+    return time
+  }
+
+  /// The `--for` of a timed write.
+  static func timeOfTimer(_ text: String) throws(ConfigurationError) -> Duration {
+    let range = Stamp.Timer.durations
+    guard let time = try? time("--for", text, atMost: range.upperBound), range.contains(time) else {
+      throw ConfigurationError(
+        given: "--for \(text)", problem: "not a time from 1 s to 30 days", remedy: "give one such as 10s, 30m, 2h or 7d"
+      )
     }
     return time
   }

@@ -14,19 +14,49 @@ struct GetCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("How long to wait for the voters, up to 2m; 2s if unset.", valueName: "time"))
   var timeout: String?
   @Flag(help: "Print the stamp, <generation>.<value>, as --if and --initial take it.") var etag = false
+  @Flag var notation: Notation?
   @OptionGroup var options: ClientOptions
 
   func run() async throws {
     try options.check(etag: etag)
+    if let notation, etag || options.json {
+      throw ConfigurationError(
+        given: "--\(notation)", problem: "\(etag ? "--etag" : "--json") has a format of its own",
+        remedy: "give only one of them")
+    }
     if let timeout, !linearizable {
       throw ConfigurationError(
         given: "--timeout \(timeout)", problem: "a plain read waits for nobody", remedy: "add --linearizable")
     }
     let time = try timeout.map(Quantity.timeForVoters)
     try await options.withClient(addresses) { client in
-      let stamp = try await linearizable ? client.readLinearizable(timeout: time) : client.read()
+      let reading =
+        try await linearizable ? client.readLinearizableWithTimeLeft(timeout: time) : client.readWithTimeLeft()
+      let stamp = reading.stamp
       try options.sessionFile?.merge(client.session)
-      try Terminal.answer(etag ? stamp.text : options.line(stamp, stamp))
+      try Terminal.answer(etag ? stamp.text : notation?.text(of: stamp.value) ?? options.line(stamp, reading))
+    }
+  }
+}
+
+/// Ways to print a value as its 64 bits, in two's complement. `unum set` reads the first two.
+enum Notation: EnumerableFlag {
+  case hex, binary, bits
+
+  static func help(for notation: Notation) -> ArgumentHelp? {
+    switch notation {
+    case .hex: "Print the value in hexadecimal, such as 0x2a."
+    case .binary: "Print the value in binary, such as 0b101010."
+    case .bits: "Print the numbers of the bits that are on, such as 1 3 5."
+    }
+  }
+
+  func text(of value: Int64) -> String {
+    let pattern = UInt64(bitPattern: value)
+    return switch self {
+    case .hex: "0x" + String(pattern, radix: 16)
+    case .binary: "0b" + String(pattern, radix: 2)
+    case .bits: (0..<UInt64.bitWidth).filter { (pattern >> $0) & 1 == 1 }.map { "\($0)" }.joined(separator: " ")
     }
   }
 }

@@ -20,6 +20,8 @@ struct TopView: Sendable {
   let node: String
   private var figures = NodeStatistics()
   private var stamp: Stamp?
+  /// When the stamp's timer runs out, by the node's last answer.
+  private var end: ContinuousClock.Instant?
   private var members: [Member] = []
   /// Only with voters. Events say nothing about them, so these two come from the last answer alone.
   private var agreement: MemberList.Agreement?
@@ -46,7 +48,7 @@ struct TopView: Sendable {
   /// Takes an event of `/watch?members&log`.
   mutating func take(_ event: NodeEvent, at now: ContinuousClock.Instant) {
     answered = now
-    take(event.stamp, at: now)
+    take(event.reading, at: now)
     if let line = event.logLine { take(line) }
     switch event.member {
     case .changed(let member):
@@ -67,25 +69,27 @@ struct TopView: Sendable {
     agreement = list.agreement
     roles = [:]
     for member in members { roles[member.address] = member.role }
-    take(list.stamp, at: now)
+    take(list.reading, at: now)
     figures.take(list)
   }
 
   /// Takes the answer to `/metrics`.
   mutating func take(metrics text: String, at now: ContinuousClock.Instant) { figures.take(metrics: text, at: now) }
 
-  private mutating func take(_ stamp: Stamp?, at now: ContinuousClock.Instant) {
+  private mutating func take(_ reading: Reading?, at now: ContinuousClock.Instant) {
     // An answer may be older than the last event.
-    guard let stamp, self.stamp.map({ $0 < stamp }) ?? true else { return }
-    self.stamp = stamp
-    changed = now
+    guard let reading, stamp.map({ $0 <= reading.stamp }) ?? true else { return }
+    if stamp != reading.stamp { changed = now }
+    stamp = reading.stamp
+    end = reading.timeLeft.map { now + $0 }
   }
 
   // MARK: Lines
 
   /// The lines, one fewer than the terminal has.
   func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
-    let head = [title(at: now), valueLine, holdersLine] + (agreement?.lines ?? []) + [""] + figures.lines + [""]
+    let summary = [title(at: now), valueLine, timerLine(at: now), holdersLine].compactMap(\.self)
+    let head = summary + (agreement?.lines ?? []) + [""] + figures.lines + [""]
     let room = max(rows - 1 - head.count, 0)
     let table = table(rows: max(room - 1 - TopView.leastLog, 2), columns: columns)
     let entries = log.flatMap { TopView.wrapped("\($0.time) \($0.message)", columns: columns, indent: 9) }
@@ -110,15 +114,29 @@ struct TopView: Sendable {
     return "Value \(stamp.value), generation \(stamp.generation)\(origin(of: stamp))"
   }
 
+  /// The countdown of a timed write, in seconds that are rounded up.
+  private func timerLine(at now: ContinuousClock.Instant) -> String? {
+    guard let timer = stamp?.timer, let end else { return nil }
+    let left = Int(((end - now) / .seconds(1)).rounded(.up))
+    guard left > 0 else { return "Its time is up; \(timer.then) follows" }
+    let parts = [(left / 86_400, "d"), (left / 3600 % 24, "h"), (left / 60 % 60, "m"), (left % 60, "s")]
+    let time = parts.drop { $0.0 == 0 }.map { "\($0)\($1)" }.joined(separator: " ")
+    return "Ends in \(time); \(timer.then) follows"
+  }
+
   /// Where the value came from, according to the log.
   private func origin(of stamp: Stamp) -> String {
     let start = "NewVal: \(stamp.value) Gen: \(stamp.generation) Notifier: "
     guard let line = log.first(where: { $0.message.hasPrefix(start) })?.message.dropFirst(start.count) else {
       return ""
     }
-    // `(and 12 more before it)` may follow.
-    let notifier = line.firstRange(of: " (and ").map { line[..<$0.lowerBound] } ?? line
-    return notifier == "self" ? ", written here" : ", brought by \(notifier)"
+    // Remarks such as `(and 12 more before it)` may follow.
+    let remarks = [" (for ", " (the end ", " (and "].compactMap { line.firstRange(of: $0)?.lowerBound }
+    return switch line[..<(remarks.min() ?? line.endIndex)] {
+    case "self": ", written here"
+    case "timer": ", the end of a timed write"
+    case let notifier: ", brought by \(notifier)"
+    }
   }
 
   private var active: Int { members.count { $0.isActive } }

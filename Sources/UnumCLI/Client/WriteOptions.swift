@@ -9,12 +9,14 @@ struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Write a value to a running node.",
     discussion: """
+      A value is a 64-bit integer, such as 42, -1, 0x2a or 0b101010.
+
       \(ClientOptions.statuses)
 
       It is 3 if nobody can tell whether the value was written, or still will be: only a write with --if is safe to \
       repeat, with the same stamp. With --wait it is also 1 if a concurrent write has replaced the value, or if \
       too few members confirm in time; then the value is written anyway. With --if that is \
-      3 instead, and 4 means that the condition does not hold.
+      3 instead, and 4 means that the condition does not hold, or that --bit has met a timer.
       """)
 
   // A negative number looks like an option.
@@ -22,9 +24,50 @@ struct SetCommand: AsyncParsableCommand {
     parsing: .allUnrecognized, help: ArgumentHelp("The value, and nodes to ask.", valueName: "value address"),
     completion: .nothing)
   var words: [String]
+  @Option(
+    name: .customLong("for"),
+    help: ArgumentHelp("End the write after this time, from 1s to 30d, such as 30m.", valueName: "time"))
+  var duration: String?
+  @Option(
+    parsing: .unconditional,
+    help: ArgumentHelp("The value that follows after --for; the one before if unset.", valueName: "value"))
+  var then: String?
+  @Option(help: ArgumentHelp("Change only this bit, from 0 to 63; the value is then on or off.", valueName: "number"))
+  var bit: String?
   @OptionGroup var options: WriteOptions
 
-  func run() async throws { try await options.run(.set, words) }
+  func run() async throws { try await options.run(words, change: change) }
+
+  /// What the options and the first word ask for.
+  func change(_ word: String) throws(ConfigurationError) -> Write.Change {
+    if let then, duration == nil {
+      throw ConfigurationError(given: "--then \(then)", problem: "the write does not end", remedy: "add --for")
+    }
+    if let bit { return try change(ofBit: bit, to: word) }
+    let value = try WriteOptions.value(word, asIn: "unum set 5")
+    guard let duration else { return .set(value) }
+    let time = try Quantity.timeOfTimer(duration)
+    guard let then else { return .setTimed(value, for: time, then: nil) }
+    guard let next = Int64(valueText: then) else {
+      throw ConfigurationError(given: "--then \(then)", problem: "not a value", remedy: "give a 64-bit integer")
+    }
+    return .setTimed(value, for: time, then: next)
+  }
+
+  private func change(ofBit bit: String, to word: String) throws(ConfigurationError) -> Write.Change {
+    if let duration {
+      throw ConfigurationError(
+        given: "--for \(duration)", problem: "only a whole value can be timed", remedy: "give --for or --bit")
+    }
+    guard let number = Int(bit), (0..<Int64.bitWidth).contains(number) else {
+      throw ConfigurationError(given: "--bit \(bit)", problem: "not a bit", remedy: "give a number from 0 to 63")
+    }
+    guard let isOn = ["on": true, "off": false][word] else {
+      throw ConfigurationError(
+        given: word, problem: "not the state of a bit", remedy: "give on or off first, as in unum set --bit 3 on")
+    }
+    return .setBit(number, to: isOn)
+  }
 }
 
 /// Adds to the value.
@@ -36,7 +79,7 @@ struct AddCommand: AsyncParsableCommand {
 
       It is 3 if the amount may have been added, or was added and too few members confirm it for --wait; a second \
       try could count twice, unless both have the same --if. \
-      It is 4 if the condition does not hold, or the sum does not fit into 64 bits.
+      It is 4 if the condition does not hold, a timer runs, or the sum does not fit into 64 bits.
       """)
 
   @Argument(
@@ -46,13 +89,13 @@ struct AddCommand: AsyncParsableCommand {
   var words: [String]
   @OptionGroup var options: WriteOptions
 
-  func run() async throws { try await options.run(.add, words) }
+  func run() async throws {
+    try await options.run(words) { .add(try WriteOptions.value($0, asIn: "unum add 5")) }
+  }
 }
 
 /// What the two commands share.
 struct WriteOptions: ParsableArguments {
-  enum Verb: String { case set, add }
-
   @Option(
     name: .customLong("if"),
     help: ArgumentHelp("Write only if the voters hold this stamp, from --etag.", valueName: "stamp"))
@@ -68,18 +111,23 @@ struct WriteOptions: ParsableArguments {
   @Flag(help: "Print the new stamp, <generation>.<value>, as --if takes it.") var etag = false
   @OptionGroup var options: ClientOptions
 
-  /// - Parameter words: the number, and then addresses.
-  func run(_ verb: Verb, _ words: [String]) async throws {
+  static func value(_ word: String, asIn example: String) throws(ConfigurationError) -> Int64 {
+    guard let value = Int64(valueText: word) else {
+      throw ConfigurationError(
+        given: word, problem: "not a value", remedy: "give a 64-bit integer first, as in \(example)")
+    }
+    return value
+  }
+
+  /// - Parameters:
+  ///   - words: the value, and then addresses.
+  ///   - parse: makes the change from the first word.
+  func run(_ words: [String], change parse: (String) throws -> Write.Change) async throws {
     try UnknownOption.refuseAny(in: words)
     let words = words.filter { $0 != "--" }
-    guard let number = words.first.flatMap({ Int64($0) }) else {
-      throw ConfigurationError(
-        given: words.first ?? "", problem: "not a value",
-        remedy: "give a 64-bit integer first, as in unum \(verb.rawValue) 5")
-    }
+    let change = try parse(words.first ?? "")
     try options.check(etag: etag)
-    let write = try Write(
-      verb == .set ? .set(number) : .add(number), ifCurrent: stamp(), waitFor: goal(), timeout: time())
+    let write = try Write(change, ifCurrent: stamp(), waitFor: goal(), timeout: time())
     try await options.withClient(Array(words.dropFirst())) { client in
       let line: String
       do {

@@ -137,12 +137,17 @@ struct OptionValue {
 
   /// A value, which has generation 0; or with voters also `<generation>.<value>`.
   func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
-    if let value = Int64(text) { return Stamp(generation: 0, value: value) }
+    if let value = Int64(valueText: text) { return Stamp(generation: 0, value: value) }
     let remedy = "give a whole number from \(Int64.min) to \(Int64.max)"
     guard let stamp = Stamp(text: text) else {
       throw error("not an integer", remedy: hasVoters ? "\(remedy), or <generation>.<value>" : remedy)
     }
     guard hasVoters else { throw error("not an integer", remedy: "\(remedy); <generation>.<value> needs --voters") }
+    guard stamp.timer == nil else {
+      throw error(
+        "a cluster cannot start with a timer",
+        remedy: "give \(stamp.generation).\(stamp.value), and then start the timer with unum set --for")
+    }
     return stamp
   }
 

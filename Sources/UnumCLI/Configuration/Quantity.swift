@@ -5,17 +5,16 @@ enum Quantity {
   /// The units of times and their microseconds. Longer names come first, or the `s` of `ms` would match alone.
   private static let units: [(name: String, microseconds: Int64)] = [
     ("ms", 1000), ("us", 1), ("µs", 1), ("μs", 1), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000),
+    ("d", 86_400_000_000),
   ]
-  /// Longer times are mistakes: no option takes more.
-  private static let longest: Int64 = 3_600_000_000
 
-  /// `400ms`, `1.5s`, `300us`, `1m`; and `0`, which needs no unit. An hour at most.
-  static func time(_ text: String) -> Duration? {
+  /// `400ms`, `1.5s`, `300us`, `1m`; and `0`, which needs no unit. Few options take more than an hour.
+  static func time(_ text: String, atMost longest: Duration = .seconds(3600)) -> Duration? {
     if text == "0" { return .zero }
     guard let unit = units.first(where: { text.hasSuffix($0.name) }) else { return nil }
     guard let millionths = millionths(text.dropLast(unit.name.count)) else { return nil }
     let (product, overflows) = millionths.multipliedReportingOverflow(by: unit.microseconds)
-    guard !overflows, product % 1_000_000 == 0, product / 1_000_000 <= longest else { return nil }
+    guard !overflows, product % 1_000_000 == 0, .microseconds(product / 1_000_000) <= longest else { return nil }
     return .microseconds(product / 1_000_000)
   }
 
@@ -25,7 +24,7 @@ enum Quantity {
     guard (1...2).contains(parts.count), parts.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy(isDigit) }) else {
       return nil
     }
-    // Ten digits of the smallest unit are already more than an hour.
+    // Ten digits are enough for 30 days in milliseconds.
     guard parts[0].count <= 10, parts.count == 1 || parts[1].count <= 6, let whole = Int64(parts[0]) else { return nil }
     guard parts.count == 2, let fraction = Int64(parts[1]) else { return whole * 1_000_000 }
     return whole * 1_000_000 + (0..<(6 - parts[1].count)).reduce(fraction) { sum, _ in sum * 10 }

@@ -27,12 +27,18 @@ struct ProcessGroup: CustomStringConvertible {
 
   /// The process ID of its leader.
   let identifier: Int32
+  /// A watchdog whose group the command has joined. The command leads a group only if it makes one, and both count.
+  /// The watchdog itself is no member.
+  var watchdog: Int32?
 
   /// In bytes: the fields that we read from a process's `stat` are among the first five.
   private static let statPrefix = 256
 
+  var identifiers: [Int32] { [identifier] + [watchdog].compactMap { $0 == identifier ? nil : $0 } }
+
   /// Whether nothing runs in it any more. Zombies do not count: their parent may never collect them.
   var isEmpty: Bool {
+    guard watchdog == nil else { return members.allSatisfy(\.isZombie) }
     guard kill(-identifier, 0) == 0 || errno != ESRCH else { return true }
     let members = members
     return !members.isEmpty && members.allSatisfy(\.isZombie)
@@ -45,14 +51,17 @@ struct ProcessGroup: CustomStringConvertible {
 
   /// Sends a signal to all, and then SIGCONT, without which a stopped process would not act on it.
   func send(_ signal: Signal) {
-    kill(-identifier, signal.rawValue)
-    kill(-identifier, SIGCONT)
+    for identifier in identifiers {
+      kill(-identifier, signal.rawValue)
+      kill(-identifier, SIGCONT)
+    }
   }
 
   /// Empty on a system without /proc.
   private var members: [Member] {
     let processes = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
-    return processes.sorted().filter { getpgid($0) == identifier }.compactMap(Self.member)
+    let groups = identifiers
+    return processes.sorted().filter { $0 != watchdog && groups.contains(getpgid($0)) }.compactMap(Self.member)
   }
 
   private static func member(_ process: Int32) -> Member? {

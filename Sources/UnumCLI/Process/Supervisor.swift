@@ -27,16 +27,22 @@ final class Supervisor: Sendable {
   private static let pollInterval: Duration = .milliseconds(50)
 
   private let loop: any EventLoop
+  private let watchdog: Watchdog?
   private let command = NIOLockedValueBox(Command.absent)
   private let stopSignal = NIOLockedValueBox(Signal.terminate)
 
-  /// - Parameter loop: for timers, which must also run in a task that is cancelled.
-  init(on loop: any EventLoop) { self.loop = loop }
+  /// - Parameters:
+  ///   - loop: for timers, which must also run in a task that is cancelled.
+  ///   - watchdog: with one, a run joins its group in place of a new session, and has our input and our terminal.
+  init(on loop: any EventLoop, watchdog: Watchdog? = nil) {
+    self.loop = loop
+    self.watchdog = watchdog
+  }
 
   /// Chooses the first signal that a run gets when its task is cancelled.
   func stop(with number: Int32) { stopSignal.withLockedValue { $0 = Signal(rawValue: number) } }
 
-  /// Runs a program without input and with our output, and returns when its process group is empty.
+  /// Runs a program with our output, and returns when its process group is empty.
   /// - Returns: how the program ended; nil if it ran for longer than `timeout`.
   func run(_ program: String, _ arguments: [String], in environment: Environment, timeout: Duration?) async throws
     -> TerminationStatus?
@@ -52,7 +58,10 @@ final class Supervisor: Sendable {
         if let group = try await started.futureResult.get() { await end(group, of: program, isLate: isLate) }
         return isLate
       }
-      let status = try await spawn(program, arguments, in: environment, started: started)
+      let status =
+        watchdog == nil
+        ? try await spawn(program, arguments, in: environment, input: .none, started: started)
+        : try await spawn(program, arguments, in: environment, input: .currentStandardInput, started: started)
       running.finish()
       return try await tasks.next() == true ? nil : status
     }
@@ -63,7 +72,7 @@ final class Supervisor: Sendable {
   func reapOrphans() {
     command.withLockedValue { command in
       if case .starting = command { return }
-      while let child = CurrentProcess.endedChild {
+      while let child = CurrentProcess.endedChild, child != watchdog?.identifier {
         if case .running(child) = command { return }
         CurrentProcess.reap(child)
       }
@@ -71,10 +80,12 @@ final class Supervisor: Sendable {
   }
 
   private func spawn(
-    _ program: String, _ arguments: [String], in environment: Environment, started: EventLoopPromise<ProcessGroup?>
+    _ program: String, _ arguments: [String], in environment: Environment, input: some InputProtocol,
+    started: EventLoopPromise<ProcessGroup?>
   ) async throws -> TerminationStatus {
     var options = PlatformOptions()
-    options.createSession = true
+    options.createSession = watchdog == nil
+    options.processGroupID = watchdog?.identifier
     // On cancellation the library kills the program after these steps. It must not do so before `end` has.
     options.teardownSequence = [.send(signal: .resume, allowedDurationToNextStep: (Self.settleTime + Self.grace) * 2)]
     command.withLockedValue { $0 = .starting }
@@ -86,12 +97,13 @@ final class Supervisor: Sendable {
     }
     return try await Subprocess.run(
       program.contains("/") ? .path(FilePath(program)) : .name(program), arguments: Arguments(arguments),
-      environment: environment, platformOptions: options, input: .none, output: .currentStandardOutput,
+      environment: environment, platformOptions: options, input: input, output: .currentStandardOutput,
       error: .currentStandardError
     ) { execution in
       let leader = execution.processIdentifier.value
       command.withLockedValue { $0 = .running(leader) }
-      started.succeed(ProcessGroup(identifier: leader))
+      watchdog?.follow(leader)
+      started.succeed(ProcessGroup(identifier: leader, watchdog: watchdog?.identifier))
     }.terminationStatus
   }
 
@@ -109,6 +121,8 @@ final class Supervisor: Sendable {
     let killed = group.description
     group.send(.kill)
     Terminal.printError("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
+    // A process may outlast SIGKILL, as in a write to a slow disk. A lock must not be released before it is gone.
+    while watchdog != nil, !(await empties(group, within: Self.grace)) {}
   }
 
   private func empties(_ group: ProcessGroup, within time: Duration) async -> Bool {

@@ -75,7 +75,7 @@ enum Program {
     let code = RootCommand.exitCode(for: error)
     let message = RootCommand.message(for: error)
     if code == .success {
-      Terminal.say(Completions.completed(message))
+      Terminal.say(Completions.completed(RootCommand.shortened(message)))
     } else {
       let first = message.split(separator: "\n").first.map(String.init) ?? String(describing: error)
       let command = SubcommandDescriptor.selected(by: CommandLine.arguments.dropFirst().first)
@@ -98,9 +98,14 @@ struct RootCommand: ParsableCommand {
     version: UnumNode.version,
     subcommands: [
       ServeCommand.self, LocalCommand.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self,
-      MembersCommand.self,
+      LockCommand.self, MembersCommand.self,
       HistoryCommand.self, TopCommand.self, TraceCommand.self, KeygenCommand.self, KeysCommand.self,
       HealthCommand.self,
     ],
     defaultSubcommand: ServeCommand.self)
+
+  /// Takes the empty line before the discussion out of this command's help, which would not fit a screen with it.
+  static func shortened(_ text: String) -> String {
+    text.replacing("\n\n" + configuration.discussion, with: "\n" + configuration.discussion)
+  }
 }

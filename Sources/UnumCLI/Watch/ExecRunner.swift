@@ -84,14 +84,14 @@ final class ExecRunner: Sendable {
       case nil: "took longer than \(Quantity.seconds(timeout)) (--timeout)"
       }
     } catch let error as SubprocessError {
-      let (cause, remedy) = explanation(of: error.underlyingError)
+      let (cause, remedy) = Self.explanation(of: error.underlyingError, starting: program)
       guard isFirst else { return "cannot be started (\(cause))" }
       throw ConfigurationError(given: "--exec \(program)", problem: "cannot be started (\(cause))", remedy: remedy)
     }
   }
 
   /// Why the program did not start. The library says "no such file" also of files that are there, so we check.
-  private func explanation(of error: Errno?) -> (cause: String, remedy: String) {
+  static func explanation(of error: Errno?, starting program: String) -> (cause: String, remedy: String) {
     let usual = "name a program and its arguments, or give a shell's line to sh -c"
     let firstLine = "begin it with a line such as #!/bin/sh"
     if error == .execFormatError { return ("it is neither a program for this machine nor a script", firstLine) }

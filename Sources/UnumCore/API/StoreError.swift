@@ -17,6 +17,8 @@ public struct StoreError: Error, CustomStringConvertible {
     case conditionFailed = "condition_failed"
     /// The sum with the value of ``StoreError/current`` does not fit into 64 bits.
     case overflow
+    /// While the timer of ``StoreError/current`` runs, only a whole value can be written: no sum, and no single bit.
+    case timerRunning = "timer_running"
     /// A cluster with voters merges no stamp that is ahead of theirs, which is ``StoreError/current``.
     case notAgreed = "not_agreed"
     /// A node refused the client's request for another reason, such as its token.
@@ -63,8 +65,8 @@ public struct StoreError: Error, CustomStringConvertible {
         .belowKnown,
         .unavailable:
         true
-      case .invalid, .noSize, .noVoters, .conditionFailed, .overflow, .notAgreed, .refused, .cancelled, .tooFewCopies,
-        .overwritten, .unknown:
+      case .invalid, .noSize, .noVoters, .conditionFailed, .overflow, .timerRunning, .notAgreed, .refused, .cancelled,
+        .tooFewCopies, .overwritten, .unknown:
         false
       }
     }

@@ -37,6 +37,26 @@ extension ValueStore {
     try await write(Write(.set(value), ifCurrent: condition, waitFor: copies, timeout: timeout))
   }
 
+  /// Replaces the value for a time, from one second to thirty days. It never ends early, and any later write cancels
+  /// it. See ``Write/Change/setTimed(_:for:then:)`` for what follows, and ``Write`` for the other parameters.
+  @discardableResult
+  public func set(
+    _ value: Int64, for duration: Duration, then: Int64? = nil, ifCurrent condition: Stamp? = nil,
+    waitFor copies: CopyGoal? = nil, timeout: Duration? = nil
+  ) async throws(StoreError) -> WriteResult {
+    let change = Write.Change.setTimed(value, for: duration, then: then)
+    return try await write(Write(change, ifCurrent: condition, waitFor: copies, timeout: timeout))
+  }
+
+  /// Turns one bit on or off. See ``Write/Change/setBit(_:to:)``, and ``Write`` for the other parameters.
+  @discardableResult
+  public func setBit(
+    _ bit: Int, to isOn: Bool, ifCurrent condition: Stamp? = nil, waitFor copies: CopyGoal? = nil,
+    timeout: Duration? = nil
+  ) async throws(StoreError) -> WriteResult {
+    try await write(Write(.setBit(bit, to: isOn), ifCurrent: condition, waitFor: copies, timeout: timeout))
+  }
+
   /// Adds to the value, which needs voters. See ``Write`` for the parameters, and ``write(_:)`` for what is promised.
   @discardableResult
   public func add(

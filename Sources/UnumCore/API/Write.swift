@@ -6,6 +6,12 @@ public struct Write: Equatable, Sendable {
   public enum Change: Equatable, Sendable {
     /// Replace it with this one.
     case set(Int64)
+    /// Replace it with this one for a time within ``Stamp/Timer/durations``, after which `then` follows. If that is nil,
+    /// the value before follows; on top of a timed write, what was to follow that. Any later write cancels the timer.
+    case setTimed(Int64, for: Duration, then: Int64?)
+    /// Turn one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without, it is a write on the
+    /// node's present value, and two at once can collide like any others.
+    case setBit(Int, to: Bool)
     /// Add this amount, which may be negative, in one step that no other write can come between. It needs voters.
     case add(Int64)
   }
@@ -33,13 +39,51 @@ public struct Write: Equatable, Sendable {
   }
 
   /// Whether it depends on the present value, which only a cluster with voters can know.
-  public var needsVoters: Bool { if case .set = change { condition != nil } else { true } }
+  public var needsVoters: Bool { if case .add = change { true } else { condition != nil } }
+
+  /// Checks the duration or the bit. Nodes and clients do this before anything else.
+  /// - Throws: `invalid` if it is out of range.
+  public func validate() throws(StoreError) {
+    switch change {
+    case .setTimed(_, let duration, _) where !Stamp.Timer.durations.contains(duration):
+      throw StoreError(.invalid, "Nothing was written: a timer runs for 1 s to 30 days, and \(duration) is not that.")
+    case .setBit(let bit, _) where !(0..<Int64.bitWidth).contains(bit):
+      throw StoreError(.invalid, "Nothing was written: bits are numbered from 0 to 63, and \(bit) is not.")
+    case .set, .setTimed, .setBit, .add: break
+    }
+  }
 
   /// The timeout, or the usual one if it waits for copies; nil leaves the time to the node.
   package var timeLimit: Duration? { timeout ?? copies.map { _ in Write.usualTimeout } }
 
   /// Short enough for people to wait, and long enough to notice dead members.
   package static let usualTimeout: Duration = .seconds(2)
+}
+
+extension Write.Change {
+  /// Why a change cannot be made to a stamp.
+  enum Refusal: Error {
+    case overflow
+    /// It changes a part of the value, and would have to change what follows as well.
+    case timerRunning
+  }
+
+  /// The value and the timer that this change, which is valid, makes of a stamp.
+  func applied(to stamp: Stamp) throws(Refusal) -> (value: Int64, timer: Stamp.Timer?) {
+    switch self {
+    case .set(let value): return (value, nil)
+    case .setTimed(let value, let duration, let then):
+      return (value, Stamp.Timer(duration: duration, then: then ?? stamp.timer?.then ?? stamp.value))
+    case .setBit(let bit, let isOn):
+      guard stamp.timer == nil else { throw .timerRunning }
+      return (isOn ? stamp.value | 1 << bit : stamp.value & ~(1 << bit), nil)
+    case .add(let amount):
+      guard stamp.timer == nil else { throw .timerRunning }
+      let (sum, overflows) = stamp.value.addingReportingOverflow(amount)
+      guard !overflows else { throw .overflow }
+      return (sum, nil)
+    }
+  }
 }
 
 /// A write that has succeeded.

@@ -57,7 +57,7 @@ struct Acceptor: Equatable, Sendable {
   var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
 
   /// Hands the record to the disk if it lacks it, and has nothing else to do.
-  mutating func advance(shown: Stamp, at now: Instant, into outbox: inout Outbox) {
+  mutating func advance(shown: Stamp, timeLeft: Duration? = nil, at now: Instant, into outbox: inout Outbox) {
     if diskDeadline <= now {
       diskDeadline = .distantFuture
       outbox.tell(.diskHangs)
@@ -70,8 +70,11 @@ struct Acceptor: Equatable, Sendable {
     storeAt = .distantFuture
     storingSince = now
     diskDeadline = now + PendingWrites.diskTimeout
-    outbox.emit(.storeVotes(record, shown))
+    outbox.emit(.storeVotes(record, shown, timeLeft: timeLeft))
   }
+
+  /// Stores the shown stamp although the disk has it, for the sake of the time that is left.
+  mutating func storeAgain(at now: Instant) { if !hasFailed { storeAt = now } }
 
   mutating func stored(into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }

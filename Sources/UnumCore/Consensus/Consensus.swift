@@ -28,6 +28,8 @@ struct Consensus: Equatable, Sendable {
   private var dueAt: Instant
   /// Whether the node had heard what the cluster holds, or had waited long enough for that, at the last `advance`.
   private var isAuthoritative = false
+  /// Whether we have submitted the end of a timed write, and wait for its outcome.
+  private var isEndingTimer = false
 
   init(_ voters: VoterSet, votes: VoterRecord?, shown: Stamp, _ context: Context, using generator: inout Generator) {
     activeVoters = ActiveVoters(voters)
@@ -83,6 +85,17 @@ struct Consensus: Equatable, Sendable {
     guard hasRoom(context) else { return outbox.emit(.answer(request, .overloaded)) }
     let time = min(timeout ?? context.settings.agreementTimeout, Settings.longestAgreementTimeout)
     add(OperationGroup(owner: .client(request), operations: [operation], deadline: context.time + time), context)
+  }
+
+  /// Submits the end of a timed write whose time is up. Each voter does, and the condition lets only the first through,
+  /// and none after another write.
+  mutating func submitEnd(of stamp: Stamp, _ context: Context) {
+    guard voter != nil, !isEndingTimer, let timer = stamp.timer else { return }
+    isEndingTimer = true
+    let deadline = context.time + context.settings.agreementTimeout
+    add(
+      OperationGroup(owner: .timer, operations: [AgreedOperation(.set(timer.then), if: stamp)], deadline: deadline),
+      context)
   }
 
   private func hasRoom(_ context: Context) -> Bool {
@@ -187,6 +200,12 @@ struct Consensus: Equatable, Sendable {
     dueAt = now
   }
 
+  /// A voter's disk should get the time that is left of the shown stamp's timer.
+  mutating func storeAgain(at now: Instant) {
+    voter?.acceptor.storeAgain(at: now)
+    dueAt = now
+  }
+
   mutating func stampChanged(at now: Instant) { dueAt = now }
 
   // MARK: Time
@@ -196,10 +215,12 @@ struct Consensus: Equatable, Sendable {
     activeVoters.isStale(context) || isAuthoritative != self.isAuthoritative ? context.time : dueAt
   }
 
-  /// - Parameter isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for
-  ///   that.
+  /// - Parameters:
+  ///   - timeLeft: of the shown stamp's timer, for a voter's disk.
+  ///   - isAuthoritative: whether the node has heard what the cluster holds, or has waited long enough for that.
   mutating func advance(
-    shown: Stamp, isAuthoritative: Bool, _ context: inout Context, using generator: inout Generator,
+    shown: Stamp, timeLeft: Duration?, isAuthoritative: Bool, _ context: inout Context,
+    using generator: inout Generator,
     into outbox: inout Outbox
   ) {
     let now = context.time
@@ -209,6 +230,7 @@ struct Consensus: Equatable, Sendable {
     forwarder?.advance(activeVoters, mayRefuse: settledAt <= now, context, into: &output)
     if voter != nil { advanceVoter(shown: shown, &context, using: &generator, &output, &outbox) }
     deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
+    voter?.acceptor.advance(shown: shown, timeLeft: timeLeft, at: now, into: &outbox)
     let problem = problem(shown: shown)
     if problem == nil { settledAt = min(settledAt, now) }
     reports.advance(problem.map { .failing($0, voters: voters) }, activeVoters, at: now, into: &outbox)
@@ -219,7 +241,7 @@ struct Consensus: Equatable, Sendable {
     dueAt = min(reports.deadline, activeVoters.askAt, role, now < settledAt ? settledAt : .distantFuture)
   }
 
-  /// Our own batch reaches our own proposer before that begins a round, and its accept the disk in the same event.
+  /// Our own batch reaches our own proposer before that begins a round.
   private mutating func advanceVoter(
     shown: Stamp, _ context: inout Context, using generator: inout Generator, _ output: inout ConsensusOutput,
     _ outbox: inout Outbox
@@ -235,8 +257,6 @@ struct Consensus: Equatable, Sendable {
       activeVoters, shown: shown, isAuthoritative: isAuthoritative, at: now, using: &generator, into: &output)
     deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
     voter?.propose(activeVoters, shown: shown, at: now, using: &generator, into: &output)
-    deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
-    voter?.acceptor.advance(shown: shown, at: now, into: &outbox)
   }
 
   // MARK: Delivery
@@ -283,6 +303,7 @@ struct Consensus: Equatable, Sendable {
       let outcome = group.operations[0].outcome(of: verdict)
       outcomes.count(outcome)
       outbox.tell(.decided(request, outcome))
+    case .timer: isEndingTimer = false
     }
   }
 }

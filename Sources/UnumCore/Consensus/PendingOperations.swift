@@ -8,6 +8,8 @@ struct OperationGroup: Equatable, Sendable {
   enum Owner: Equatable, Sendable {
     case client(RequestID)
     case forwarder(ForwardID, at: Address)
+    /// The end of a timed write, which this voter submits by itself.
+    case timer
   }
 
   let owner: Owner

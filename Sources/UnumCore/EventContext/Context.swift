@@ -10,6 +10,9 @@ struct Context: Equatable, Sendable {
   let settings: Settings
   /// The time of the current event. Its monotonic part leaves out the stalls of this process.
   var now: Now
+  /// The sum of all stalls of this process. It is subtracted from the clock that the parts see and added to the
+  /// deadline that callers see, and so moves all deadlines of all parts at once.
+  var stalled = Duration.zero
   var members: Membership
   /// The presumed members that `allowPing` has allowed a ping to in this interval, and when the interval ends.
   private(set) var pinged: [Address] = []
@@ -17,6 +20,9 @@ struct Context: Equatable, Sendable {
 
   /// The monotonic time of the current event.
   var time: Instant { now.monotonic }
+
+  /// The same with the stalls left in, for the timer of a timed write, which does not wait for this process.
+  var uptime: Instant { time + stalled }
 
   /// The address that identifies this node.
   var ourselves: Address { identity.address }

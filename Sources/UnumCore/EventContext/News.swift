@@ -33,6 +33,10 @@ enum News: Equatable, Sendable {
   case agreed(Stamp, isOurs: Bool)
   /// The outcome of a client's operation. It is news so that the client is answered after its stamp is shown.
   case decided(RequestID, AgreedOutcome)
+  /// The time of this stamp is up, and the voters have yet to agree on its end. It is told again until they have.
+  case timerExpired(Stamp)
+  /// The disk should get the time that is left of the stamp's timer.
+  case timeLeftDue
   /// The disk has not answered for `PendingWrites.diskTimeout`.
   case diskHangs
 }

@@ -15,6 +15,8 @@ package enum Answer: Equatable, Sendable {
   case copied(Receipt)
   /// The disk failed, for this reason: nobody sees the write now, but after a restart the disk may turn out to have it.
   case notStored(String)
+  /// This stamp's timer runs, and the change is not a whole value: refused, nothing changed.
+  case timerRunning(Stamp)
   /// The outcome of an operation that went to the voters.
   case agreed(AgreedOutcome)
   /// With voters, a notify is never merged, and this one is ahead of the stamp that we hold.
@@ -50,10 +52,11 @@ package enum Effect: Equatable, Sendable {
   /// Mark the datagram that was just received as fresh: it answers a request of ours, so it is not a replay.
   case confirmFresh
   /// Keep this stamp on the disk, in place of the last one, and pass in `Event.stored` once it is safe from a power
-  /// cut, or `Event.storeFailed`. The node asks for the next one only after that.
-  case store(Stamp, Lineage)
+  /// cut, or `Event.storeFailed`. The node asks for the next one only after that. A timed stamp comes with the
+  /// time that is left, and again every minute.
+  case store(Stamp, Lineage, timeLeft: Duration? = nil)
   /// The same from a voter, which never asks for `store`: its record, and the stamp that it shows.
-  case storeVotes(VoterRecord, Stamp)
+  case storeVotes(VoterRecord, Stamp, timeLeft: Duration? = nil)
   /// Answer the client. Each request gets exactly one answer.
   case answer(RequestID, Answer)
   /// Look up the seed with this index in `Settings.seeds`, and pass in the result as `Event.resolved`.
@@ -70,6 +73,8 @@ package enum Effect: Equatable, Sendable {
 package enum Report: Equatable, Sendable {
   /// We adopted a stamp that another node wrote; `notifier` is the member's name, or the name in the notify.
   case valueChanged(from: Stamp, to: Stamp, notifier: String)
+  /// This timed write has ended, and we hold its `end`. There is no `valueChanged` for that.
+  case timerEnded(Stamp)
   /// We replaced a stamp above the ceiling with another one: our clock was wrong by years and has been set right.
   case stampGivenUp(Stamp, for: Stamp)
   /// Nobody has written, and this member started with another value than we did. Reported once for each incarnation.

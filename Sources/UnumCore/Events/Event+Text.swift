@@ -8,7 +8,7 @@ extension Event {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
     case .dropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
-    case .setRequested(let value, let request): "request \(request.number): set \(value)"
+    case .writeRequested(let change, let request): "request \(request.number): \(change.inWords)"
     case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.inWords)"
     case .notified(let stamp, _, let notifier, let request):
       "request \(request.number): notify of \(stamp.inWords) by \(notifier)"
@@ -53,8 +53,9 @@ extension Effect {
       "answers request \(request.number): \(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.inWords)"
     case .answer(let request, .agreed(let outcome)): "answers request \(request.number): \(outcome.inWords)"
     case .answer(let request, .notAgreed): "refuses request \(request.number): the voters have not agreed on that"
-    case .storeVotes(let record, _): "stores \(record.inWords)"
-    case .store(let stamp, _): "stores \(stamp.inWords)"
+    case .answer(let request, .timerRunning): "refuses request \(request.number): a timer runs"
+    case .storeVotes(let record, _, _): "stores \(record.inWords)"
+    case .store(let stamp, _, _): "stores \(stamp.inWords)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .readiness(let state): "is \(state)"
     case .report: ""
@@ -64,7 +65,19 @@ extension Effect {
 }
 
 extension Stamp {
-  package var inWords: String { "\(value) of generation \(generation)" }
+  package var inWords: String {
+    "\(value) of generation \(generation)"
+      + (timer.map { " (for \($0.duration.inLargestUnit), then \($0.then))" } ?? "")
+  }
+}
+
+extension Duration {
+  /// A timer's duration as people give it: in the largest unit that divides it, as in `30m` or `1500ms`.
+  package var inLargestUnit: String {
+    let units: [(name: String, size: UInt32)] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)]
+    let unit = units.first { wholeMilliseconds.isMultiple(of: $0.size) } ?? ("ms", 1)
+    return "\(wholeMilliseconds / unit.size)\(unit.name)"
+  }
 }
 
 /// The name of a datagram's kind, if it has one, and its length.

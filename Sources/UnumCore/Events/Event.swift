@@ -9,11 +9,11 @@ package enum Event: Equatable, Sendable {
   /// A datagram came from this address, and was dropped before we could see it, because it failed the encryption checks
   /// or was too old.
   case dropped(DropReason, from: Address)
-  /// A client asks to write this value. One `Effect.answer` with the same identity follows: at once; in a node's
-  /// first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
-  case setRequested(Int64, RequestID)
-  /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `setRequested` is
-  /// one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
+  /// A client asks for this change, which is valid. One `Effect.answer` with the same identity follows: at once; in a
+  /// node's first moments, when it knows what the cluster holds; and with a disk, when the disk has the write.
+  case writeRequested(Write.Change, RequestID)
+  /// A client asks for an operation that the voters agree on; the cluster must have some. With voters `writeRequested`
+  /// is one, too. The answer is `Answer.agreed`, or a refusal, and comes within this time, or else within
   /// `Settings.agreementTimeout`.
   case operationRequested(AgreedOperation, RequestID, within: Duration? = nil)
   /// A peer, or anybody who can reach us, told us the value through `/notify`; the Go tutorial's program and people
@@ -47,4 +47,9 @@ package enum Event: Equatable, Sendable {
   case drainRequested
   /// This node is asked to leave: announce it, then report `Effect.left`.
   case leaveRequested
+
+  /// A client asks to write this value.
+  package static func setRequested(_ value: Int64, _ request: RequestID) -> Event {
+    .writeRequested(.set(value), request)
+  }
 }

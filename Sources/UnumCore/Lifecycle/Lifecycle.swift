@@ -73,6 +73,9 @@ struct Lifecycle: Equatable, Sendable {
   mutating func receive(_ incoming: Incoming, isStampTaken: Bool, _ context: Context, into outbox: inout Outbox) {
     let sender = incoming.message.sender
     if isStampTaken, sender.isAuthoritative, !gate.isAuthoritative { gate.endWait() }
+    if !gate.isAuthoritative, let member = incoming.member {
+      gate.heard(from: context.members[member], withholdsStamp: incoming.message.withholdsStamp, context)
+    }
     if incoming.isOwnWord { heard(sender, at: sender.address, context, into: &outbox) }
     switch incoming.message.body {
     case .ping(context.ourselves): reachability.reached(by: sender.address, at: context.time, into: &outbox)

@@ -43,6 +43,8 @@ struct ReadinessGate: Equatable, Sendable {
   /// One for each incompatible peer, the latest last: an upgrade replaces one seed after the other, and the value is
   /// gone only with the last of them.
   private var sightings: [Sighting] = []
+  /// The members that have withheld their stamps from us so far. We have not met them yet.
+  private var withholding: [Address] = []
   private var reportAt: Instant
   private var reportBackoff = ReadinessGate.initialReportBackoff
 
@@ -75,7 +77,7 @@ struct ReadinessGate: Equatable, Sendable {
         return .heldBack(last.peer)
       }
       if let needed = missingMajority(context) {
-        return until == nil ? .withoutMajority(met: context.members.activeCount, needed: needed) : .starting
+        return until == nil ? .withoutMajority(met: metCount(context), needed: needed) : .starting
       }
       // We may lose a majority again before the wait is over.
       if context.settings.size ?? 1 > 1 { return .starting }
@@ -115,7 +117,11 @@ struct ReadinessGate: Equatable, Sendable {
   }
 
   private func missingMajority(_ context: Context) -> Int? {
-    context.majority.flatMap { context.members.activeCount < $0 ? $0 : nil }
+    context.majority.flatMap { metCount(context) < $0 ? $0 : nil }
+  }
+
+  private func metCount(_ context: Context) -> Int {
+    context.members.activeCount - withholding.count { context.isActive($0) }
   }
 
   // MARK: Events
@@ -125,6 +131,13 @@ struct ReadinessGate: Equatable, Sendable {
     isAuthoritative = true
     until = nil
     sightings = []
+    withholding = []
+  }
+
+  /// A listed member's own datagram has come.
+  mutating func heard(from member: MemberEntry, withholdsStamp: Bool, _ context: Context) {
+    withholding.removeAll { $0 == member.address || !context.isActive($0) }
+    if withholdsStamp, member.stamp == nil { withholding.append(member.address) }
   }
 
   /// Each seed has been looked up at least once.

@@ -6,6 +6,8 @@ extension Node {
   package var settings: Settings { context.settings }
   /// The stamp that this node holds.
   package var stamp: Stamp { replica.register.stamp }
+  /// What is left of its timer; nil without one.
+  package func timeLeft(at real: Now) -> Duration? { replica.timeLeft(at: real.monotonic) }
   /// The answer to `/readyz`.
   package var readinessState: DetailedNodeState { lifecycle.readiness }
 
@@ -27,14 +29,14 @@ extension Node {
     let register = replica.register
     var views = Member.all(
       in: context.members, ourselves: context.ourselves, stamp: register.stamp, since: register.changed,
-      at: real.monotonic - stalled)
+      at: real.monotonic - context.stalled)
     let agreement = agreement
     for index in views.indices { views[index].role = agreement?.role(of: views[index]) }
     let count = ConvergenceCount(of: views.compactMap(\.convergence))
     let ceiling = Ceiling(wall: real.wall, released: context.settings.released).tolerated
     let clocksAhead = views.count { !$0.isSelf && $0.incarnation > ceiling && $0.isActive }
     return StatusSnapshot(
-      stamp: register.stamp, readiness: lifecycle.reliability(context),
+      stamp: register.stamp, timeLeft: timeLeft(at: real), readiness: lifecycle.reliability(context),
       addressProblem: lifecycle.reachability.complaint?.why,
       isLeaving: lifecycle.isLeaving, members: views, convergence: count, sets: register.ownWrites.accepted,
       overwrittenWrites: register.ownWrites.overwritten, unknownWrites: register.ownWrites.unknown,
@@ -84,7 +86,9 @@ extension Node {
   }
 
   /// When the current probe fails if nobody answers it, by the caller's clock; nil between two probes.
-  package var probeEnd: Instant? { detector.probe.attempt.map { $0.time(of: context.settings.probeTimeout) + stalled } }
+  package var probeEnd: Instant? {
+    detector.probe.attempt.map { $0.time(of: context.settings.probeTimeout) + context.stalled }
+  }
 
   /// The cookie that marks this node's datagrams to that address.
   package func cookie(for address: Address) -> UInt64 { admission.cookies.cookie(for: address) }

@@ -28,9 +28,6 @@ package struct Node: Equatable, Sendable {
   var context: Context
   private var generator: Generator
   private(set) var outbox = Outbox()
-  /// The sum of all stalls of this process. It is subtracted from the clock that the parts see and added to the
-  /// deadline that callers see, and so moves all deadlines of all parts at once.
-  private(set) var stalled = Duration.zero
   /// The latest time to call `handle` again, with `.timePassed` if nothing else happens. It moves with every event.
   package private(set) var nextDeadline: Instant
 
@@ -41,11 +38,12 @@ package struct Node: Equatable, Sendable {
   ///   - now: the time of the start; its wall clock is the first incarnation.
   ///   - restored: the write that the node held when it last ran. Read it from `stamp` before the first event: no
   ///     effect announces it.
+  ///   - timeLeft: what was left of that write's timer; nil for all of it.
   ///   - lastSeen: where members were when the node last ran. It contacts them there, as it does lost members.
   ///   - votes: what its disk has, if its name is a voter's.
   package init(
     identity: Identity, settings: Settings, seed: UInt64, key: SecretKey, now: Now,
-    restored: StampWithLineage = .initial,
+    restored: StampWithLineage = .initial, timeLeft: Duration? = nil,
     lastSeen: [LastSeen] = [], votes: VoterRecord? = nil
   ) {
     let start = now.monotonic
@@ -60,7 +58,8 @@ package struct Node: Equatable, Sendable {
       consensus = Consensus(voters, votes: votes, shown: restored.stamp, context, using: &generator)
     }
     // A voter's disk is its acceptor's.
-    replica = Replica(restored, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
+    replica = Replica(
+      restored, timeLeft: timeLeft, hasDisk: settings.hasDisk && consensus?.voter == nil, at: start, settings)
     gossip = Gossip(at: start, settings, using: &generator)
     lifecycle = Lifecycle(restored: restored.stamp, lastSeen: lastSeen, context, using: &generator)
     summaries = Summaries(at: start, settings)
@@ -75,9 +74,10 @@ package struct Node: Equatable, Sendable {
     let changes = context.members.changes
     setTime(to: real)
     replica.checkCeiling(&context, into: &outbox)
+    replica.checkTimer(context, into: &outbox)
     dispatch(event)
     catchUp()
-    if !moreFollow { nextDeadline = runTimers() + stalled }
+    if !moreFollow { nextDeadline = runTimers() + context.stalled }
     if context.members.changes != changes { outbox.emit(.publishMembers) }
     return emptyOutbox()
   }
@@ -90,16 +90,16 @@ package struct Node: Equatable, Sendable {
   /// deadlines that passed while this process could not act.
   private mutating func setTime(to real: Now) {
     // The process was running at the last event, even if a timer was still due afterwards.
-    let stall = real.monotonic - max(nextDeadline, context.time + stalled)
+    let stall = real.monotonic - max(nextDeadline, context.uptime)
     if stall > context.settings.stallThreshold {
-      stalled += stall
+      context.stalled += stall
       outbox.counters.stalls += 1
       outbox.report(.stalled(stall))
       detector.stalled(for: stall, context.settings)
       // By now the others have forgotten us.
       if stall > context.settings.tombstoneLifetime { rejoin() }
     }
-    context.now = Now(monotonic: max(real.monotonic - stalled, context.time), wall: real.wall)
+    context.now = Now(monotonic: max(real.monotonic - context.stalled, context.time), wall: real.wall)
   }
 
   private mutating func dispatch(_ event: Event) {
@@ -108,11 +108,11 @@ package struct Node: Equatable, Sendable {
     case .received(let bytes, let source): receive(bytes, from: source)
     case .dropped(let reason, let source): lifecycle.dropped(reason, from: source, context, into: &outbox)
     case .operationRequested(let operation, let request, let timeout): ask(operation, request, within: timeout)
-    case .setRequested(let value, let request) where context.settings.voters != nil:
-      ask(AgreedOperation(.set(value)), request, within: nil)
-    case .setRequested(let value, let request):
+    case .writeRequested(let change, let request) where context.settings.voters != nil:
+      ask(AgreedOperation(change), request, within: nil)
+    case .writeRequested(let change, let request):
       replica.set(
-        value, request, readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context,
+        change, request, readiness: lifecycle.readiness, isAuthoritative: lifecycle.gate.isAuthoritative, context,
         into: &outbox)
     case .notified(let stamp, let lineage, let notifier, let request):
       replica.notified(of: StampWithLineage(stamp, lineage), by: notifier, request, context, into: &outbox)
@@ -120,7 +120,7 @@ package struct Node: Equatable, Sendable {
       replica.waitForCopies(of: stamp, goal, within: time, request, context, into: &outbox)
     case .copiesUnwanted(let request): replica.copies.end(request, at: context.time)
     case .stored:
-      replica.stored(at: context.time, into: &outbox)
+      replica.stored(context, into: &outbox)
       consensus?.stored(shown: replica.register.stamp, &context, using: &generator, into: &outbox)
     case .storeFailed(let reason): storeFailed(reason)
     case .resolved(let seed, let addresses, let failure):
@@ -209,6 +209,7 @@ package struct Node: Equatable, Sendable {
 
   private mutating func leave() {
     lifecycle.leave(context)
+    replica.leave(context)
     gossip.leave()
     detector.leave(&context, into: &outbox)
   }
@@ -267,8 +268,10 @@ package struct Node: Equatable, Sendable {
       consensus?.stampChanged(at: context.time)
       summaries.changed()
     case .stampRepeated: gossip.stampRepeated()
-    case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, at: context.time, into: &outbox)
+    case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, context, into: &outbox)
     case .decided(let request, let outcome): outbox.emit(.answer(request, .agreed(outcome)))
+    case .timerExpired(let stamp): consensus?.submitEnd(of: stamp, context)
+    case .timeLeftDue: consensus?.storeAgain(at: context.time)
     case .diskHangs: replica.storeHangs(into: &outbox)
     }
   }
@@ -284,6 +287,10 @@ package struct Node: Equatable, Sendable {
     let now = context.time
     let earliest = earliestDeadline()
     guard earliest <= now else { return earliest }
+    if replica.timerDeadline(context) <= now {
+      replica.checkTimer(context, into: &outbox)
+      catchUp()
+    }
     if lifecycle.deadline(context) <= now {
       lifecycle.advance(context, using: &generator, into: &outbox)
       catchUp()
@@ -295,8 +302,8 @@ package struct Node: Equatable, Sendable {
     }
     if consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture <= now {
       consensus?.advance(
-        shown: replica.register.stamp, isAuthoritative: lifecycle.gate.isAuthoritative, &context, using: &generator,
-        into: &outbox)
+        shown: replica.register.stamp, timeLeft: replica.timeLeft(at: context.uptime),
+        isAuthoritative: lifecycle.gate.isAuthoritative, &context, using: &generator, into: &outbox)
       catchUp()
     }
     if gossip.deadline(context.settings) <= now {
@@ -317,7 +324,8 @@ package struct Node: Equatable, Sendable {
   private func earliestDeadline() -> Instant {
     let members = min(lifecycle.deadline(context), admission.deadline, detector.deadline(context.settings))
     let value = min(
-      replica.deadline, consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture)
+      replica.deadline, replica.timerDeadline(context),
+      consensus?.deadline(isAuthoritative: lifecycle.gate.isAuthoritative, context) ?? .distantFuture)
     return min(members, min(gossip.deadline(context.settings), value, summaries.deadline))
   }
 
@@ -368,11 +376,10 @@ package struct Node: Equatable, Sendable {
       isHeldBack: lifecycle.gate.isHeldBack(at: context.time))
     sender.cookie = admission.cookies.cookie(for: datagram.destination)
     sender.isLossy = detector.probe.isLossy
-    // An unverified peer gets no more bytes than it sent, and does not wait for copies.
-    replica.describeDisk(in: &sender, isBrief: datagram.limit != nil || datagram.isUnverifiedPeer)
     var message = Message(
-      sender: sender, stamp: replica.register.stamp, digest: context.members.digest, nonce: nonce, body: datagram.body)
-    message.lineage = replica.register.lineage
+      sender: sender, stamp: .least, digest: context.members.digest, nonce: nonce, body: datagram.body)
+    // An unverified peer gets no more bytes than it sent.
+    replica.describe(in: &message, isBrief: datagram.limit != nil || datagram.isUnverifiedPeer, at: context.uptime)
     message.challenge = datagram.challenge
     return message
   }

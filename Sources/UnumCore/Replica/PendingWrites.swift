@@ -13,7 +13,7 @@ struct PendingWrites: Equatable, Sendable {
   /// What a write waits for.
   private enum State: Equatable, Sendable {
     /// For the cluster's stamp, because the write goes on top of it.
-    case firstStamp(value: Int64)
+    case firstStamp(Write.Change)
     /// For the disk.
     case disk(StampWithLineage)
   }
@@ -33,6 +33,8 @@ struct PendingWrites: Equatable, Sendable {
   /// The last stamp that the disk is known to have.
   private(set) var stored: Stamp
   private var inFlight: Stamp?
+  /// Whether to store the stamp although the disk has it, for the sake of the time that is left.
+  private var isStale = false
   /// When a disk that has not answered counts as failed.
   private(set) var diskDeadline = Instant.distantFuture
   /// When we refuse the writes that wait for the cluster's stamp.
@@ -52,9 +54,9 @@ struct PendingWrites: Equatable, Sendable {
   var awaitFirstStamp: Bool { if case .firstStamp = list.first?.state { true } else { false } }
 
   /// Adds a write that came before the cluster's stamp.
-  mutating func add(_ value: Int64, _ request: RequestID, at now: Instant) {
+  mutating func add(_ change: Write.Change, _ request: RequestID, at now: Instant) {
     earlyDeadline = min(earlyDeadline, now + PendingWrites.earlyTimeout)
-    list.append(Waiting(request: request, state: .firstStamp(value: value)))
+    list.append(Waiting(request: request, state: .firstStamp(change)))
   }
 
   /// Adds a write that the disk does not have yet. Later ones have greater stamps.
@@ -63,9 +65,9 @@ struct PendingWrites: Equatable, Sendable {
   }
 
   /// Removes and returns the writes that wait for the cluster's stamp.
-  mutating func takeEarly() -> [(value: Int64, request: RequestID)] {
+  mutating func takeEarly() -> [(change: Write.Change, request: RequestID)] {
     let early = list.compactMap { write in
-      if case .firstStamp(let value) = write.state { (value, write.request) } else { nil }
+      if case .firstStamp(let change) = write.state { (change, write.request) } else { nil }
     }
     list.removeFirst(early.count)
     earlyDeadline = .distantFuture
@@ -81,11 +83,14 @@ struct PendingWrites: Equatable, Sendable {
 
   /// Whether to store the latest stamp now: if the disk does not have it, and has nothing else to do.
   mutating func beginStoring(_ latest: Stamp, at now: Instant) -> Bool {
-    guard hasDisk, failure == nil, inFlight == nil, latest != stored else { return false }
+    guard hasDisk, failure == nil, inFlight == nil, latest != stored || isStale else { return false }
+    isStale = false
     inFlight = latest
     diskDeadline = now + PendingWrites.diskTimeout
     return true
   }
+
+  mutating func storeAgain() { isStale = true }
 
   /// The disk has stored the stamp that was on its way.
   /// - Returns: the writes that need not wait any longer, oldest first.

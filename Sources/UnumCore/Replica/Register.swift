@@ -36,9 +36,9 @@ package struct Register: Equatable, Sendable {
   package var latest: StampWithLineage { unaccepted ?? held }
 
   /// Writes a value on top of the latest one; nil when that would pass the ceiling. Nobody sees it before `accept`.
-  mutating func write(_ value: Int64, ceiling: UInt64) -> StampWithLineage? {
-    guard latest.generation < ceiling else { return nil }
-    let new = latest.next(value)
+  mutating func write(_ value: Int64, timer: Stamp.Timer? = nil, ceiling: UInt64) -> StampWithLineage? {
+    let new = latest.next(value, timer: timer)
+    guard new.stamp.lastGeneration <= ceiling else { return nil }
     ancestry.follow(new)
     unaccepted = new
     return new

@@ -8,6 +8,7 @@
 //   waits for the disk, if there is one; nobody sees it yet  PendingWrites
 //   is accepted: shown, answered and pushed                  Register
 //   its client may wait until others hold it                 CopyWaits
+//   ends by itself, if it is timed                           Countdown
 //   may be overwritten by a concurrent write                 OwnWrites
 
 /// The value, and everything that waits for it.
@@ -17,11 +18,14 @@ package struct Replica: Equatable, Sendable {
   private var writes: PendingWrites
   private var propagationTimer = PropagationTimer()
   private var skew: SkewReports
+  /// Nil unless the stamp that we hold is timed.
+  private var countdown: Countdown?
 
-  init(_ restored: StampWithLineage, hasDisk: Bool, at now: Instant, _ settings: Settings) {
+  init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, isAgreed: settings.voters != nil, at: now)
     writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
     skew = SkewReports(at: now)
+    countdown = restored.stamp.timer.map { Countdown(timeLeft ?? $0.duration, at: now) }
   }
 
   /// Why nothing can be stored now.
@@ -31,8 +35,8 @@ package struct Replica: Equatable, Sendable {
 
   /// Takes a client's write: at once if the node is authoritative for its stamp, and otherwise once it is.
   mutating func set(
-    _ value: Int64, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool, _ context: Context,
-    into outbox: inout Outbox
+    _ change: Write.Change, _ request: RequestID, readiness: DetailedNodeState, isAuthoritative: Bool,
+    _ context: Context, into outbox: inout Outbox
   ) {
     if readiness.refusesWrites { return outbox.emit(.answer(request, .notReady(readiness))) }
     if let failure = writes.failure { return outbox.emit(.answer(request, .notStored(failure))) }
@@ -40,9 +44,9 @@ package struct Replica: Equatable, Sendable {
       return outbox.emit(.answer(request, .overloaded))
     }
     if isAuthoritative {
-      write(value, request, context, into: &outbox)
+      write(change, request, context, into: &outbox)
     } else {
-      writes.add(value, request, at: context.time)
+      writes.add(change, request, at: context.time)
     }
   }
 
@@ -54,31 +58,39 @@ package struct Replica: Equatable, Sendable {
   ) {
     guard writes.awaitFirstStamp else { return }
     if readiness.refusesWrites { return refuseEarlyWrites(readiness, into: &outbox) }
-    if isAuthoritative { for (value, request) in writes.takeEarly() { write(value, request, context, into: &outbox) } }
+    guard isAuthoritative else { return }
+    for (change, request) in writes.takeEarly() { write(change, request, context, into: &outbox) }
   }
 
   private mutating func refuseEarlyWrites(_ readiness: DetailedNodeState, into outbox: inout Outbox) {
     for (_, request) in writes.takeEarly() { outbox.emit(.answer(request, .notReady(readiness))) }
   }
 
-  private mutating func write(_ value: Int64, _ request: RequestID, _ context: Context, into outbox: inout Outbox) {
+  private mutating func write(
+    _ change: Write.Change, _ request: RequestID, _ context: Context, into outbox: inout Outbox
+  ) {
+    // Only a sum can overflow, and that needs voters.
+    guard let (value, timer) = try? change.applied(to: register.latest.stamp) else {
+      return outbox.emit(.answer(request, .timerRunning(register.latest.stamp)))
+    }
     let ceiling = context.ceiling.forMembers
-    guard let write = register.write(value, ceiling: ceiling) else {
+    guard let write = register.write(value, timer: timer, ceiling: ceiling) else {
       return outbox.emit(.answer(request, .aboveCeiling(ceiling)))
     }
     guard !writes.hasDisk else {
       writes.add(write, request)
-      return store(at: context.time, into: &outbox)
+      return store(context, into: &outbox)
     }
     register.accept(write, at: context.time)
-    publishOwnWrite(at: context.time, into: &outbox)
+    publishOwnWrite(context, into: &outbox)
     outbox.emit(.answer(request, .accepted(write.stamp)))
   }
 
-  private mutating func publishOwnWrite(at now: Instant, into outbox: inout Outbox) {
+  private mutating func publishOwnWrite(_ context: Context, into outbox: inout Outbox) {
+    beginCountdown(context)
     outbox.emit(.publish(register.stamp))
     outbox.tell(.stampChanged(.write))
-    propagationTimer.wrote(register.stamp, at: now)
+    propagationTimer.wrote(register.stamp, at: context.time)
   }
 
   /// A client wants to know when enough members hold its write.
@@ -95,23 +107,26 @@ package struct Replica: Equatable, Sendable {
   // MARK: The disk
 
   /// Hands the newest stamp to the disk, if there is one, it lacks that stamp, and it is not busy.
-  private mutating func store(at now: Instant, into outbox: inout Outbox) {
+  private mutating func store(_ context: Context, into outbox: inout Outbox) {
     let latest = register.latest
-    if writes.beginStoring(latest.stamp, at: now) { outbox.emit(.store(latest.stamp, latest.lineage)) }
+    guard writes.beginStoring(latest.stamp, at: context.time) else { return }
+    // The count of our own write begins when the disk has it.
+    let left = latest.stamp == register.stamp ? timeLeft(at: context.uptime) : latest.stamp.timer?.duration
+    outbox.emit(.store(latest.stamp, latest.lineage, timeLeft: left))
   }
 
   /// The disk has stored the stamp, so our writes up to that one are accepted.
-  mutating func stored(at now: Instant, into outbox: inout Outbox) {
+  mutating func stored(_ context: Context, into outbox: inout Outbox) {
     if writes.isHung { outbox.report(.storeRecovered) }
     let stored = writes.finishedStoring()
     let before = register.stamp
     for (write, _) in stored {
-      register.accept(write, at: now)
+      register.accept(write, at: context.time)
       report(register.judge(), into: &outbox)
     }
-    if register.stamp != before { publishOwnWrite(at: now, into: &outbox) }
+    if register.stamp != before { publishOwnWrite(context, into: &outbox) }
     for (write, request) in stored { outbox.emit(.answer(request, .accepted(write.stamp))) }
-    store(at: now, into: &outbox)
+    store(context, into: &outbox)
   }
 
   /// The disk has reported an error. Reading, gossip and everything else go on.
@@ -131,14 +146,20 @@ package struct Replica: Equatable, Sendable {
     outbox.report(.storeFailed(reason))
   }
 
-  /// Says in a datagram how we keep our stamp.
-  /// - Parameter isBrief: whether to leave out what only members that wait for copies need.
+  /// Puts our stamp into a message, with the time that is left and how we keep it.
+  /// - Parameter isBrief: whether there is no room for more than every datagram has: for a timer, or for what only
+  ///   members that wait for copies need.
   @inline(__always)
-  func describeDisk(in sender: inout Message.Sender, isBrief: Bool) {
-    sender.durability = writes.durability(of: register.stamp)
-    guard sender.durability == .storing, !isBrief else { return }
-    sender.storedGeneration = writes.stored.generation
-    sender.storedHash = Lineage.hash(of: writes.stored)
+  func describe(in message: inout Message, isBrief: Bool, at uptime: Instant) {
+    message.sender.durability = writes.durability(of: register.stamp)
+    // See `Message.withholdsStamp`. The receiver gets the stamp as soon as it is a member.
+    guard countdown == nil || !isBrief else { return message.sender.isAuthoritative = false }
+    message.stamp = register.stamp
+    message.lineage = register.lineage
+    message.timeLeft = timeLeft(at: uptime)
+    guard message.sender.durability == .storing, !isBrief else { return }
+    message.sender.storedGeneration = writes.stored.generation
+    message.sender.storedHash = Lineage.hash(of: writes.stored)
   }
 
   // MARK: Other nodes
@@ -156,14 +177,14 @@ package struct Replica: Equatable, Sendable {
       outbox.counters.drop(.notify)
       return outbox.emit(.answer(request, .aboveCeiling(context.ceiling.forUnverifiedPeers)))
     }
-    merge(write, from: notifier, because: .stamp, at: context.time, into: &outbox)
+    merge(write, from: notifier, because: .stamp, context, into: &outbox)
     outbox.emit(.answer(request, .accepted(write.stamp)))
   }
 
   /// Shows a stamp that the voters have committed. Its proposer sends it to all.
-  mutating func agreed(_ stamp: Stamp, isOurs: Bool, at now: Instant, into outbox: inout Outbox) {
-    if isOurs, stamp > register.stamp { propagationTimer.wrote(stamp, at: now) }
-    merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, at: now, into: &outbox)
+  mutating func agreed(_ stamp: Stamp, isOurs: Bool, _ context: Context, into outbox: inout Outbox) {
+    if isOurs, stamp > register.stamp { propagationTimer.wrote(stamp, at: context.time) }
+    merge(StampWithLineage(stamp), from: "the voters", because: isOurs ? .write : .directMail, context, into: &outbox)
   }
 
   /// Merges the stamp of a datagram, and notes what its sender holds.
@@ -173,16 +194,16 @@ package struct Replica: Equatable, Sendable {
     let now = context.time
     let ceiling = context.ceiling
     let member = incoming.listedProcess(in: context)
-    let isTaken = message.stamp.generation <= ceiling.forMembers
+    let isTaken = message.stamp.lastGeneration <= ceiling.forMembers
     if isTaken {
-      if let member { note(message.stamp, heldBy: member, &context, into: &outbox) }
+      if let member, !message.withholdsStamp { note(message.stamp, heldBy: member, &context, into: &outbox) }
       // Only from a member: otherwise an unverified peer could keep us from passing the stamp on.
       let isSentToAll = message.body.kind == .directMail || message.body.kind == .agreement
       let cause: PushCause = isSentToAll && member != nil ? .directMail : .stamp
       merge(
         StampWithLineage(message.stamp, message.lineage),
-        from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause, at: now,
-        into: &outbox)
+        from: context.record(of: incoming.sender)?.name ?? incoming.sender.description, because: cause,
+        timeLeft: message.timeLeft, context, into: &outbox)
     } else {
       outbox.counters.drop(.stamp)
       if member != nil { skew.differs(from: incoming.sender, at: message.stamp.generation, context, into: &outbox) }
@@ -214,23 +235,72 @@ package struct Replica: Equatable, Sendable {
     if stamp == register.stamp, before.map({ $0 < stamp }) ?? true { outbox.tell(.stampRepeated) }
   }
 
+  /// - Parameter timeLeft: what its sender says is left of its timer.
   private mutating func merge(
-    _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause, at now: Instant,
-    into outbox: inout Outbox
+    _ write: StampWithLineage, from notifier: @autoclosure () -> String, because cause: PushCause,
+    timeLeft: Duration? = nil, _ context: Context, into outbox: inout Outbox
   ) {
     let held = register.stamp
     let stamp = write.stamp
-    guard register.merge(write, at: now) else { return }
+    let isEnd = isEnd(stamp, context)
+    let isNew = register.merge(write, at: context.time)
+    if isNew { beginCountdown(context) }
+    if let timeLeft, stamp == register.stamp { countdown?.shorten(to: timeLeft, at: context.uptime) }
+    guard isNew else { return }
     report(register.judge(), into: &outbox)
     outbox.emit(.publish(stamp))
-    outbox.report(.valueChanged(from: held, to: stamp, notifier: notifier()))
+    outbox.report(isEnd ? .timerEnded(held) : .valueChanged(from: held, to: stamp, notifier: notifier()))
     outbox.tell(.stampChanged(cause))
-    store(at: now, into: &outbox)
+    store(context, into: &outbox)
   }
 
   private func report(_ losses: OwnWrites.Losses, into outbox: inout Outbox) {
     for write in losses.overwritten { outbox.report(.writeOverwritten(write, by: register.stamp)) }
     if losses.unknown > 0 { outbox.report(.writesUnknown(losses.unknown, since: register.stamp)) }
+  }
+
+  // MARK: Timed writes
+
+  /// What is left of our stamp's timer, by the clock of `Context.uptime`; nil without one.
+  func timeLeft(at uptime: Instant) -> Duration? { countdown?.timeLeft(at: uptime) }
+
+  @inline(__always)
+  func timerDeadline(_ context: Context) -> Instant {
+    countdown.map { $0.deadline - context.stalled } ?? .distantFuture
+  }
+
+  /// We hold another stamp, so the last one's timer is cancelled.
+  private mutating func beginCountdown(_ context: Context) {
+    countdown = register.stamp.timer.map { Countdown($0.duration, at: context.uptime) }
+  }
+
+  /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that after a stall
+  /// nothing is built on a value that has ended.
+  ///
+  /// Without voters we merge the end as if a member had sent it: it waits for no disk and is nobody's own write, and
+  /// all nodes make the same one, on every side of a partition.
+  @inline(__always)
+  mutating func checkTimer(_ context: Context, into outbox: inout Outbox) {
+    if countdown?.takeExpiry(at: context.uptime) == true, let end = register.held.end {
+      if context.settings.voters == nil {
+        merge(end, from: "timer", because: .stamp, context, into: &outbox)
+      } else {
+        outbox.tell(.timerExpired(register.stamp))
+      }
+    }
+    guard countdown?.takeStoreRequest(at: context.uptime) == true else { return }
+    writes.storeAgain()
+    store(context, into: &outbox)
+    outbox.tell(.timeLeftDue)
+  }
+
+  mutating func leave(_ context: Context) { countdown?.storeSoon(at: context.uptime) }
+
+  /// Whether this stamp is the end of the one that we hold. With voters a client may write the very same stamp, so we
+  /// also look at the time: the counts of two nodes differ by much less than the shortest timer.
+  private func isEnd(_ stamp: Stamp, _ context: Context) -> Bool {
+    guard let left = timeLeft(at: context.uptime), stamp == register.stamp.end else { return false }
+    return context.settings.voters == nil || left < Stamp.Timer.durations.lowerBound / 2
   }
 
   // MARK: Time
@@ -257,12 +327,14 @@ package struct Replica: Equatable, Sendable {
     let ceiling = context.ceiling.forMembers
     let givenUp = register.stamp
     guard givenUp.generation > ceiling else { return }
-    let stamp = context.members.forgetStamps(above: ceiling) ?? Stamp(generation: 1, value: givenUp.value)
+    let startedOver = Stamp(generation: 1, value: givenUp.value, timer: givenUp.timer)
+    let stamp = context.members.forgetStamps(above: ceiling) ?? startedOver
     report(register.giveUp(for: stamp, at: context.time), into: &outbox)
     for request in writes.abandon() { outbox.emit(.answer(request, .aboveCeiling(ceiling))) }
+    beginCountdown(context)
     outbox.emit(.retract(stamp))
     outbox.report(.stampGivenUp(givenUp, for: stamp))
     outbox.tell(.stampChanged(.stamp))
-    store(at: context.time, into: &outbox)
+    store(context, into: &outbox)
   }
 }

@@ -60,6 +60,7 @@ package struct OutcomeCounts: Equatable, Sendable {
   package private(set) var done: UInt64 = 0
   package private(set) var conditionFailed: UInt64 = 0
   package private(set) var overflow: UInt64 = 0
+  package private(set) var timerRunning: UInt64 = 0
   package private(set) var notApplied: UInt64 = 0
   package private(set) var unknown: UInt64 = 0
 
@@ -70,6 +71,7 @@ package struct OutcomeCounts: Equatable, Sendable {
     case .done: done += 1
     case .conditionFailed: conditionFailed += 1
     case .overflow: overflow += 1
+    case .timerRunning: timerRunning += 1
     case .notApplied: notApplied += 1
     case .unknown: unknown += 1
     }

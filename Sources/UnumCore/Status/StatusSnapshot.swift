@@ -7,6 +7,8 @@
 public struct StatusSnapshot: Equatable, Sendable {
   /// The value and its generation.
   public var stamp: Stamp
+  /// What is left of the stamp's timer; nil without one, and zero while the voters have yet to agree on the end.
+  public var timeLeft: Duration?
   /// Nil until the node is ready.
   package var readiness: Connectivity?
   /// What members say is wrong with our advertised address; nil when they say nothing.

@@ -20,7 +20,7 @@ package struct AgreedOperation: Equatable, Sendable {
   /// No datagram may carry a higher generation, and a condition on the highest fails just as well.
   package init(_ write: Write) {
     let condition = write.condition.map {
-      Stamp(generation: min($0.generation, Wire.maximumGeneration), value: $0.value)
+      Stamp(generation: min($0.generation, Wire.maximumGeneration), value: $0.value, timer: $0.timer)
     }
     self.init(write.change, if: condition)
   }
@@ -28,16 +28,15 @@ package struct AgreedOperation: Equatable, Sendable {
   /// Carries it out. Each write raises the generation by one.
   package func apply(to stamp: inout Stamp) -> AgreedOutcome {
     guard condition ?? stamp == stamp else { return .conditionFailed(stamp) }
-    let value: Int64
-    var overflows = false
-    switch change {
-    case nil: return .done(stamp)
-    case .set(let new): value = new
-    case .add(let amount): (value, overflows) = stamp.value.addingReportingOverflow(amount)
+    guard let change else { return .done(stamp) }
+    guard stamp.generation < Wire.maximumGeneration else { return .overflow(stamp) }
+    do {
+      let (value, timer) = try change.applied(to: stamp)
+      stamp = Stamp(generation: stamp.generation + 1, value: value, timer: timer)
+      return .done(stamp)
+    } catch {
+      return error == .overflow ? .overflow(stamp) : .timerRunning(stamp)
     }
-    guard !overflows, stamp.generation < Wire.maximumGeneration else { return .overflow(stamp) }
-    stamp = Stamp(generation: stamp.generation + 1, value: value)
-    return .done(stamp)
   }
 }
 
@@ -53,6 +52,8 @@ package enum AgreedOutcome: Equatable, Sendable {
   case conditionFailed(Stamp)
   /// Nothing was written, because the sum with this stamp's value does not fit into 64 bits.
   case overflow(Stamp)
+  /// Nothing was written, because this stamp's timer runs, and the change is not a whole value.
+  case timerRunning(Stamp)
   /// It has not taken effect, and never will. A read that fails always ends like this.
   case notApplied(AgreementProblem)
   /// It may have taken effect, or may still do so, once at most.

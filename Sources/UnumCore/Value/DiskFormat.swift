@@ -15,7 +15,10 @@
 //       48     8  stamp: value
 //       56    16  stamp: lineage
 //       72   256  a voter's record (`VoterRecord.words`), filled up with zeros; all zeros if it has never voted
-//      328   176  zeros
+//      328    16  stamp: timer, as milliseconds and the value that follows; zeros without one
+//      344     8  the milliseconds that were left of it
+//      352    96  the timers of the stamps in the voter's record, in their order
+//      448    56  zeros
 //      504     8  SipHash-2-4 of everything before it
 //
 // Rejected: a log of records (it grows, and must be cut, which is a second thing that can be interrupted) and one slot
@@ -31,6 +34,8 @@ package struct DiskFormat: Sendable {
     package var sequence: UInt64
     package var stamp: Stamp
     package var lineage: Lineage
+    /// What was left of the stamp's timer; nil without one.
+    package var timeLeft: Duration?
     /// Its identity is the first half of the store's, with the lowest bit set.
     package var votes: VoterRecord
   }
@@ -54,6 +59,7 @@ package struct DiskFormat: Sendable {
   private static let slots = 3
   private static let copies = 2
   private static let recordSize = 512
+  private static let timerOffset = 328
   private static let checksumOffset = recordSize - 8
   /// "unum", version 1.
   private static let magic: UInt64 = 0x0000_0001_6D75_6E75
@@ -90,20 +96,25 @@ package struct DiskFormat: Sendable {
   package var image: [UInt8] { slot + slot + slot }
 
   /// The next record: where in the file it belongs, and its slot.
-  /// - Parameter votes: nil keeps the last ones.
-  package mutating func next(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil) -> (
-    offset: Int, slot: [UInt8]
-  ) {
+  /// - Parameters:
+  ///   - timeLeft: of the stamp's timer; nil for all of it.
+  ///   - votes: nil keeps the last ones.
+  package mutating func next(
+    _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration? = nil, votes: VoterRecord? = nil
+  ) -> (offset: Int, slot: [UInt8]) {
     last.sequence += 1
     last.stamp = stamp
     last.lineage = lineage
+    last.timeLeft = stamp.timer.map { timeLeft ?? $0.duration }
     last.votes = votes ?? last.votes
     return (Int(last.sequence % UInt64(DiskFormat.slots)) * DiskFormat.slotSize, slot)
   }
 
   /// The last record again. A new process writes and syncs it before anything else, because it may not be on the disk
   /// yet.
-  package mutating func again() -> (offset: Int, slot: [UInt8]) { next(last.stamp, last.lineage) }
+  package mutating func again() -> (offset: Int, slot: [UInt8]) {
+    next(last.stamp, last.lineage, timeLeft: last.timeLeft)
+  }
 
   private var slot: [UInt8] {
     var record: [UInt8] = []
@@ -113,6 +124,9 @@ package struct DiskFormat: Sendable {
       UInt64(bitPattern: last.stamp.value), last.lineage.recent, last.lineage.older,
     ]
     for field in fields + last.votes.words { DiskFormat.append(field, to: &record) }
+    record.append(contentsOf: repeatElement(0, count: DiskFormat.timerOffset - record.count))
+    let timer = last.stamp.timerWords + [UInt64(last.timeLeft?.wholeMilliseconds ?? 0)]
+    for field in timer + last.votes.state.stamps.flatMap(\.timerWords) { DiskFormat.append(field, to: &record) }
     record.append(contentsOf: repeatElement(0, count: DiskFormat.checksumOffset - record.count))
     DiskFormat.append(SipHash.hash(of: record[...], key: DiskFormat.key), to: &record)
     let rest = repeatElement(0 as UInt8, count: DiskFormat.blockSize - record.count)
@@ -130,10 +144,20 @@ package struct DiskFormat: Sendable {
     guard word(0) == magic, word(checksumOffset) == SipHash.hash(of: bytes.prefix(checksumOffset), key: key) else {
       return nil
     }
+    let timer = { (offset: Int) in
+      Stamp.Timer(duration: .milliseconds(word(offset)), then: Int64(bitPattern: word(offset + 8)))
+    }
+    let stamp = Stamp(generation: word(40), value: Int64(bitPattern: word(48)), timer: timer(timerOffset))
+    var votes = VoterRecord(identity: word(16) | 1, words: stride(from: 72, to: timerOffset, by: 8).map(word))
+    votes.state.stamp.timer = timer(352)
+    for seat in votes.state.seats.indices { votes.state.seats[seat].before.timer = timer(368 + 16 * seat) }
     return Entry(
-      cluster: word(8), identityLow: word(16), identityHigh: word(24), sequence: word(32),
-      stamp: Stamp(generation: word(40), value: Int64(bitPattern: word(48))),
+      cluster: word(8), identityLow: word(16), identityHigh: word(24), sequence: word(32), stamp: stamp,
       lineage: Lineage(recent: word(56), older: word(64)),
-      votes: VoterRecord(identity: word(16) | 1, words: stride(from: 72, to: 328, by: 8).map(word)))
+      timeLeft: stamp.timer == nil ? nil : .milliseconds(word(344)), votes: votes)
   }
+}
+
+extension Stamp {
+  fileprivate var timerWords: [UInt64] { [UInt64(timer?.milliseconds ?? 0), UInt64(bitPattern: timer?.then ?? 0)] }
 }

@@ -29,7 +29,10 @@ package struct Lineage: Equatable, Hashable, Sendable {
 
   /// The hash by which a lineage names a stamp: 1 to 65,535.
   package static func hash(of stamp: Stamp) -> UInt16 {
-    let mixed = Hash.mix(Hash.mix(stamp.generation) ^ UInt64(bitPattern: stamp.value))
+    var mixed = Hash.mix(Hash.mix(stamp.generation) ^ UInt64(bitPattern: stamp.value))
+    if let timer = stamp.timer {
+      mixed = Hash.mix(Hash.mix(mixed ^ UInt64(timer.milliseconds)) ^ UInt64(bitPattern: timer.then))
+    }
     return UInt16(truncatingIfNeeded: mixed % 65_535) + 1
   }
 

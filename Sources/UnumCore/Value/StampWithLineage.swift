@@ -15,8 +15,14 @@ package struct StampWithLineage: Equatable, Sendable {
 
   var generation: UInt64 { stamp.generation }
 
-  /// The next write, on top of this one.
-  func next(_ value: Int64) -> StampWithLineage {
-    StampWithLineage(Stamp(generation: generation + 1, value: value), lineage.child(of: stamp))
+  /// What replaces this write when its time is up; nil without a timer.
+  var end: StampWithLineage? { stamp.end.map { StampWithLineage($0, lineage.child(of: stamp)) } }
+
+  /// The next write, on top of this one. A timed write ends first, unseen. So the new one is greater than the end that
+  /// a node makes which is cut off and never hears of it.
+  func next(_ value: Int64, timer: Stamp.Timer? = nil) -> StampWithLineage {
+    let base = end ?? self
+    return StampWithLineage(
+      Stamp(generation: base.generation + 1, value: value, timer: timer), base.lineage.child(of: base.stamp))
   }
 }

@@ -71,6 +71,9 @@ package struct AgreedState: Equatable, Sendable {
   /// The disk that holds a seat; `Seat.vacant` if none does, as in round 0.
   func holder(of seat: Int) -> UInt64 { seat < seats.count ? seats[seat].holder : Seat.vacant }
 
+  /// The stamp, and then the one in each seat's receipt.
+  var stamps: [Stamp] { [stamp] + seats.map(\.before) }
+
   var holderCount: Int { seats.count { $0.holder != Seat.vacant } }
 }
 
@@ -106,7 +109,7 @@ package struct VoterRecord: Equatable, Sendable {
   func isNewer(than other: VoterRecord) -> Bool { (accepted, state.round) > (other.accepted, other.state.round) }
 }
 
-// Disk and wire hold the same words in the same order.
+// The words on the disk. The timers have a place of their own there.
 extension VoterRecord {
   /// All but the identity: seven words, and five for each seat.
   var words: [UInt64] { [promised.counter, promised.proposer, accepted.counter, accepted.proposer] + state.words }
@@ -121,11 +124,9 @@ extension VoterRecord {
 }
 
 extension AgreedState {
-  static func wordCount(seats: Int) -> Int { 3 + 5 * seats }
-
   var words: [UInt64] {
     var words = [round, stamp.generation, UInt64(bitPattern: stamp.value)]
-    words.reserveCapacity(AgreedState.wordCount(seats: seats.count))
+    words.reserveCapacity(3 + 5 * seats.count)
     for seat in seats {
       words += [seat.holder, seat.round, seat.batch, seat.before.generation, UInt64(bitPattern: seat.before.value)]
     }

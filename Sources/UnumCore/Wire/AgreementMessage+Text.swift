@@ -1,15 +1,19 @@
 // Operations, votes and the voters' messages in words, for traces.
 
-extension AgreedOperation {
+extension Write.Change {
   package var inWords: String {
-    let verb =
-      switch change {
-      case nil: "read"
-      case .set(let value): "set \(value)"
-      case .add(let amount): "add \(amount)"
-      }
-    return verb + (condition.map { " if it is \($0.text)" } ?? "")
+    switch self {
+    case .set(let value): "set \(value)"
+    case .setTimed(let value, let duration, let then):
+      "set \(value) for \(duration.inLargestUnit)" + (then.map { ", then \($0)" } ?? "")
+    case .setBit(let bit, let isOn): "set bit \(bit) \(isOn ? "on" : "off")"
+    case .add(let amount): "add \(amount)"
+    }
   }
+}
+
+extension AgreedOperation {
+  package var inWords: String { (change?.inWords ?? "read") + (condition.map { " if it is \($0.text)" } ?? "") }
 }
 
 extension AgreedOutcome {
@@ -18,6 +22,7 @@ extension AgreedOutcome {
     case .done(let stamp): "it is \(stamp.inWords)"
     case .conditionFailed(let stamp): "the condition fails at \(stamp.inWords)"
     case .overflow(let stamp): "the sum overflows at \(stamp.inWords)"
+    case .timerRunning(let stamp): "a timer runs at \(stamp.inWords)"
     case .notApplied(let problem): "not applied (\(problem))"
     case .unknown(let problem): "unknown (\(problem))"
     }

@@ -12,6 +12,8 @@ package struct Message: Equatable, Sendable {
   package var stamp: Stamp
   /// What that stamp was written on top of.
   package var lineage = Lineage.unknown
+  /// What is left of the stamp's timer; nil without one. Nil is sent as all of it.
+  package var timeLeft: Duration?
   /// The sender's digest of its active members (see `Membership`).
   package var digest: UInt64
   /// Matches an answer to its request. Nobody but the asker can guess a request's nonce (see `Nonces`). It is zero
@@ -35,6 +37,10 @@ package struct Message: Equatable, Sendable {
     self.body = body
     self.rumours = rumours
   }
+
+  /// Whether the sender holds a timed stamp, and had no room for it. What an unverified peer may draw is counted to the
+  /// byte, by sizes that both sides know beforehand, and a stamp without its timer would never end.
+  package var withholdsStamp: Bool { stamp == .least && !sender.isAuthoritative }
 
   /// The sender of a datagram, as it describes itself.
   package struct Sender: Equatable, Sendable {

@@ -22,11 +22,13 @@ package struct Peek: Sendable {
     kind = Message.Kind(rawValue: bytes[Wire.kindOffset])
     isAuthoritative = bytes[Wire.flagsOffset] & Wire.authoritativeFlag != 0
     incarnation = bytes.integer(at: Wire.incarnationOffset)
-    stamp = Stamp(
-      generation: bytes.integer(at: Wire.stampOffset),
-      value: Int64(bitPattern: bytes.integer(at: Wire.stampOffset + 8)))
     cookie = bytes.integer(at: Wire.cookieOffset)
     sender = Peek.address(bytes, at: Wire.addressOffset)
+    let generation = bytes.integer(at: Wire.stampOffset)
+    var rest = WireDecoder(bytes, from: Wire.addressOffset + (sender.map(Wire.size) ?? 0), to: bytes.count)
+    stamp = Stamp(
+      generation: generation & ~Wire.timedBit, value: Int64(bitPattern: bytes.integer(at: Wire.stampOffset + 8)),
+      timer: try? rest.timer(announcedBy: generation))
   }
 
   private static func address(_ bytes: [UInt8], at offset: Int) -> Address? {

@@ -19,38 +19,54 @@
 //   ballot      8 bytes of counter; 1 of seat and 7 random ones
 //   state       1 byte, the number of seats; 8 of round; stamp; for each seat 8 each of holder, round and batch, and a
 //               stamp
-//   stamp       8 bytes each of generation and value
+//   stamp       8 bytes each of generation and value; if the generation has bit 63, 4 of milliseconds and 8 of the value
+//               that follows
 //   token       a `ForwardingToken`: 8 bytes each of process and expiry; 1 byte of `AgreementProblem`, or 0
-//   operations  2 bytes, their number; for each 1 byte (bits 0-1: 0 read, 1 set, 2 add; bit 2: a condition follows),
-//               8 of argument unless it reads, and the condition's stamp
+//   operations  2 bytes, their number; for each 1 byte (bit 2: a condition follows; the rest: what it does), its
+//               arguments, and the condition's stamp
+//                 0 read; 1 set and 2 add, with 8 bytes; 3 set a bit, with 1 byte (its number, plus 128 for on);
+//                 8 set for a time, with 8 bytes of value and 4 of milliseconds; 9 the same, with 8 of what follows
 
 extension Wire {
-  /// The bytes that the operations of one batch may take: 38 additions. Then any such datagram has `safePlainSize` at
+  /// The bytes that the operations of one batch may take: 36 additions. Then any such datagram has `safePlainSize` at
   /// most, so that agreement goes on over a path that drops large ones.
-  package static let batchRoom = 346
+  package static let batchRoom = 330
 
   static func size(of operation: AgreedOperation) -> Int {
-    (operation.change == .read ? 1 : 9) + (operation.condition == nil ? 0 : 16)
+    let arguments =
+      switch operation.change {
+      case nil: 0
+      case .setBit: 1
+      case .set, .add: 8
+      case .setTimed(_, _, let then): then == nil ? 12 : 20
+      }
+    return 1 + arguments + (operation.condition.map(size) ?? 0)
+  }
+
+  private static func size(of stamp: Stamp) -> Int { stamp.timer == nil ? 16 : 16 + timerSize }
+
+  private static func size(of state: AgreedState) -> Int {
+    state.seats.reduce(1 + 8 + size(of: state.stamp)) { $0 + 3 * 8 + size(of: $1.before) }
   }
 
   static func size(of operations: [AgreedOperation]) -> Int { operations.reduce(0) { $0 + size(of: $1) } }
 
   static func size(of message: AgreementMessage) -> Int {
-    let sizeOf = { (state: AgreedState) in 1 + 8 * AgreedState.wordCount(seats: state.seats.count) }
     let word = 8
     let pair = 16
     let token = 17
     switch message {
     case .prepare: return 1 + pair
-    case .accept(_, let state): return 1 + pair + sizeOf(state)
-    case .vote(let record): return 1 + word + 2 * pair + sizeOf(record.state)
-    case .commit(let state): return 1 + sizeOf(state)
+    case .accept(_, let state): return 1 + pair + size(of: state)
+    case .vote(let record): return 1 + word + 2 * pair + size(of: record.state)
+    case .commit(let state): return 1 + size(of: state)
     case .submit(_, let batch): return 1 + 3 * word + 2 + size(of: batch.operations)
     case .forwardingTokenWanted: return 1
     case .poll: return 1 + word
     case .pollAnswer: return 1 + 3 * word + 2 * pair + 4
     case .forwardingToken(_, let view): return 1 + token + 2 + view.states.count
     case .forward(let forward): return 1 + pair + token + 4 + 2 + size(of: forward.operations)
+    case .verdict(_, .applied(let before), _): return 1 + pair + 2 + size(of: before) + token
     case .verdict: return 1 + pair + 2 + pair + token
     }
   }
@@ -116,12 +132,20 @@ extension WireEncoder {
 
   private mutating func put(_ state: AgreedState) {
     put(UInt8(state.seats.count))
-    for word in state.words { put(word) }
+    put(state.round)
+    put(state.stamp)
+    for seat in state.seats {
+      put(seat.holder)
+      put(seat.round)
+      put(seat.batch)
+      put(seat.before)
+    }
   }
 
   private mutating func put(_ stamp: Stamp) {
-    put(stamp.generation)
+    put(stamp.generationWord)
     put(stamp.value)
+    if let timer = stamp.timer { put(timer) }
   }
 
   private mutating func put(_ token: ForwardingToken) {
@@ -146,15 +170,23 @@ extension WireEncoder {
   private mutating func put(_ operations: [AgreedOperation]) {
     put(UInt16(operations.count))
     for operation in operations {
-      let (number, argument): (UInt8, Int64?) =
-        switch operation.change {
-        case nil: (0, nil)
-        case .set(let value): (1, value)
-        case .add(let amount): (2, amount)
-        }
-      put(operation.condition == nil ? number : number | 4)
-      if let argument { put(argument) }
+      put(operation.change, flags: operation.condition == nil ? 0 : 4)
       if let condition = operation.condition { put(condition) }
+    }
+  }
+
+  private mutating func put(_ change: AgreedOperation.Change, flags: UInt8) {
+    switch change {
+    case nil: begin(flags)
+    case .set(let value): begin(flags | 1, UInt64(bitPattern: value))
+    case .add(let amount): begin(flags | 2, UInt64(bitPattern: amount))
+    case .setBit(let bit, let isOn):
+      begin(flags | 3)
+      put(UInt8(bit) | (isOn ? 128 : 0))
+    case .setTimed(let value, let duration, let then):
+      begin(flags | (then == nil ? 8 : 9), UInt64(bitPattern: value))
+      put(duration.wholeMilliseconds)
+      if let then { put(then) }
     }
   }
 }
@@ -194,7 +226,11 @@ extension WireDecoder {
     Ballot(counter: try integer(), proposer: try integer())
   }
 
-  private mutating func stamp() throws(DecodeError) -> Stamp { Stamp(generation: try integer(), value: try integer()) }
+  private mutating func stamp() throws(DecodeError) -> Stamp {
+    let generation = try integer(UInt64.self)
+    return Stamp(
+      generation: generation & ~Wire.timedBit, value: try integer(), timer: try timer(announcedBy: generation))
+  }
 
   private mutating func forwardID() throws(DecodeError) -> ForwardID {
     ForwardID(process: try integer(), number: try integer())
@@ -203,12 +239,12 @@ extension WireDecoder {
   private mutating func state() throws(DecodeError) -> AgreedState {
     let count = Int(try integer(UInt8.self))
     guard count == 0 || VoterSet.sizes.contains(count) else { throw DecodeError(.malformed) }
-    var words: [UInt64] = []
-    words.reserveCapacity(AgreedState.wordCount(seats: count))
-    for _ in 0..<AgreedState.wordCount(seats: count) { words.append(try integer()) }
-    let state = AgreedState(words: words)
-    guard state.seats.count == count, (state.round == 0) == (count == 0),
-      state.seats.allSatisfy({ $0.round <= state.round })
+    var state = AgreedState(round: try integer(), stamp: try stamp(), seats: [])
+    state.seats.reserveCapacity(count)
+    for _ in 0..<count {
+      state.seats.append(Seat(holder: try integer(), round: try integer(), batch: try integer(), before: try stamp()))
+    }
+    guard (state.round == 0) == (count == 0), state.seats.allSatisfy({ $0.round > 0 && $0.round <= state.round })
     else { throw DecodeError(.malformed) }
     return state
   }
@@ -275,16 +311,24 @@ extension WireDecoder {
     var operations: [AgreedOperation] = []
     for _ in 0..<(try integer(UInt16.self)) {
       let bits = try integer(UInt8.self)
-      let change: AgreedOperation.Change =
-        switch bits & ~4 {
-        case 0: .read
-        case 1: .set(try integer())
-        case 2: .add(try integer())
-        default: throw DecodeError(.unsupported)
-        }
-      operations.append(AgreedOperation(change, if: bits & 4 == 0 ? nil : try stamp()))
+      operations.append(AgreedOperation(try change(bits & ~4), if: bits & 4 == 0 ? nil : try stamp()))
     }
     guard Wire.size(of: operations) <= Wire.batchRoom else { throw DecodeError(.malformed) }
     return operations
+  }
+
+  private mutating func change(_ number: UInt8) throws(DecodeError) -> AgreedOperation.Change {
+    switch number {
+    case 0: return .read
+    case 1: return .set(try integer())
+    case 2: return .add(try integer())
+    case 3:
+      let byte = try integer(UInt8.self)
+      guard byte & 64 == 0 else { throw DecodeError(.malformed) }
+      return .setBit(Int(byte & 63), to: byte & 128 != 0)
+    case 8: return .setTimed(try integer(), for: try timerDuration(), then: nil)
+    case 9: return .setTimed(try integer(), for: try timerDuration(), then: try integer(Int64.self))
+    default: throw DecodeError(.unsupported)
+    }
   }
 }

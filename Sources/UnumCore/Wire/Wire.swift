@@ -12,14 +12,16 @@
 //                 keeps the stamp: 0 in memory, 1 on its way to the disk, 2 on
 //                 the disk, 3 on its way, and D follows; bit 5 lossy
 //       13     8  sender's incarnation, 1 … 2^62
-//       21     8  stamp: generation, at most 2^53
+//       21     8  stamp: generation, at most 2^53; bit 63: T follows
 //       29     8  stamp: value, two's complement
 //       37    16  stamp: lineage, hashes of 16 bits (`Lineage`)
 //       53     8  digest of the sender's active members
 //       61     8  nonce; 0 if no answer is wanted
 //       69     8  cookie: authenticates the sender (`Cookies`)
 //       77     A  sender's address: family (4 or 6), 4 or 16 bytes, port: A is 7 or 19
-//     77+A     2  number of bytes that follow for the kind
+//     77+A     T  16 bytes if the stamp is timed: 4 of milliseconds, 8 of the value that follows, and 4 of milliseconds
+//                 that are left, rounded up
+//   77+A+T     2  number of bytes that follow for the kind
 //              K  by kind:
 //                   ping      address of the target
 //                   pingRequest  address of the target, 2 bytes of deadline in milliseconds
@@ -99,6 +101,10 @@ package enum Wire {
   package static let cookieOffset = headerSize + 59
   /// The offset of the sender's address.
   package static let addressOffset = headerSize + 67
+  /// The bit of a generation which says that the stamp has a timer. So a stamp without one takes no byte more.
+  package static let timedBit: UInt64 = 1 << 63
+  /// The size of a timer.
+  static let timerSize = 12
   // The sender's flags.
   static let authoritativeFlag: UInt8 = 1
   static let introductionFlag: UInt8 = 2

@@ -55,7 +55,8 @@ struct WireDecoder {
     let flags = try integer(UInt8.self)
     try Wire.requireKnown(flags)
     let incarnation = try self.incarnation()
-    let stamp = Stamp(generation: try integer(), value: Int64(bitPattern: try integer()))
+    let generation = try integer(UInt64.self)
+    var stamp = Stamp(generation: generation & ~Wire.timedBit, value: Int64(bitPattern: try integer()))
     guard stamp.generation <= Wire.maximumGeneration else { throw DecodeError(.stamp) }
     let lineage = Lineage(recent: try integer(), older: try integer())
     let digest = try integer(UInt64.self)
@@ -69,6 +70,8 @@ struct WireDecoder {
     sender.durability = Durability(rawValue: durability) ?? .storing
     sender.highestVersion = highestVersion
     sender.cookie = cookie
+    stamp.timer = try timer(announcedBy: generation)
+    let timeLeft: Duration? = stamp.timer == nil ? nil : .milliseconds(try integer(UInt32.self))
     var bodyDecoder = try part(ofSize: Int(try integer(UInt16.self)))
     var body = Message.Body.gossip
     if let kind = Message.Kind(rawValue: kind) {
@@ -80,16 +83,34 @@ struct WireDecoder {
     }
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body)
     message.lineage = lineage
+    message.timeLeft = timeLeft
     if case .ack = body, sender.storedGeneration == nil, bodyDecoder.end - bodyDecoder.position >= Wire.challengeSize {
       message.challenge = try bodyDecoder.integer()
     }
-    let records = Int(try integer(UInt8.self))
-    for _ in 0..<records {
-      var recordDecoder = try part(ofSize: Int(try integer(UInt8.self)))
-      if let record = try recordDecoder.record() { message.rumours.append(record) }
-    }
+    message.rumours = try records()
     message.paddedSize = position < end ? end + Wire.checksumSize : 0
     return message
+  }
+
+  /// The timer that follows, if this word of a generation says that one does.
+  mutating func timer(announcedBy generation: UInt64) throws(DecodeError) -> Stamp.Timer? {
+    guard generation & Wire.timedBit != 0 else { return nil }
+    return Stamp.Timer(duration: try timerDuration(), then: try integer())
+  }
+
+  mutating func timerDuration() throws(DecodeError) -> Duration {
+    let duration = Duration.milliseconds(try integer(UInt32.self))
+    guard Stamp.Timer.durations.contains(duration) else { throw DecodeError(.stamp) }
+    return duration
+  }
+
+  private mutating func records() throws(DecodeError) -> [Record] {
+    var records: [Record] = []
+    for _ in 0..<(try integer(UInt8.self)) {
+      var recordDecoder = try part(ofSize: Int(try integer(UInt8.self)))
+      if let record = try recordDecoder.record() { records.append(record) }
+    }
+    return records
   }
 
   /// Takes this many bytes as a separate part, which need not be read to its end.

@@ -10,10 +10,14 @@ extension Wire {
     encoder.put(message.body.kind.rawValue)
     encoder.put(flags(of: message.sender))
     encoder.put(words: [
-      message.sender.incarnation, message.stamp.generation, UInt64(bitPattern: message.stamp.value),
+      message.sender.incarnation, message.stamp.generationWord, UInt64(bitPattern: message.stamp.value),
       message.lineage.recent, message.lineage.older, message.digest, message.nonce, message.sender.cookie,
     ])
     encoder.put(message.sender.address)
+    if let timer = message.stamp.timer {
+      encoder.put(timer)
+      encoder.put(min(message.timeLeft?.wholeMilliseconds ?? .max, timer.milliseconds))
+    }
     encoder.put(UInt16(size(of: message.body) + extraSize(of: message)))
     encoder.put(message.body)
     if let generation = message.sender.storedGeneration {
@@ -39,7 +43,7 @@ extension Wire {
   /// The size of a message without rumours, so that the code that adds them knows how much room is left.
   package static func size(of message: Message) -> Int {
     addressOffset + size(of: message.sender.address) + 2 + size(of: message.body) + 1 + checksumSize
-      + extraSize(of: message)
+      + extraSize(of: message) + (message.stamp.timer == nil ? 0 : timerSize + 4)
   }
 
   /// What follows the body: the generation that the sender's disk has, or else a challenge.
@@ -80,6 +84,11 @@ extension Wire {
     case .ack, .misdirected, .join, .nack, .gossip, .directMail: 0
     }
   }
+}
+
+extension Stamp {
+  /// The generation, with the bit that announces a timer.
+  var generationWord: UInt64 { timer == nil ? generation : generation | Wire.timedBit }
 }
 
 extension Header {
@@ -139,6 +148,11 @@ struct WireEncoder {
     put(header.version)
     put(header.flags)
     put(header.cluster)
+  }
+
+  mutating func put(_ timer: Stamp.Timer) {
+    put(timer.milliseconds)
+    put(timer.then)
   }
 
   mutating func put(_ address: Address) {

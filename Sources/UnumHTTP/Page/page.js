@@ -42,14 +42,40 @@ let timer = 0;
 
 // The value
 
-function stampText(stamp) { return `${stamp.generation}.${stamp.text}`; }
+/** The numbers of a stamp, in the order in which they are compared. */
+function stampParts(stamp) {
+  return [stamp.generation, stamp.text, ...stamp.timer ? [stamp.timer.for_ms, stamp.timer.then_text] : []].map(BigInt);
+}
+
+function stampText(stamp) { return stampParts(stamp).join("."); }
 
 function isNewer(stamp, other) {
-  return !other || stamp.generation > other.generation
-    || stamp.generation === other.generation && BigInt(stamp.text) > BigInt(other.text);
+  if (!other) return true;
+  const ours = stampParts(stamp), theirs = stampParts(other);
+  const first = ours.findIndex((part, index) => part !== theirs[index]);
+  return first >= 0 && (first >= theirs.length || ours[first] > theirs[first]);
+}
+
+/** A time rounded up to seconds, as in "1h 29m 5s". */
+function timeText(time) {
+  const seconds = Math.ceil(time / 1000);
+  const parts = [`${Math.floor(seconds / 86400)}d`, `${Math.floor(seconds / 3600) % 24}h`, `${Math.floor(seconds / 60) % 60}m`];
+  while (parts[0]?.startsWith("0")) parts.shift();
+  return [...parts, `${seconds % 60}s`].join(" ");
+}
+
+let countdownTimer = 0;
+
+/** Counts down between the node's answers, each of which corrects it. Only the node says when the value changes. */
+function showCountdown(stamp, since = performance.now()) {
+  clearTimeout(countdownTimer);
+  const left = Math.max((stamp.left_ms ?? 0) - (performance.now() - since), 0);
+  byId("countdown").textContent = stamp.left_ms == null ? "" : `Timer: ${timeText(left)} left, then ${stamp.timer.then_text}.`;
+  if (left > 0) countdownTimer = setTimeout(showCountdown, left % 1000 + 1, stamp, since);
 }
 
 function showValue(stamp) {
+  showCountdown(stamp);
   if (isNewer(stamp, seen)) seen = stamp;
   if (shown === stampText(stamp)) return;
   shown = stampText(stamp);
@@ -64,9 +90,9 @@ function showValue(stamp) {
 function showWriter() {
   let writer = "";
   for (const line of lines) {
-    const found = /^NewVal: (-?\d+) Gen: (\d+) Notifier: (.*?)(?: \(and \d+ more before it\))?$/.exec(line.message);
-    if (!found || `${found[2]}.${found[1]}` !== shown) continue;
-    writer = found[3] === "self" ? ", written here" : `, brought by ${found[3]}`;
+    const found = /^NewVal: (-?\d+) Gen: (\d+) Notifier: (.*?)(?: \((?:for|the end|and) [^()"]*\))*$/.exec(line.message);
+    if (!found || !`${shown}.`.startsWith(`${found[2]}.${found[1]}.`)) continue;
+    writer = found[3] === "self" ? ", written here" : found[3] === "timer" ? `, ${origins.timer()}` : `, brought by ${found[3]}`;
   }
   byId("origin").textContent = `Generation ${shown.split(".")[0]}${writer}`;
 }
@@ -269,13 +295,16 @@ const origins = {
   client: entry => `written by ${entry.from ?? "a client"}`, application: () => "written by the application",
   notifier: entry => `brought by ${entry.from}${entry.via ? ` via ${entry.via}` : ""}`,
   disk: () => "read from the disk", initial: () => "the initial value", clock: () => "taken when the clock was set back",
+  timer: () => "the end of a timed write",
 };
 let shownHistory = "", historyTimer = 0;
 
 function historyRow(entry) {
+  const { text, timer } = entry.stamp;
+  const value = timer ? `${text} (for ${timeText(timer.for_ms).replace(/( 0\w)+$/, "")}, then ${timer.then_text})` : text;
   const element = document.createElement("tr");
   element.append(
-    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(entry.stamp.text),
+    cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value),
     cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
     cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome, entry.outcome));
   return element;

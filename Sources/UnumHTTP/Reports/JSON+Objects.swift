@@ -1,6 +1,7 @@
 // The JSON bodies that only the HTTP interface uses. Tools rely on their keys: we may add keys, but never rename one.
 
 import Unum
+import UnumCore
 import UnumText
 
 extension JSON {
@@ -10,10 +11,29 @@ extension JSON {
     func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
   }
 
+  /// An object that has a stamp's fields, with `left_ms` beside them if the stamp's timer runs on this node.
+  struct WithTimeLeft<Object: Encodable>: Encodable {
+    private enum CodingKeys: CodingKey { case leftMs }
+
+    private let object: Object
+    private let timeLeft: Duration?
+
+    init(_ object: Object, _ timeLeft: Duration?) {
+      self.object = object
+      self.timeLeft = timeLeft
+    }
+
+    func encode(to encoder: any Encoder) throws {
+      try object.encode(to: encoder)
+      var fields = encoder.container(keyedBy: CodingKeys.self)
+      try fields.encodeIfPresent(timeLeft?.wholeMilliseconds, forKey: .leftMs)
+    }
+  }
+
   /// The response of `/members`.
   struct Members: Encodable {
     let members: [Member]
-    let stamp: Stamp
+    let stamp: WithTimeLeft<Stamp>
     let convergence: [String: Int]
     let sets: UInt64
     let overwrittenWrites: UInt64
@@ -26,7 +46,7 @@ extension JSON {
       self.warning = warning
       members = status.members
       agreement = status.agreement.map(Agreement.init)
-      stamp = status.stamp
+      stamp = WithTimeLeft(status.stamp, status.timeLeft)
       convergence = [
         "current": status.convergence.current, "behind": status.convergence.behind,
         "unheard": status.convergence.unheard,
@@ -79,6 +99,9 @@ extension JSON {
 }
 
 extension Duration {
+  /// Seconds with three decimals, rounded up, such as `29.950`.
+  var inDecimalSeconds: String { Duration.microseconds(wholeMilliseconds).inMilliseconds }
+
   /// Milliseconds with three decimals, such as `1.204`, so that columns line up.
   var inMilliseconds: String { "\(microseconds / 1000).\(String(1000 + microseconds % 1000).dropFirst())" }
 }

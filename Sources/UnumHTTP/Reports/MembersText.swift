@@ -6,7 +6,7 @@ import UnumText
 
 /// A node's view of the cluster, written out.
 enum MembersText {
-  /// An aligned table, a line on convergence, one on the voters, and the last lost writes.
+  /// An aligned table, lines on convergence, the timer and the voters, and the last lost writes.
   static func text(_ status: StatusSnapshot) -> String {
     var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
     rows += status.members.map(row)
@@ -17,8 +17,17 @@ enum MembersText {
     if status.agreement != nil {
       rows = zip(rows, ["ROLE"] + status.members.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
     }
-    let lines = [convergence(status), voters(status), initialValues(status), collisions(status)]
+    let lines = [
+      convergence(status), timer(status.stamp, status.timeLeft), voters(status), initialValues(status),
+      collisions(status),
+    ]
     return Table.aligned(rows) + "\n" + lines.joined()
+  }
+
+  /// One line about the timer; empty without one. The page's script writes the same.
+  static func timer(_ stamp: Stamp, _ timeLeft: Duration?) -> String {
+    guard let timer = stamp.timer, let timeLeft else { return "" }
+    return "Timer: \(timeLeft.asTimeLeft) left, then \(timer.then).\n"
   }
 
   /// One line about the voters; empty without any.

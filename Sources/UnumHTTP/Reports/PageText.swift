@@ -20,7 +20,7 @@ enum PageText {
     return page([
       "name": escaped(own.map { UntrustedText.visible($0.name) } ?? ""),
       "warning": escaped(warning ?? ""), "value": String(status.stamp.value),
-      "generation": String(status.stamp.generation),
+      "generation": String(status.stamp.generation), "countdown": MembersText.timer(status.stamp, status.timeLeft),
       "copies": MembersText.convergence(status), "voters": escaped(MembersText.voters(status)),
       "members": status.members.map(row).joined(),
       "lines": lines.reversed().map(item).joined(),
@@ -42,7 +42,7 @@ enum PageText {
   }
 
   /// What people see when they `curl` just the address.
-  static func summary(_ stamp: Stamp, hasVoters: Bool) -> RouteResponse {
+  static func summary(_ stamp: Stamp, timeLeft: Duration?, hasVoters: Bool) -> RouteResponse {
     let agreed = """
 
         /add/1                   adds 1, only with POST; this and /set take If-Match with an ETag
@@ -51,9 +51,11 @@ enum PageText {
     return RouteResponse(
       """
       This is a node of Unum, a database that holds one integer: \(stamp.value) now, in generation \(stamp.generation).
-
+      \(MembersText.timer(stamp, timeLeft))
         /get                     the value
-        /set/5                   writes 5, also with GET\(hasVoters ? agreed : "")
+        /set/5                   writes 5, also with GET
+        /set/5?for=30m&then=0    writes 5, and 0 half an hour later
+        /set/bit-3/on            turns one bit on, or off\(hasVoters ? agreed : "")
         /members                 the members, and the value that each holds
         /watch                   each new value as it comes
         /history                 the last values, and who wrote them

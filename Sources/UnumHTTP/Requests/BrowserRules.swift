@@ -77,7 +77,7 @@ struct BrowserRules: Sendable {
     guard request.method == .OPTIONS else {
       return [
         "Vary": "Origin", "Access-Control-Allow-Origin": origin,
-        "Access-Control-Expose-Headers": "ETag, Retry-After, Unum-Cluster, Unum-State",
+        "Access-Control-Expose-Headers": "ETag, Retry-After, Unum-Cluster, Unum-State, Unum-Then, Unum-Time-Left",
       ]
     }
     // A page may send any fields, such as those of its tracing. Rejected: `*`, which does not cover Authorization.

@@ -7,7 +7,7 @@ extension UnumRoutes {
   public enum Route: CaseIterable, Sendable {
     /// `/get`: the value, at once or when it changes.
     case get
-    /// `/set/<n>`, and `/set` with the value as its body.
+    /// `/set/<n>`, `/set` with the value as its body, and `/set/bit-<n>/on` or `off`.
     case set
     /// `/add/<n>`, and `/add` with the amount as its body. It needs voters.
     case add
@@ -96,7 +96,8 @@ extension Route {
   var parameters: [String]? {
     switch self {
     case .get: ["seen", "after", "wait", "linearizable", "timeout"]
-    case .set, .add: ["seen", "wait", "timeout"]
+    case .set: ["seen", "wait", "timeout", "for", "then"]
+    case .add: ["seen", "wait", "timeout"]
     case .watch: ["seen", "after", "members", "log", "state", "flags"]
     case .trace: ["last", "about"]
     case .notify: nil

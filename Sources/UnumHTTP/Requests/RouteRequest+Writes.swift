@@ -11,6 +11,9 @@ extension RouteRequest {
   typealias Notify = (stamp: Stamp, lineage: Lineage, notifier: String)
 
   private static let integer = "an integer from \(Int64.min) to \(Int64.max)"
+  private static let valueForms = "\(integer), or up to 64 bits after 0x or 0b"
+  /// Room for 64 binary digits, and for the whitespace around them.
+  private static let longestBody = 80
 
   /// The write that `/set` or `/add` asks for.
   func write(hasVoters: Bool) throws(HTTPProblem) -> Write {
@@ -26,11 +29,47 @@ extension RouteRequest {
         "Nothing was written: there is always a value, so a write takes no If-None-Match; leave it out.")
     }
     guard hasVoters || route == .set && fields["if-match"] == nil else { throw HTTPProblem(.noVoters) }
-    let number = try value()
-    var write = Write(route == .add ? .add(number) : .set(number), ifCurrent: try condition())
+    var write = Write(try change(), ifCurrent: try condition())
     write.timeout = try timeout(hasVoters: hasVoters)
     write.copies = try copies()
     return write
+  }
+
+  private func change() throws(HTTPProblem) -> Write.Change {
+    guard route == .set else { return .add(try value()) }
+    let (duration, then) = try timer()
+    guard arguments.first?.hasPrefix("bit-") != true else {
+      guard duration == nil else {
+        throw .badRequest("Nothing was written: only a whole value can be timed, so a single bit takes no for=.")
+      }
+      return try bitChange()
+    }
+    let value = try value()
+    return duration.map { .setTimed(value, for: $0, then: then) } ?? .set(value)
+  }
+
+  /// `bit-3/on` or `bit-3/off`, with the names that the flags have.
+  private func bitChange() throws(HTTPProblem) -> Write.Change {
+    guard arguments.count == 2, case .bit(let bit) = Flag.named(arguments[0]), ["on", "off"].contains(arguments[1])
+    else {
+      throw .badRequest(
+        "Nothing was written: a single bit is one of bit-0 to bit-63 and then on or off, as in /set/bit-3/on, and "
+          + "\(quoted(arguments.joined(separator: "/"))) is not.")
+    }
+    return .setBit(bit, to: arguments[1] == "on")
+  }
+
+  /// `for=` and `then=`. The second needs the first.
+  private func timer() throws(HTTPProblem) -> (duration: Duration?, then: Int64?) {
+    let duration = try parameter("for", is: "a whole number of ms, s, m, h or d, from 1s to 30d, as in 30m") { text in
+      let allowed = Stamp.Timer.durations
+      return WaitTime.parse(text, longest: allowed.upperBound).flatMap { allowed.contains($0) ? $0 : nil }
+    }
+    let then = try parameter("then", is: RouteRequest.valueForms) { Int64(valueText: $0) }
+    guard duration != nil || then == nil else {
+      throw .badRequest("Nothing was done: then= needs for=, the time after which it follows, as in for=30m&then=0.")
+    }
+    return (duration, then)
   }
 
   /// The value to write or to add, from the path, or else from the body.
@@ -38,8 +77,8 @@ extension RouteRequest {
     let text =
       arguments.count == 1 ? arguments[0] : arguments.isEmpty ? try bodyText() : arguments.joined(separator: "/")
     guard !text.isEmpty else { throw noValue }
-    guard let value = Int64(text) else {
-      throw .badRequest("A value is \(RouteRequest.integer), as in \(route.path)/5, and \(quoted(text)) is not.")
+    guard let value = Int64(valueText: text) else {
+      throw .badRequest("A value is \(RouteRequest.valueForms), as in \(route.path)/5, and \(quoted(text)) is not.")
     }
     return value
   }
@@ -50,10 +89,10 @@ extension RouteRequest {
         + "\(route.path).")
   }
 
-  /// The body without the whitespace that files and shells add. A value has twenty characters at most.
+  /// The body without the whitespace that files and shells add. A value has 66 characters at most, in binary.
   private func bodyText() throws(HTTPProblem) -> String {
     guard let body else { return "" }
-    guard body.readableBytes <= UntrustedText.shown else {
+    guard body.readableBytes <= RouteRequest.longestBody else {
       throw .badRequest("Nothing was written: a value is \(RouteRequest.integer), and the body is longer than that.")
     }
     return String(buffer: body).split(whereSeparator: \.isWhitespace).joined(separator: " ")
@@ -94,7 +133,15 @@ extension RouteRequest {
     let lineage = try parameter("lineage", is: "32 hexadecimal digits") { Lineage(text: $0) } ?? .unknown
     // We cut a long name instead of refusing it: a name is no reason to lose the value that comes with it.
     let notifier = UntrustedText.prefix(self["notifier"] ?? "", bytes: Wire.maximumName)
-    return (Stamp(generation: generation, value: value), lineage, notifier)
+    return (Stamp(generation: generation, value: value, timer: try notifiedTimer()), lineage, notifier)
+  }
+
+  /// A notify names a whole stamp, so what follows has no default.
+  private func notifiedTimer() throws(HTTPProblem) -> Stamp.Timer? {
+    let (duration, then) = try timer()
+    guard let duration else { return nil }
+    guard let then else { throw .badRequest("Nothing was merged: a notify with for= needs then= too.") }
+    return Stamp.Timer(duration: duration, then: then)
   }
 
   /// How long the node may wait for other nodes, which are the voters and then the holders of copies; nil if the client

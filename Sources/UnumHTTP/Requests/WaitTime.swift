@@ -11,14 +11,16 @@ public enum WaitTime {
   /// How far back a trace may reach: a node remembers ten minutes.
   public static let longestTrace: Duration = .seconds(600)
 
-  private static let units: [(name: String, milliseconds: Int64)] = [("ms", 1), ("s", 1000), ("m", 60_000)]
+  private static let units: [(name: String, milliseconds: Int64)] = [
+    ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000),
+  ]
 
-  /// `30s`, `500ms`, `2m`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything else, and for
-  /// more than `longest`.
+  /// `30s`, `500ms`, `2m`, `1h`, `7d`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything
+  /// else, and for more than `longest`.
   static func parse(_ text: String, longest: Duration = longest) -> Duration? {
     let unit = units.first { text.hasSuffix($0.name) } ?? ("", 1000)
     let digits = text.dropLast(unit.name.utf8.count)
-    guard !digits.isEmpty, digits.utf8.count <= 9, digits.utf8.allSatisfy({ (0x30...0x39).contains($0) }),
+    guard !digits.isEmpty, digits.utf8.count <= 10, digits.utf8.allSatisfy({ (0x30...0x39).contains($0) }),
       let number = Int64(digits)
     else { return nil }
     let time = Duration.milliseconds(number * unit.milliseconds)

@@ -72,7 +72,7 @@ extension StoreError.Code {
   fileprivate var status: HTTPResponse.Status {
     switch self {
     case .conditionFailed: .preconditionFailed
-    case .overflow, .notAgreed, .overwritten: .conflict
+    case .overflow, .timerRunning, .notAgreed, .overwritten: .conflict
     default: wasWritten == false ? .badRequest : .gatewayTimeout
     }
   }
@@ -96,10 +96,11 @@ extension HTTPProblem: Encodable {
 
 extension RouteResponse {
   /// An error as plain text, or as problem details (RFC 9457).
-  init(_ problem: HTTPProblem, _ format: Format) {
+  /// - Parameter timeLeft: that of the stamp in the error, if it has one.
+  init(_ problem: HTTPProblem, _ format: Format, timeLeft: Duration? = nil) {
     switch format {
     case .text: self.init(problem.detail + "\n", type: RouteResponse.plainText)
-    case .json: self.init(JSON.text(problem) + "\n", type: "application/problem+json")
+    case .json: self.init(JSON.text(JSON.WithTimeLeft(problem, timeLeft)) + "\n", type: "application/problem+json")
     }
     status = problem.status
     fields.add(problem.fields)

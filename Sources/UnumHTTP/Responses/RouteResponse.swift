@@ -35,12 +35,14 @@ struct RouteResponse: Sendable {
     }
   }
 
-  /// A stamp. As text it is the bare value, as in the Go tutorial. Its JSON is what `Codable` makes, which would take
-  /// longer than the whole write.
-  init(_ stamp: Stamp, _ format: Format, caching: String = "no-store") {
+  /// A stamp. As text it is the bare value, as in the Go tutorial. Without a timer we write its JSON by hand,
+  /// because `Codable` would take longer than the whole write.
+  init(_ stamp: Stamp, _ format: Format, timeLeft: Duration? = nil, caching: String = "no-store") {
     let value = String(stamp.value)
     switch format {
     case .text: self.init(value, type: RouteResponse.plainText, caching: caching)
+    case .json where stamp.timer != nil:
+      self.init(JSON.text(JSON.WithTimeLeft(stamp, timeLeft)) + "\n", type: "application/json", caching: caching)
     case .json:
       let json = #"{"generation":\#(String(stamp.generation)),"text":"\#(value)","value":\#(value)}\#n"#
       self.init(json, type: "application/json", caching: caching)

@@ -63,7 +63,7 @@ struct EventStream: Sendable {
     // Another node may have shown the client a newer stamp.
     if case let stamp = node.current, seen.map({ stamp.isNews(after: $0) }) ?? true {
       seen = stamp
-      text += "id: \(stamp.text)\n" + event("value", stamp)
+      text += "id: \(stamp.text)\n" + event("value", JSON.WithTimeLeft(stamp, node.timeLeft(of: stamp)))
     }
     if isForFlags, !text.isEmpty { text += "data: {\"type\":\"refetchEvaluation\"}\n\n" }
     if topics.contains(.members) { text += memberEvents() }

@@ -24,9 +24,13 @@ struct Adversary {
   }
 
   private var generator: Generator
+  private var timerGenerator: Generator
 
   /// - Parameter seed: the run's seed. The string "strangers" seeds the generator: changing it changes every run.
-  init(seed: UInt64) { generator = Generator(seed: seed, for: "strangers") }
+  init(seed: UInt64) {
+    generator = Generator(seed: seed, for: "strangers")
+    timerGenerator = Generator(seed: seed, for: "forged timers")
+  }
 
   // MARK: Noise and lies
 
@@ -40,7 +44,8 @@ struct Adversary {
   }
 
   /// A datagram in the right format, of the right cluster, that says something false.
-  mutating func lie(to host: Int, _ targets: Targets) -> Datagram {
+  /// - Parameter held: the host's stamp.
+  mutating func lie(to host: Int, holding held: Stamp, _ targets: Targets) -> Datagram {
     let source = ownAddress()
     let victim = targets.address(of: generator.below(targets.hosts.count))
     let wall = targets.wall(of: host)
@@ -51,6 +56,7 @@ struct Adversary {
     let stamp = Stamp(generation: wall, value: Int64(generator.below(1000)))
     var message = Message(
       sender: sender, stamp: stamp, digest: generator.next(), nonce: generator.next(), body: lyingBody(victim))
+    if held.timer != nil { forgeTimer(in: &message, against: held) }
     let state = Record.State(rawValue: UInt8(generator.below(4))) ?? .dead
     message.rumours = [
       Record(
@@ -59,6 +65,13 @@ struct Adversary {
     ]
     let cluster = generator.chance(0.1) ? Hash.of("another") : targets.cluster(of: host)
     return Datagram(bytes: Wire.encode(message, cluster: cluster), source: source)
+  }
+
+  /// Claims that little or nothing is left of the host's timer, or of one on a stamp that nobody wrote.
+  private mutating func forgeTimer(in message: inout Message, against held: Stamp) {
+    message.stamp.timer = Stamp.Timer(duration: .seconds(1), then: Int64(timerGenerator.below(1000)))
+    if timerGenerator.chance(0.7) { message.stamp = held }
+    message.timeLeft = .milliseconds(timerGenerator.pick([0, 1, 500]))
   }
 
   private mutating func lyingBody(_ victim: Address) -> Message.Body {
@@ -142,7 +155,9 @@ struct Adversary {
     next.promised = ballot
     if !next.state.seats.isEmpty { next.state.round += 1 }
     next.state.stamp.generation += 1
-    let operations = [AgreedOperation(.set(-1))]
+    // While a timer runs, this is its end.
+    let end = record.state.stamp.timer.map { AgreedOperation(.set($0.then), if: record.state.stamp) }
+    let operations = [end ?? AgreedOperation(.set(-1))]
     let forwardingToken = ForwardingToken(process: generator.next(), expires: Instant(microseconds: 1))
     let id = ForwardID(process: generator.next(), number: 1)
     let view = VoterView(states: Array(repeating: .diskFailed, count: seats), proposer: nil)

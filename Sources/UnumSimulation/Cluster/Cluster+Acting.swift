@@ -79,7 +79,7 @@ extension Cluster {
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(
       identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
-      restored: restored, votes: votes(on: host))
+      restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
   }
 
   /// A client waits for copies, but for less than a second: after that, no request may be left unanswered.
@@ -122,6 +122,7 @@ extension Cluster {
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
     case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
+    case .write(let host, let change): handle(.writeRequested(change, nextRequest()), on: host)
     case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
     case .notify(let host, let ahead, let value): notify(host, of: value, in: nodes[host].stamp.generation + ahead)
     case .notifyNearCeiling(let host, let gap, let value):
@@ -144,7 +145,7 @@ extension Cluster {
       floods.begin(id, of: host, flood)
       queue.add(.flood(id), at: time)
     case .noise(let host): transmit(adversary.noise(), to: host)
-    case .lie(let host): transmit(adversary.lie(to: host, targets), to: host)
+    case .lie(let host): transmit(adversary.lie(to: host, holding: stamp(of: host), targets), to: host)
     case .forge(let host, let liar): forge(to: host, as: liar)
     case .operate(let host, let change, let expectation, let timeout):
       operate(change, if: expectation, within: timeout, on: host)
@@ -186,7 +187,7 @@ extension Cluster {
     case .fillDisk(let host, let isFull): hosts[host].disk?.isFull == !isFull
     case .slowDisk(let host, let delay): hosts[host].syncDelay != delay && (hosts[host].disk != nil || delay == .zero)
     case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
-      .notifyNearCeiling(let host, _, _), .operate(let host, _, _, _), .forgeVote(let host, _):
+      .notifyNearCeiling(let host, _, _), .write(let host, _), .operate(let host, _, _, _), .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
       hosts[host].activity == .running && hosts[host].advertised == nil && !hosts[host].isRenumbered
@@ -216,7 +217,7 @@ extension Cluster {
       .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share:
       true
     case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
-      .refuseHTTP,
+      .refuseHTTP, .write,
       .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .powerCut, .forgeVote,
       .slowDisk, .mount, .backUp, .restore:
       false
@@ -248,10 +249,9 @@ extension Cluster {
       return Encryption(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
     }
     replays?.processStarted(on: host)
-    let isImpostor = hosts[host].advertised != nil
     let broken = invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
     violation = violation ?? broken
-    invariants.started(host, nodes[host], hosts[host].settings, isImpostor: isImpostor, at: time)
+    invariants.started(host, nodes[host], on: hosts[host], at: time)
     rearm(host)
   }
 

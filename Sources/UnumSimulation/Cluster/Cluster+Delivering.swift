@@ -16,9 +16,9 @@ extension Cluster {
     case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)
-    case .store(let stamp, let lineage): store(stamp, lineage, on: host)
-    case .storeVotes(let votes, let stamp):
-      store(stamp, .unknown, votes: votes, on: host)
+    case .store(let stamp, let lineage, let left): store(stamp, lineage, timeLeft: left, on: host)
+    case .storeVotes(let votes, let stamp, let left):
+      store(stamp, .unknown, timeLeft: left, votes: votes, on: host)
       triggerPowerCut(on: host)
     case .left: end(host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
@@ -250,8 +250,10 @@ extension Cluster {
   }
 
   /// The disk takes a while, and longer on a busy machine.
-  private mutating func store(_ stamp: Stamp, _ lineage: Lineage, votes: VoterRecord? = nil, on host: Int) {
-    guard let (offset, slot) = hosts[host].store?.next(stamp, lineage, votes: votes) else { return }
+  private mutating func store(
+    _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int
+  ) {
+    guard let (offset, slot) = hosts[host].store?.next(stamp, lineage, timeLeft: timeLeft, votes: votes) else { return }
     let failure = ask(.write(slot, at: offset), on: host)
     let most = hosts[host].lateness.microseconds + (diskGenerator.chance(0.01) ? 300_000 : 1000)
     let end = time + hosts[host].syncDelay + .microseconds(50 + diskGenerator.below(Int(most)))

@@ -43,6 +43,13 @@ package struct Trial: Sendable {
     self.faults = faults
   }
 
+  /// The same trial without timed writes and single bits.
+  package var untimed: Trial {
+    var trial = self
+    trial.kinds.removeAll { $0 == .timedWrites }
+    return trial
+  }
+
   /// The outcome of a trial.
   package struct Summary: Sendable {
     /// The rule that was broken; nil when all held.
@@ -79,6 +86,7 @@ package struct Trial: Sendable {
     let settling = settle(&cluster, after: schedule)
     // The checks let a node leave, which may be the only voter.
     let hasMajority = VotingCheck.canDecide(cluster)
+    VotingCheck.checkEnd(on: cluster.running, &cluster)
     QuiescenceCheck.run(on: &cluster)
     QuorumCheck.run(on: &cluster, seed: seed)
     ReplayCheck.run(on: &cluster)

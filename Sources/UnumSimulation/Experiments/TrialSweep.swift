@@ -32,11 +32,13 @@ package struct TrialSweep: Sendable {
 
   package init() {}
 
-  /// The trial of a seed: every kind of fault at its own rate, and as many hosts as the seed says, unless their number
-  /// is given.
+  /// The trial of a seed: every kind of fault at its own rate, perhaps without timed writes, and as many hosts as the
+  /// seed says, unless their number is given.
   package static func trial(_ seed: UInt64, hosts: Int? = nil, faults: Duration = .seconds(60)) -> Trial {
     var trial = Trial(seed: seed, hosts: hosts ?? TrialSweep.hosts(of: seed), kinds: FaultKind.plain, faults: faults)
     trial.drawsRates = true
+    var timers = Generator(seed: seed, for: "timers")
+    if !timers.chance(TrialSweep.shareWithTimers) { trial = trial.untimed }
     var shape = Generator(seed: seed, for: "shape")
     if shape.chance(0.3) { trial.seedless = 1 + shape.below(2) }
     if shape.chance(0.2) {
@@ -69,7 +71,10 @@ package struct TrialSweep: Sendable {
     var trial = TrialSweep.trial(seed, hosts: hosts, faults: faults)
     trial.isIntroduced = false
     let share = [0.1, 0.3, 1][shape.below(3)]
-    trial.kinds = FaultKind.allCases.filter { shape.chance(share) || !FaultKind.plain.contains($0) }
+    let hasTimers = trial.kinds.contains(.timedWrites)
+    trial.kinds = FaultKind.allCases.filter {
+      $0 == .timedWrites ? hasTimers : shape.chance(share) || !FaultKind.plain.contains($0)
+    }
     // A restored disk voids the guarantees of Paxos, and so disables most of the checks.
     if !shape.chance(0.2) { trial.kinds.removeAll { $0 == .restoredDisk } }
     var order = Array(0..<hosts)
@@ -84,6 +89,9 @@ package struct TrialSweep: Sendable {
     trial.settings.agreementTimeout = .milliseconds([100, 2000, 2000, 10_000][shape.below(4)])
     return trial
   }
+
+  /// Not all trials have timed writes: only without them is the check of a history exact (see `ClientHistory`).
+  private static let shareWithTimers = 0.4
 
   /// The sizes that seeds choose among.
   package static let sizes = 3...20

@@ -4,7 +4,8 @@ internal import UnumCore
 
 /// What the clients and voters of some trials went through. It shows whether the trials were worth running.
 package struct VotingTally: Equatable, Sendable {
-  /// Operations, by their outcome. A failed condition and an overflow are refusals; no answer counts as unknown.
+  /// Operations, by their outcome. A failed condition, an overflow and a running timer are refusals; no answer counts
+  /// as unknown.
   package private(set) var done = 0
   package private(set) var refused = 0
   package private(set) var notApplied = 0
@@ -26,7 +27,7 @@ package struct VotingTally: Equatable, Sendable {
     for entry in voting.history.entries where entry.start > 0 {
       switch entry.outcome {
       case .done: done += 1
-      case .conditionFailed, .overflow: refused += 1
+      case .conditionFailed, .overflow, .timerRunning: refused += 1
       case .notApplied: notApplied += 1
       case .unknown, nil: unknown += 1
       }
@@ -76,15 +77,36 @@ enum VotingCheck {
   /// An add succeeds on each of these hosts, as long as they can decide.
   /// - Parameter timeout: one that is long enough for the first try.
   static func checkAdds(on hosts: [Int], timeout: Duration? = nil, _ cluster: inout Cluster) {
-    let end = cluster.time + recovery
+    var end = cluster.time + recovery
     for host in hosts {
       for tries in 1... {
         let outcome = ask(.add(1), on: host, within: timeout, &cluster)
         guard cluster.violation == nil, canDecide(cluster, among: hosts) else { return }
         if case .done = outcome { break }
+        // The add has completed a round that the faults had interrupted, with a timed write in it.
+        if case .timerRunning = outcome, tries <= leastTries {
+          checkEnd(on: hosts, &cluster)
+          end = cluster.time + recovery
+        }
         if cluster.time >= end, tries >= leastTries || timeout != nil {
           let why = outcome?.inWords ?? "no answer"
           return cluster.breaks(.agreementResumes, host, "an add on a quiet network fails: \(why)")
+        }
+        cluster.run(for: .milliseconds(100))
+      }
+    }
+  }
+
+  /// If one of these hosts shows a timed write, the voters end it without a client's help, as long as they can decide.
+  static func checkEnd(on hosts: [Int], _ cluster: inout Cluster) {
+    for host in hosts where cluster.stamp(of: host).timer != nil {
+      let stamp = cluster.stamp(of: host)
+      let left = hosts.compactMap { cluster.status(of: $0).timeLeft }.max() ?? .zero
+      // An attempt from the time of the faults may have to time out first.
+      let end = cluster.time + left + cluster.hosts[host].settings.agreementTimeout + recovery
+      while cluster.violation == nil, cluster.stamp(of: host) == stamp, canDecide(cluster, among: hosts) {
+        guard cluster.time < end else {
+          return cluster.breaks(.timersEndWithQuorum, host, "shows \(stamp.inWords) long after its time")
         }
         cluster.run(for: .milliseconds(100))
       }

@@ -23,6 +23,8 @@ package enum Action: Equatable, Sendable {
   case leave(Int)
   /// A client writes.
   case set(Int, Int64)
+  /// A client asks for any change that needs no voters.
+  case write(Int, Write.Change)
   /// A client wants to know when enough members have what the host holds now.
   case awaitCopies(Int, CopyGoal)
   /// Somebody outside the cluster posts a notify: a generation this far above the host's, and a value.

@@ -61,6 +61,7 @@ package struct Schedule: Sendable {
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
       OutsideFaults.plan(kind, &episodes)
+    case .timedWrites: TimedWrites.plan(hasVoters: roles != nil, &episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
@@ -90,6 +91,9 @@ package struct Schedule: Sendable {
       case .set(let host, _): planned[index].action = .set(host, next())
       case .operate(let host, .set, let condition, let timeout):
         planned[index].action = .operate(host, .set(next()), if: condition, within: timeout)
+      case .operate(let host, .setTimed(_, let duration, let then), let condition, let timeout):
+        let change = Write.Change.setTimed(next(), for: duration, then: then.map { _ in next() })
+        planned[index].action = .operate(host, change, if: condition, within: timeout)
       default: break
       }
     }

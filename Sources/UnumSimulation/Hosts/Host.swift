@@ -96,6 +96,9 @@ package struct Host: Sendable {
     encryption?.use(keys)
   }
 
+  /// What its file says is left of a timer.
+  var timeLeftOnDisk: Duration? { store?.last.timeLeft }
+
   package var address: Address { Host.address(inSlot: slot) }
 
   /// What a real node asks the kernel for (see `Datagrams`).

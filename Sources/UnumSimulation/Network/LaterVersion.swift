@@ -45,8 +45,9 @@ package enum LaterVersion {
       // A record begins with its size.
       bytes[position] += UInt8(moreOfRecord)
     }
-    // The body sits between its size, which follows the sender's address, and the number of records.
-    let size = Wire.addressOffset + Wire.size(of: message.sender.address)
+    // The body sits between its size, which follows the sender's address and any timer, and the number of records.
+    let timer = message.stamp.timer == nil ? 0 : timerSize
+    let size = Wire.addressOffset + Wire.size(of: message.sender.address) + timer
     let body = size + 2..<position - 1
     bytes.insert(contentsOf: filler(moreOfBody), at: body.upperBound)
     bytes.replaceSubrange(size..<body.lowerBound, with: bigEndian(UInt16(body.count + moreOfBody)))
@@ -56,6 +57,9 @@ package enum LaterVersion {
     if isPadded { return size }
     return size <= Wire.safePlainSize ? Wire.safePlainSize : Wire.maximumPlainSize
   }
+
+  /// A timer and the time that is left, on the wire.
+  private static let timerSize = 16
 
   // About the bytes that a flag, an address and another field would take.
   private static let moreOfBody = 3

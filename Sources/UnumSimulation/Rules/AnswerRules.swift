@@ -4,7 +4,7 @@ internal import UnumCore
 
 /// The rules of the answers of one process.
 struct AnswerRules {
-  private var outstanding: [(request: RequestID, value: Int64?)] = []
+  private var outstanding: [(request: RequestID, change: Write.Change?)] = []
 
   /// Whether the process owes an answer.
   var owesAnswer: Bool { !outstanding.isEmpty }
@@ -17,7 +17,9 @@ struct AnswerRules {
       // A node may give up its stamp and take a write in one step.
       if case .retract(let stamp) = effect { held = stamp }
       // A write that had to wait may reach the disk unanswered, and so the next process.
-      if case .store(let stamp, _) = effect, outstanding.contains(where: { $0.value == stamp.value }) {
+      if case .store(let stamp, _, _) = effect, outstanding.contains(where: { $0.change?.canMake(stamp) == true }),
+        !step.effects.contains(where: { $0.isEnd(stamp) })
+      {
         history.mayHold(stamp)
       }
       guard case .answer(let request, let answer) = effect else { continue }
@@ -26,16 +28,19 @@ struct AnswerRules {
         continue
       }
       let asked = outstanding.remove(at: index)
+      if case .timerRunning(let stamp) = answer, stamp.timer == nil || asked.change?.isWhole != false {
+        findings.broken(.answersAreTrue, "a request was refused because of the timer of \(stamp)")
+      }
       guard case .accepted(let stamp) = answer else { continue }
-      guard let value = asked.value else {
+      guard let change = asked.change else {
         // Somebody outside sent this stamp, and the node adopted it.
         if case .notified(let notified, _, _, request) = step.event { history.brought(notified) }
         continue
       }
       history.mayHold(stamp)
       // With a disk the answer comes later than the write, and others may have written more meanwhile.
-      if stamp.value != value || stamp.generation <= held.generation && step.event != .stored {
-        findings.broken(.answersAreTrue, "a write of \(value) was accepted as \(stamp)")
+      if !change.canMake(stamp) || stamp.generation <= held.generation && step.event != .stored {
+        findings.broken(.answersAreTrue, "\(change.inWords) was accepted as \(stamp)")
       }
     }
     if case .notified(_, _, _, let request) = step.event, outstanding.contains(where: { $0.request == request }) {
@@ -45,10 +50,10 @@ struct AnswerRules {
 
   private mutating func note(_ event: Event, held: Stamp, _ history: inout WriteHistory) {
     switch event {
-    case .setRequested(let value, let request):
-      outstanding.append((request, value))
+    case .writeRequested(let change, let request):
+      outstanding.append((request, change))
       // The node may hold what the client asked for, whatever it answers.
-      history.mayHold(Stamp(generation: held.generation + 1, value: value))
+      if let stamp = change.expectedStamp(onTopOf: held) { history.mayHold(stamp) }
     case .notified(_, _, _, let request): outstanding.append((request, nil))
     case .copiesWanted(_, _, _, let request), .operationRequested(_, let request, _): outstanding.append((request, nil))
     case .drainRequested, .leaveRequested, .timePassed, .received, .dropped, .resolved, .connectionRefused,

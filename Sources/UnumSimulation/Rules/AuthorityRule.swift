@@ -68,6 +68,6 @@ struct AuthorityRule {
 
   /// Whether the process holds a written stamp that is not its own write of this step.
   private func knowsOfAWrite(_ step: Step) -> Bool {
-    if case .setRequested = step.event { step.latest.generation > 1 } else { step.latest.generation > 0 }
+    if case .writeRequested = step.event { step.latest.generation > 1 } else { step.latest.generation > 0 }
   }
 }

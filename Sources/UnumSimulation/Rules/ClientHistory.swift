@@ -8,6 +8,8 @@
 // - Each sets a multiple of `spacing` that nobody else sets. So a value says which set it comes from, and how many adds
 //   have followed.
 // - A condition is a stamp that the history has as an answer, or one that can never be.
+//
+// Timed writes and single bits do not keep to that, so `HistoryMatching` checks the histories that have some.
 
 package import UnumCore
 
@@ -31,7 +33,7 @@ package struct ClientHistory: Sendable {
     /// The stamp in its answer.
     package var stamp: Stamp? {
       switch outcome {
-      case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): stamp
+      case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): stamp
       case .notApplied, .unknown, nil: nil
       }
     }
@@ -40,11 +42,18 @@ package struct ClientHistory: Sendable {
     package var isOpen: Bool {
       switch outcome {
       case .unknown, nil: true
-      case .done, .conditionFailed, .overflow, .notApplied: false
+      case .done, .conditionFailed, .overflow, .timerRunning, .notApplied: false
       }
     }
 
     var hasWritten: Bool { if case .done = outcome { operation.change != .read } else { false } }
+
+    fileprivate var needsMatching: Bool {
+      switch operation.change {
+      case .setTimed, .setBit: true
+      case .set, .add, nil: false
+      }
+    }
   }
 
   /// More than the adds of any trial.
@@ -58,9 +67,14 @@ package struct ClientHistory: Sendable {
 
   /// Why no order explains the answers; nil if the history is linearizable.
   package var flaw: String? {
-    var sweep = HistorySweep(initial: initial)
-    do throws(HistorySweep.Flaw) {
-      try sweep.run(entries)
+    do throws(HistoryFlaw) {
+      if entries.contains(where: \.needsMatching) {
+        var matching = HistoryMatching(self)
+        try matching.run()
+      } else {
+        var sweep = HistorySweep(initial: initial)
+        try sweep.run(entries)
+      }
       return nil
     } catch {
       return error.words
@@ -77,10 +91,11 @@ package struct ClientHistory: Sendable {
   }
 }
 
+/// Why no order explains a history.
+struct HistoryFlaw: Error { var words: String }
+
 /// One pass through a history, in the order of time.
 private struct HistorySweep {
-  struct Flaw: Error { var words: String }
-
   /// The values that answers show or imply, by generation.
   private var values: [UInt64: Int64]
   /// The generations that answered writes made.
@@ -101,14 +116,16 @@ private struct HistorySweep {
     floor = initial.generation
   }
 
-  mutating func run(_ entries: [ClientHistory.Entry]) throws(Flaw) {
+  mutating func run(_ entries: [ClientHistory.Entry]) throws(HistoryFlaw) {
     var events: [(time: Int, entry: Int, isEnd: Bool)] = []
     for (index, entry) in entries.enumerated() {
       events.append((entry.start, index, false))
       guard let stamp = entry.stamp else { continue }
       events.append((entry.end, index, true))
       try learn(stamp)
-      if entry.hasWritten, !written.insert(stamp.generation).inserted { throw Flaw(words: "two writes made \(stamp)") }
+      if entry.hasWritten, !written.insert(stamp.generation).inserted {
+        throw HistoryFlaw(words: "two writes made \(stamp)")
+      }
     }
     var floors = [UInt64](repeating: 0, count: entries.count)
     for (_, index, isEnd) in events.sorted(by: { $0.time < $1.time }) {
@@ -122,19 +139,21 @@ private struct HistorySweep {
   }
 
   /// Notes a stamp, and those before it back to the last set.
-  private mutating func learn(_ seen: Stamp) throws(Flaw) {
-    guard seen.generation >= initial.generation, seen.value > 0 else { throw Flaw(words: "nobody wrote \(seen)") }
+  private mutating func learn(_ seen: Stamp) throws(HistoryFlaw) {
+    guard seen.generation >= initial.generation, seen.value > 0 else {
+      throw HistoryFlaw(words: "nobody wrote \(seen)")
+    }
     var stamp = seen
     while values[stamp.generation] == nil {
       values[stamp.generation] = stamp.value
       if stamp.value.isMultiple(of: ClientHistory.spacing) {
-        guard seenSets.insert(stamp.value).inserted else { throw Flaw(words: "\(stamp.value) was set twice") }
+        guard seenSets.insert(stamp.value).inserted else { throw HistoryFlaw(words: "\(stamp.value) was set twice") }
         return
       }
       stamp = Stamp(generation: stamp.generation - 1, value: stamp.value - 1)
     }
     guard values[stamp.generation] != stamp.value else { return }
-    throw Flaw(words: "\(seen) cannot follow \(known(stamp.generation))")
+    throw HistoryFlaw(words: "\(seen) cannot follow \(known(stamp.generation))")
   }
 
   /// The stamp of a generation, with a value that fits nothing if nobody saw it.
@@ -145,25 +164,25 @@ private struct HistorySweep {
     case .add(1) where operation.condition == nil: spareAdds += 1
     case .set(let value) where operation.condition == nil && !seenSets.contains(value): spareSets += 1
     case .add(1), .set: constrained.append(operation)
-    case .add, nil: break
+    case .add, .setTimed, .setBit, nil: break
     }
   }
 
-  private mutating func finish(_ entry: ClientHistory.Entry, notBefore least: UInt64) throws(Flaw) {
+  private mutating func finish(_ entry: ClientHistory.Entry, notBefore least: UInt64) throws(HistoryFlaw) {
     guard let stamp = entry.stamp else { return }
     let step: UInt64 = entry.hasWritten ? 1 : 0
     guard stamp.generation >= least + step else {
-      throw Flaw(words: "\(entry.operation.inWords) began after \(known(least)), and was answered with \(stamp)")
+      throw HistoryFlaw(words: "\(entry.operation.inWords) began after \(known(least)), and was answered with \(stamp)")
     }
     var before = known(stamp.generation - step)
     guard entry.operation.apply(to: &before) == entry.outcome else {
-      throw Flaw(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
+      throw HistoryFlaw(words: "\(entry.operation.inWords) cannot have the answer that it got, with \(stamp)")
     }
     // Somebody has written each generation up to this one by now.
     while floor < stamp.generation {
       floor += 1
       guard written.contains(floor) || explain(floor) else {
-        throw Flaw(words: "no operation can have written generation \(floor), which led to \(stamp)")
+        throw HistoryFlaw(words: "no operation can have written generation \(floor), which led to \(stamp)")
       }
     }
   }

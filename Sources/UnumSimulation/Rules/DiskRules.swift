@@ -27,10 +27,11 @@ struct DiskRules: Sendable {
         if case .notified = step.event { break }
         answered = max(answered, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
-      case .publish(let stamp):
+      // The end of a timed write waits for no disk: the next process would make it again.
+      case .publish(let stamp) where !step.effects.contains(where: { $0.isEnd(stamp) }):
         // The node shows other nodes' stamps at once, because those nodes have them.
         switch step.event {
-        case .setRequested, .timePassed, .stored:
+        case .writeRequested, .timePassed, .stored:
           if stamp > synced { findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)") }
         default: break
         }

@@ -32,6 +32,7 @@ struct Invariants {
     var incarnations = IncarnationRules()
     var authorship = AccusationRules()
     var copies = CopyRules()
+    var countdown = CountdownRules()
   }
 
   /// Rules that are left out, to see whether another one finds the same bug.
@@ -47,6 +48,7 @@ struct Invariants {
   private var processes: [Process] = []
   private var disks: [DiskRules] = []
   private var receipts = ReceiptRule()
+  private var ends = EarlyEndRule()
 
   // MARK: What happens
 
@@ -57,7 +59,9 @@ struct Invariants {
   }
 
   /// Resets the host's rules for a new process.
-  mutating func started(_ host: Int, _ node: Node, _ settings: Settings, isImpostor: Bool, at time: Instant) {
+  mutating func started(_ host: Int, _ node: Node, on machine: Host, at time: Instant) {
+    let settings = machine.settings
+    let isImpostor = machine.advertised != nil
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
       countedVoters: settings.size == nil ? settings.voters?.names.count : nil, stamps: StampRules(node.stamp),
@@ -65,7 +69,12 @@ struct Invariants {
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       authorship: AccusationRules(settings),
-      copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor))
+      copies: CopyRules(settings, life: lives.begin(with: node.stamp), isImpostor: isImpostor),
+      countdown: CountdownRules(settings, clock: machine.clock))
+    processes[host].countdown.begin(node.stamp, left: machine.timeLeftOnDisk, at: time)
+    ends.note(machine.clock)
+    ends.began(node.stamp, at: time)
+    history.noteEnd(of: node.stamp)
     if let initial = settings.voters?.initial { history.mayHold(initial) }
     reach.started(host, at: time)
     load.started(host, at: time)
@@ -84,7 +93,10 @@ struct Invariants {
   /// Checks the votes that a host's disk has now.
   mutating func check(synced votes: VoterRecord, on host: Int, at time: Instant) -> Violation? {
     var findings = Findings(ignoring: ignored)
-    voting?.note(synced: votes, &findings)
+    if voting?.note(synced: votes, &findings) == true {
+      ends.began(votes.state.stamp, at: time)
+      ends.check(votes.state.stamp, at: time, &findings)
+    }
     if voting?.ledger.isCommitted(votes.state.stamp) == true { history.mayHold(votes.state.stamp) }
     // A blank disk stands for the first stamp.
     if let initial = voting?.history.initial { receipts.note(accepted: max(votes.state.stamp, initial), on: host) }
@@ -105,6 +117,7 @@ struct Invariants {
   /// Notes an outside action that may have blocked or cleared a path.
   mutating func note(_ now: HostsSnapshot, _ network: Network, isFlooded: Bool, namesAreTrue: Bool) {
     reach.note(now, network, isQuiet: network.isQuiet && !isFlooded, namesAreTrue: namesAreTrue)
+    for host in processes.indices { processes[host].countdown.note(isHealthy: now.isHealthy(host), at: now.time) }
   }
 
   /// The adversary claims this about a member in somebody's name, and nodes may believe it.
@@ -149,6 +162,8 @@ struct Invariants {
     // What a voter shows is on a majority of disks, which need not include its own.
     if processes[host].votingDisk == nil { disks[host].check(step, &findings) }
     processes[host].answers.check(step, held: held, &history, &findings)
+    if voting == nil { ends.check(step, &history, &findings) }
+    processes[host].countdown.check(step, node, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
     receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)
     processes[host].authority.check(step, &findings)

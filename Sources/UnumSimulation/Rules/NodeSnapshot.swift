@@ -16,8 +16,8 @@ struct NodeSnapshot {
     own = [node.replica.register.ownWrites.accepted, node.replica.register.retractions]
   }
 
-  /// Time alone adds no member, and changes no stamp except for the node's own reasons.
+  /// Time alone adds no member, and changes no stamp except for the node's own reasons and the end of a timed write.
   func hasLearnt(since before: NodeSnapshot) -> Bool {
-    members > before.members || stamp != before.stamp && own == before.own
+    members > before.members || stamp != before.stamp && stamp != before.stamp.end && own == before.own
   }
 }

@@ -17,6 +17,8 @@ struct StampRules {
   private var latest: Stamp
   /// The latest write that was accepted.
   private var ownWrite: Stamp?
+  /// What the clients that have no answer yet asked for.
+  private var changes: [RequestID: Write.Change] = [:]
 
   /// - Parameter stamp: what the process begins with.
   init(_ stamp: Stamp = .initial) {
@@ -27,6 +29,7 @@ struct StampRules {
   /// - Parameter released: the setting from which the node derives its ceiling.
   mutating func check(_ step: Step, released: UInt64, _ history: inout WriteHistory, _ findings: inout Findings) {
     noteBase(step)
+    if case .writeRequested(let change, let request) = step.event { changes[request] = change }
     var before = published
     for effect in step.effects {
       switch effect {
@@ -39,6 +42,9 @@ struct StampRules {
         checkRetracted(to: stamp, ceiling: ceiling, &history, &findings)
         published = stamp
         ownWrite = nil
+      case .report(.writeOverwritten(let write, let winner))
+      where winner == write.end && history.isWritten(winner, onTopOf: write):
+        findings.broken(.endsAreNoCollisions, "\(write) is reported as overwritten by its own end")
       case .report(.writeOverwritten(let write, let winner)):
         ownWrite = nil
         // A write that was overwritten while it waited for the disk is reported just before it is answered.
@@ -51,8 +57,11 @@ struct StampRules {
         if case .notified(_, _, _, request) = step.event { break }
         ownWrite = overwritten.contains(stamp) ? nil : stamp
         accepted.insert(stamp)
-        history.wrote(stamp, onTopOf: bases[stamp.generation] ?? before)
-        if chained.contains(stamp.generation + 1) { bases[stamp.generation + 1] = stamp }
+        let base = bases[stamp.generation] ?? before
+        history.wrote(stamp, onTopOf: base)
+        if let change = changes.removeValue(forKey: request) { check(stamp, of: change, onTopOf: base, &findings) }
+        if chained.contains(stamp.nextGeneration) { bases[stamp.nextGeneration] = stamp }
+      case .answer(let request, _): changes[request] = nil
       default: break
       }
     }
@@ -65,10 +74,20 @@ struct StampRules {
     defer { latest = step.latest }
     guard step.latest != step.stamp, step.latest != latest else { return }
     let base = max(latest, step.stamp)
-    bases[base.generation + 1] = base
-    if base.generation + 2 <= step.latest.generation {
-      chained.formUnion(base.generation + 2...step.latest.generation)
+    bases[base.nextGeneration] = base
+    if base.nextGeneration < step.latest.generation {
+      chained.formUnion(base.nextGeneration + 1...step.latest.generation)
     }
+  }
+
+  /// Checks what depends on the stamp before a write: its place above an end, what follows by default, the other bits.
+  private func check(_ stamp: Stamp, of change: Write.Change, onTopOf base: Stamp, _ findings: inout Findings) {
+    if let end = base.end, stamp.generation <= end.generation {
+      return findings.broken(.endsUndoNoWrite, "\(stamp) is written on top of \(base), whose end may replace it")
+    }
+    if case .set = change { return }
+    guard stamp != change.expectedStamp(onTopOf: base) else { return }
+    findings.broken(.answersAreTrue, "\(change.inWords) on top of \(base) was accepted as \(stamp)")
   }
 
   /// - Parameter isLatest: whether no write of the process waits for the disk. A waiting write was made on top of the

@@ -41,7 +41,7 @@ struct TrafficRule {
   /// Rounds come as fast as clients ask, so consensus has a limit of its own.
   private mutating func checkAgreement(_ step: Step, _ findings: inout Findings) {
     switch step.event {
-    case .operationRequested, .setRequested, .stored: agreeing.causes += 1
+    case .operationRequested, .writeRequested, .stored: agreeing.causes += 1
     case .received(let bytes, _) where Peek(bytes)?.kind == .agreement: agreeing.causes += 1
     default: break
     }

@@ -15,7 +15,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case stampsGrow
     /// A node publishes what it holds.
     case publishedIsHeld
-    /// Nobody holds a stamp that nobody wrote.
+    /// Nobody holds a stamp that nobody wrote, other than the end of a timed write.
     case stampsAreWritten
     /// Each request of a client is answered exactly once, a notify at once.
     case answeredOnce
@@ -76,6 +76,23 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     case encryptionHolds
     /// No node says twice that it is ready, or leaves without being asked.
     case lifeIsOrdered
+
+    // With timed writes.
+
+    /// No timed write ends before the fastest clock has counted its duration, from its first acceptance or its commit.
+    case timersAreNeverEarly
+    /// Without voters, a running node ends a timed write when its count runs out, and a stopped one as it resumes. So
+    /// it is late by no more than the time that the stamp took to reach it.
+    case timersEndOnTime
+    /// No node sends or stores more time left than it has by its disk, by the stamp's arrival, and by what members have
+    /// told it. So no stall, restart or change of proposer begins a count again.
+    case timeLeftIsTrue
+    /// Without voters, a write on top of a timed one is above that one's end. With voters the history shows that.
+    case endsUndoNoWrite
+    /// No timed write is reported as overwritten by its own end.
+    case endsAreNoCollisions
+    /// After the faults, a quorum of voters ends a timed write by itself.
+    case timersEndWithQuorum
 
     // With voters, at any time.
 
@@ -155,6 +172,7 @@ package struct Violation: Equatable, Sendable, CustomStringConvertible {
     /// The rules that hold only as long as no disk forgets a vote.
     static let needingDurableVotes: Set<Rule> = [
       .votesAreKept, .decisionsAreFinal, .seatsChangeSafely, .historyIsLinearizable, .notAppliedIsTrue,
+      .timersAreNeverEarly,
     ]
   }
 

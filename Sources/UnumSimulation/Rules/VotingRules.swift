@@ -50,10 +50,12 @@ struct VotingRules {
     if !ledger.isCommitted(stamp) { findings.broken(.onlyCommittedIsShown, "starts with \(stamp)") }
   }
 
-  mutating func note(synced record: VoterRecord, _ findings: inout Findings) {
-    guard ledger.note(synced: record, &findings) else { return }
+  /// - Returns: whether the record commits its stamp for the first time.
+  mutating func note(synced record: VoterRecord, _ findings: inout Findings) -> Bool {
+    guard ledger.note(synced: record, &findings) else { return false }
     let end = tick()
     history.entries.append(.init(AgreedOperation(.read), start: -end, end: end, outcome: .done(record.state.stamp)))
+    return true
   }
 
   /// - Parameters:
@@ -63,7 +65,7 @@ struct VotingRules {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkUnready(step, &findings) }
     switch step.event {
-    case .setRequested(let value, let request): begin(AgreedOperation(.set(value)), request, within: nil, shown, step)
+    case .writeRequested(let change, let request): begin(AgreedOperation(change), request, within: nil, shown, step)
     case .operationRequested(let operation, let request, let timeout):
       begin(operation, request, within: timeout, shown, step)
     default: break
@@ -71,8 +73,10 @@ struct VotingRules {
     for effect in step.effects {
       switch effect {
       case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
-      case .send(let bytes, _): if let stamp = Peek(bytes)?.stamp, stamp != step.stamp { checkShown(stamp, &findings) }
-      case .storeVotes(let votes, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
+      case .send(let bytes, _):
+        // The least stamp stands in for a timed one that has no room.
+        if let stamp = Peek(bytes)?.stamp, stamp != step.stamp, stamp != .least { checkShown(stamp, &findings) }
+      case .storeVotes(let votes, _, _) where votes.promised > votes.accepted: checkBallots(in: step, &findings)
       case .answer(let request, let answer): end(request, with: answer, step, &findings)
       default: break
       }
@@ -143,7 +147,7 @@ struct VotingRules {
     case .agreed(let outcome): history.entries[entry].outcome = outcome
     // These promise the same, whatever the reason.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
-    case .accepted, .aboveCeiling, .copied, .notStored, .notAgreed:
+    case .accepted, .aboveCeiling, .copied, .notStored, .notAgreed, .timerRunning:
       findings.broken(.answersAreTrue, "an operation is answered with \(answer)")
     }
     guard let stamp = history.entries[entry].stamp else { return }

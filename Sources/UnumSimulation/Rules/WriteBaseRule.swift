@@ -86,7 +86,7 @@ struct WriteBaseRule {
   /// nil if there is none.
   private func base(of step: Step) -> UInt64? {
     // If there is a disk, the node makes the write now, and shows and answers it later.
-    if case .setRequested = step.event, step.latest > step.stamp, step.latest != reaches[step.host].latest {
+    if case .writeRequested = step.event, step.latest > step.stamp, step.latest != reaches[step.host].latest {
       return step.latest.generation - 1
     }
     if case .notified = step.event { return nil }

@@ -7,6 +7,9 @@
 // knows what it was written on top of. And if two nodes wrote the same value in the same generation on top of different
 // stamps, both of those led to the same stamp. So there are writes that were kept for certain, writes that were lost
 // for certain, and others.
+//
+// A timed write takes two generations. Its end is a stamp on the path that nobody wrote, also if a write on top has
+// cancelled the timer.
 
 internal import UnumCore
 
@@ -20,7 +23,15 @@ struct WriteHistory {
 
   /// A node accepted this write while it held that stamp.
   mutating func wrote(_ stamp: Stamp, onTopOf held: Stamp) {
-    if parents[stamp]?.contains(held) != true { parents[stamp, default: []].append(held) }
+    link(stamp, to: held.end ?? held)
+    noteEnd(of: held)
+  }
+
+  /// If this stamp is timed, its end follows it.
+  mutating func noteEnd(of stamp: Stamp) { if let end = stamp.end { link(end, to: stamp) } }
+
+  private mutating func link(_ stamp: Stamp, to parent: Stamp) {
+    if parents[stamp]?.contains(parent) != true { parents[stamp, default: []].append(parent) }
   }
 
   /// A client asked for this stamp, so nodes may hold it.
@@ -72,7 +83,7 @@ struct WriteHistory {
 
   /// Whether a lineage cannot tell two stamps of one generation apart, which happens to one pair in 65,535.
   var hasCollision: Bool {
-    Dictionary(grouping: written, by: \.generation).values.contains { stamps in
+    Dictionary(grouping: written.union(parents.keys), by: \.generation).values.contains { stamps in
       Set(stamps.map { Lineage.hash(of: $0) }).count < stamps.count
     }
   }

@@ -31,6 +31,11 @@ extension Effect {
   }
 
   private func isChange(to stamp: Stamp) -> Bool {
-    if case .report(.valueChanged(_, stamp, _)) = self { true } else { false }
+    if case .report(.valueChanged(_, stamp, _)) = self { true } else { isEnd(stamp) }
+  }
+
+  /// Whether it reports that a timed write has ended in this stamp.
+  func isEnd(_ stamp: Stamp) -> Bool {
+    if case .report(.timerEnded(let timed)) = self { timed.end == stamp } else { false }
   }
 }

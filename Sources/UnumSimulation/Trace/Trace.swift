@@ -95,14 +95,14 @@ package struct Trace: Sendable {
       case .overloaded: hash = Hash.mix(hash ^ 2)
       case .notReady: hash = Hash.mix(hash ^ 3)
       case .notStored: hash = Hash.mix(hash ^ 4)
-      case .notAgreed(let stamp): add(stamp)
+      case .notAgreed(let stamp), .timerRunning(let stamp): add(stamp)
       case .agreed(let outcome): add(outcome)
       case .copied(let receipt):
         add(receipt.stamp)
         hash = Hash.mix(hash ^ UInt64(receipt.copies))
       }
-    case .store(let stamp, _): add(stamp)
-    case .storeVotes(let votes, let stamp):
+    case .store(let stamp, _, _): add(stamp)
+    case .storeVotes(let votes, let stamp, _):
       add(stamp)
       add(votes.state.stamp)
     case .readiness(.ready): hash = Hash.mix(hash ^ 6)
@@ -119,7 +119,7 @@ package struct Trace: Sendable {
 
   private mutating func add(_ outcome: AgreedOutcome) {
     switch outcome {
-    case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
+    case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): add(stamp)
     case .notApplied(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue))
     case .unknown(let problem): hash = Hash.mix(hash ^ UInt64(problem.rawValue) << 8)
     }
@@ -127,6 +127,8 @@ package struct Trace: Sendable {
 
   private mutating func add(_ stamp: Stamp) {
     hash = Hash.mix(hash ^ stamp.generation ^ Hash.mix(UInt64(bitPattern: stamp.value)))
+    guard let timer = stamp.timer else { return }
+    hash = Hash.mix(hash ^ UInt64(timer.milliseconds) ^ Hash.mix(UInt64(bitPattern: timer.then)))
   }
 
   private static func code(of status: MemberStatus?) -> UInt64 {

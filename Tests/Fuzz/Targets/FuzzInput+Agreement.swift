@@ -53,14 +53,17 @@ extension FuzzInput {
 
   mutating func operation(near clock: UInt64) -> AgreedOperation {
     let (bits, argument) = (byte(), flag() ? integer() : [1, -1, Int64.max, .min][below(4)])
-    let changes: [AgreedOperation.Change] = [.add(argument), .add(1), .set(argument), .read]
-    return AgreedOperation(changes[Int(bits & 3)], if: bits & 4 == 0 ? nil : stamp(near: clock))
+    let changes: [AgreedOperation.Change] = [
+      .add(argument), .add(1), .set(argument), .read, .setBit(Int(argument & 63), to: argument < 0),
+      .setTimed(argument, for: .seconds(1), then: nil), .setTimed(1, for: .seconds(2), then: argument), .read,
+    ]
+    return AgreedOperation(changes[Int((bits & 3) | (bits & 8) / 2)], if: bits & 4 == 0 ? nil : stamp(near: clock))
   }
 
-  /// Thirteen of the longest fill a batch.
+  /// Up to a full batch.
   mutating func operations(near clock: UInt64) -> [AgreedOperation] {
     let (count, first) = (below(14), operation(near: clock))
-    return Array(repeating: first, count: count)
+    return Array(repeating: first, count: min(count, Wire.batchRoom / Wire.size(of: [first])))
   }
 
   mutating func forward(_ forwardingToken: ForwardingToken, near clock: UInt64) -> Forward {

@@ -67,7 +67,10 @@ struct FuzzInput {
 
   mutating func stamp(near clock: UInt64) -> Stamp {
     let generation = flag() ? UInt64(byte()) : number(near: clock)
-    return Stamp(generation: generation, value: flag() ? Int64(byte()) : integer())
+    let value = flag() ? Int64(byte()) : integer()
+    // The value decides, so that a timer takes no input of its own.
+    let timer = value % 4 == 3 ? Stamp.Timer(duration: .seconds(1 + (value & 7)), then: value / 4) : nil
+    return Stamp(generation: generation, value: value, timer: timer)
   }
 
   /// Unknown, or anything.

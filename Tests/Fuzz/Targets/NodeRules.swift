@@ -57,7 +57,7 @@ struct NodeRules {
 
   private mutating func note(_ event: Event) {
     switch event {
-    case .setRequested(_, let request), .operationRequested(_, let request, _), .notified(_, _, _, let request),
+    case .writeRequested(_, let request), .operationRequested(_, let request, _), .notified(_, _, _, let request),
       .copiesWanted(_, _, _, let request):
       unanswered.insert(request)
     case .leaveRequested: isAskedToLeave = true
@@ -153,7 +153,7 @@ extension Event {
     switch self {
     case .received(let bytes, _): bytes.count / 19
     case .resolved(_, let addresses, _): addresses.count
-    case .timePassed, .dropped, .setRequested, .notified, .connectionRefused, .notifyDelivered, .connectionEnded,
+    case .timePassed, .dropped, .writeRequested, .notified, .connectionRefused, .notifyDelivered, .connectionEnded,
       .portAnswered,
       .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .stored, .storeFailed, .moved,
       .operationRequested:

@@ -197,7 +197,7 @@ private struct VoterHistory {
   private mutating func handle(_ event: Event, moreFollow: Bool = false) throws(BrokenRule) {
     var acks: [Event] = []
     for effect in node.handle(event, at: now, moreFollow: moreFollow) {
-      if case .storeVotes(let record, _) = effect { try checkStoring(record) }
+      if case .storeVotes(let record, _, _) = effect { try checkStoring(record) }
       if case .answer(let request, _) = effect {
         try expect(unanswered.remove(request) != nil, "an answer to \(request) that nobody waits for")
       }

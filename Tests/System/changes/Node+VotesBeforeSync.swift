@@ -18,7 +18,7 @@ extension Node {
   /// The bootstrap is written, or the cluster would not come back at all.
   private static func isPutOff(_ effect: Effect) -> Bool {
     switch effect {
-    case .storeVotes(_, let stamp), .store(let stamp, _): stamp.generation % 10_000 >= 5
+    case .storeVotes(_, let stamp, _), .store(let stamp, _, _): stamp.generation % 10_000 >= 5
     default: false
     }
   }

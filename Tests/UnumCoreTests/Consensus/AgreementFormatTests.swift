@@ -95,7 +95,7 @@ import Testing
   @Test func `the longest messages fit a small datagram, even from an IPv6 address and with a disk's state`() throws {
     let full =
       Array(repeating: AgreedOperation(.add(.min), if: VoterFixture.stamp), count: 13)
-      + Array(repeating: AgreedOperation(.read), count: 21)
+      + Array(repeating: AgreedOperation(.read), count: 5)
     #expect(Wire.size(of: full) == Wire.batchRoom)
     let longest: [AgreementMessage] = [
       .vote(Self.fullest), .accept(Self.ballot, Self.fullest.state), .commit(Self.fullest.state),

@@ -40,7 +40,7 @@ import Testing
       state = state.next(applying: batch)
       effects = voting.hear(.commit(state), from: 1)
     }
-    #expect(sizes == [1, 38, 38, 23] && voting.fixture.node.stamp.value == 145)
+    #expect(sizes == [1, 36, 36, 27] && voting.fixture.node.stamp.value == 145)
   }
 
   @Test func `a commit in which our seat has not moved decides nothing, nor does an old one`() throws {

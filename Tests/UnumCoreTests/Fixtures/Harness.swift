@@ -150,7 +150,7 @@ struct Harness {
       case .resolve(let seed):
         let address = Harness.address(hosts[index].seeds[seed])
         handle(index, .resolved(seed: seed, [address], failure: nil))
-      case .storeVotes(let votes, let stamp): (hosts[index].disk, isStoring) = ((votes, stamp), true)
+      case .storeVotes(let votes, let stamp, _): (hosts[index].disk, isStoring) = ((votes, stamp), true)
       case .left: hosts[index].isRunning = false
       case .notify, .keepConnections, .dial, .publish, .retract, .answer, .readiness, .report, .store, .publishMembers,
         .confirmFresh:

@@ -14,6 +14,7 @@ struct Peer: Equatable {
   var name: String
   var stamp = Stamp.initial
   var lineage = Lineage.unknown
+  var timeLeft: Duration?
   var isAuthoritative = true
   var isHeldBack = false
   var isLossy = false
@@ -39,6 +40,7 @@ struct Peer: Equatable {
     (sender.cookie, sender.isLossy) = (cookie, isLossy)
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.lineage = lineage
+    message.timeLeft = timeLeft
     return message
   }
 }
@@ -76,7 +78,7 @@ struct NodeFixture {
 
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
-    lastSeen: [LastSeen] = [], restored: Stamp = .initial, votes: VoterRecord? = nil,
+    lastSeen: [LastSeen] = [], restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
@@ -87,7 +89,7 @@ struct NodeFixture {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: StampWithLineage(restored), lastSeen: lastSeen, votes: votes)
+      restored: StampWithLineage(restored), timeLeft: timeLeft, lastSeen: lastSeen, votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
   }
@@ -293,7 +295,7 @@ extension [Effect] {
 
   var reports: [Report] { compactMap { if case .report(let report) = $0 { report } else { nil } } }
   var answers: [Answer] { compactMap { if case .answer(_, let answer) = $0 { answer } else { nil } } }
-  var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _) = $0 { votes } else { nil } } }
+  var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
 
   /// The records about a member, in all datagrams, in order.

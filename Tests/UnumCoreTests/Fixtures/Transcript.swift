@@ -113,14 +113,15 @@ struct Transcript {
     case .report(.summary): return nil
     case .report(let report): return shown.contains("report") ? text(report) : nil
     case .resolve: return shown.contains("resolve") ? "resolves a seed" : nil
-    case .store(let stamp, _): return shown.contains("store") ? "stores \(text(stamp))" : nil
-    case .storeVotes(let record, _): return shown.contains("store") ? "stores \(record.inWords)" : nil
+    case .store(let stamp, _, _): return shown.contains("store") ? "stores \(text(stamp))" : nil
+    case .storeVotes(let record, _, _): return shown.contains("store") ? "stores \(record.inWords)" : nil
     }
   }
 
   private func text(_ report: Report) -> String {
     switch report {
     case .valueChanged(let from, let to, let notifier): "\(text(from)) becomes \(text(to)), says \(notifier)"
+    case .timerEnded(let stamp): "ends \(text(stamp))"
     case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
     case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
@@ -187,6 +188,7 @@ struct Transcript {
     case .accepted(let stamp): text(stamp)
     case .aboveCeiling: "above the ceiling"
     case .overloaded: "overloaded"
+    case .timerRunning: "a timer runs"
     case .agreed(let outcome): outcome.inWords
     case .notAgreed(let current): "not agreed: it is \(text(current))"
     case .notReady(let state): "not ready: \(state)"

@@ -39,6 +39,14 @@ import Testing
     #expect(!fixture.pass(.seconds(10)).reports.contains(where: isGivenUp))
   }
 
+  @Test func `a timed write that starts its generation over still ends`() {
+    var fixture = ahead(by: 3).fixture
+    _ = fixture.handle(.writeRequested(.setTimed(5, for: .seconds(2), then: 9), RequestID(2)))
+    fixture.wallAtStart = NodeFixture.wall
+    fixture.pass(.seconds(5))
+    #expect(fixture.node.stamp == Stamp(generation: 2, value: 9))
+  }
+
   @Test func `a node whose clock is corrected adopts the members' stamp, and sends none that they refuse`() {
     var (right, wrong) = (Peer(1), Peer(2))
     right.stamp = Stamp(generation: 7, value: 70)

@@ -9,7 +9,7 @@ import Testing
   private func stamp(_ generation: UInt64, _ value: Int64) -> Stamp { Stamp(generation: generation, value: value) }
 
   private func stored(_ effects: [Effect]) -> [Stamp] {
-    effects.compactMap { if case .store(let stamp, _) = $0 { stamp } else { nil } }
+    effects.compactMap { if case .store(let stamp, _, _) = $0 { stamp } else { nil } }
   }
 
   @Test func `a write is not visible before the disk has it`() {
@@ -137,7 +137,7 @@ import Testing
     #expect(fixture.node.readinessState == .ready(.synchronised))
     #expect(
       fixture.handle(.setRequested(4, RequestID(2))).contains {
-        if case .store(stamp(1, 4), _) = $0 { true } else { false }
+        if case .store(stamp(1, 4), _, _) = $0 { true } else { false }
       })
     #expect(fixture.handle(.stored).answers == [.accepted(stamp(1, 4))])
   }

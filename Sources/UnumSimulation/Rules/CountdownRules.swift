@@ -1,0 +1,102 @@
+// No process counts a timer for longer than it has to.
+//
+// The rules keep a count of their own for each process. It begins with the whole duration when the process learns the
+// stamp, or with what its disk has when it starts, and each member's datagram may shorten it. Nothing makes it longer:
+// no stall, no turn of the wall clock, no change of proposer. So a node is late by no more than the time that the stamp
+// took to reach it.
+
+internal import UnumCore
+
+/// The rules of the count of one process.
+struct CountdownRules {
+  private let cluster: UInt64
+  private let hasVoters: Bool
+  /// The process's clock. Its rate changes only while the host is down.
+  private let clock: HostClock
+  /// The timed stamp that the process holds, and the true time at which its count runs out.
+  private var count: (stamp: Stamp, end: Instant)?
+  /// From when on nothing keeps the process from waking up in time.
+  private var punctualFrom = Instant.distantFuture
+
+  init(_ settings: Settings = Settings(), clock: HostClock = HostClock(origin: 0)) {
+    cluster = Hash.of(settings.clusterIdentity)
+    hasVoters = settings.voters != nil
+    self.clock = clock
+  }
+
+  /// The process holds this stamp from now on.
+  /// - Parameter left: what is left of its timer; nil for all of it.
+  mutating func begin(_ stamp: Stamp, left: Duration? = nil, at time: Instant) {
+    count = stamp.timer.map { (stamp, end(after: left ?? $0.duration, from: time)) }
+  }
+
+  /// Notes whether the host runs, and is not busy.
+  mutating func note(isHealthy: Bool, at time: Instant) {
+    punctualFrom = isHealthy ? min(punctualFrom, time + CountdownRules.longestLateness) : .distantFuture
+  }
+
+  mutating func check(_ step: Step, _ node: Node, _ findings: inout Findings) {
+    if !hasVoters { checkEnd(step, &findings) }
+    for effect in step.effects {
+      switch effect {
+      case .publish(let stamp), .retract(let stamp): begin(stamp, at: step.time)
+      default: break
+      }
+    }
+    guard count != nil else { return }
+    // A step may store the time that is left before it reads its datagram, but it sends afterwards.
+    for effect in step.effects { checkStored(effect, at: step.time, &findings) }
+    shorten(step, node)
+    checkSent(step, &findings)
+  }
+
+  /// A process that is held up ends the write in its first step, and any other wakes up for it.
+  private func checkEnd(_ step: Step, _ findings: inout Findings) {
+    guard let (stamp, end) = count, step.time > end + CountdownRules.rounding,
+      step.stamp == stamp || step.time > punctualFrom && end > punctualFrom
+    else { return }
+    findings.broken(.timersEndOnTime, "holds \(stamp.inWords) \((step.time - end).inWords) after its end")
+  }
+
+  private mutating func shorten(_ step: Step, _ node: Node) {
+    guard let (stamp, end) = count, case .received(let bytes, let source) = step.event, Peek(bytes)?.stamp == stamp,
+      let message = try? Wire.decode(bytes, cluster: cluster), let left = message.timeLeft,
+      source == message.sender.address, node.recognizes(message.sender.cookie, of: source),
+      let member = node.copy(of: source), member.incarnation == message.sender.incarnation,
+      member.convergence == .current
+    else { return }
+    count = (stamp, min(end, self.end(after: left, from: step.time)))
+  }
+
+  private func checkStored(_ effect: Effect, at time: Instant, _ findings: inout Findings) {
+    switch effect {
+    case .store(let stamp, _, let left), .storeVotes(_, let stamp, let left):
+      check(left, of: stamp, "stores", at: time, &findings)
+    default: break
+    }
+  }
+
+  /// Decoding is slow, and all datagrams of one step say the same.
+  private func checkSent(_ step: Step, _ findings: inout Findings) {
+    for case .send(let bytes, _) in step.effects where Peek(bytes)?.stamp == count?.stamp {
+      guard let message = try? Wire.decode(bytes, cluster: cluster) else { continue }
+      return check(message.timeLeft, of: message.stamp, "sends", at: step.time, &findings)
+    }
+  }
+
+  private func check(_ left: Duration?, of stamp: Stamp, _ verb: String, at time: Instant, _ findings: inout Findings) {
+    guard let count, count.stamp == stamp, let left = left ?? stamp.timer?.duration else { return }
+    let excess = end(after: left, from: time) - max(count.end, time)
+    guard excess > CountdownRules.rounding else { return }
+    findings.broken(.timeLeftIsTrue, "\(verb) \(excess.inWords) too much as the time left of \(stamp.inWords)")
+  }
+
+  private func end(after left: Duration, from time: Instant) -> Instant {
+    clock.trueTime(of: clock.now(at: time).monotonic + left)
+  }
+
+  /// The time left is rounded up to a millisecond, and a wake-up comes up to 0.1 ms late.
+  private static let rounding: Duration = .microseconds(1100)
+  /// A wake-up that was set while its host was busy may be this late.
+  private static let longestLateness: Duration = .milliseconds(400)
+}

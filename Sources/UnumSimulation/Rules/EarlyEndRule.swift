@@ -1,0 +1,52 @@
+// No timed write ends before the fastest clock of the cluster has counted its whole duration.
+//
+// The count begins when the first process holds the stamp or, with voters, when the disks commit it. Wall clocks play
+// no part.
+
+internal import UnumCore
+
+/// The rule about the earliest end of each timed write, for the whole cluster.
+struct EarlyEndRule {
+  private struct Start {
+    var time: Instant
+    var duration: Duration
+  }
+
+  /// When each timed stamp began, by its end. Concurrent writes may have the same end.
+  private var starts: [Stamp: [Stamp: Start]] = [:]
+  /// By how many millionths the fastest clock so far has run too fast.
+  private var drift: Int64 = 0
+
+  /// A process starts with this clock.
+  mutating func note(_ clock: HostClock) { drift = max(drift, clock.drift) }
+
+  /// A process holds this stamp, or the voters have committed it.
+  mutating func began(_ stamp: Stamp, at time: Instant) {
+    guard let end = stamp.end, let timer = stamp.timer, starts[end]?[stamp] == nil else { return }
+    starts[end, default: [:]][stamp] = Start(time: time, duration: timer.duration)
+  }
+
+  /// Without voters, an end is a stamp that nobody wrote. From its first appearance on, nodes may hold it.
+  mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout Findings) {
+    for case .publish(let stamp) in step.effects {
+      began(stamp, at: step.time)
+      history.noteEnd(of: stamp)
+      guard starts[stamp] != nil, !history.wasWritten(stamp) else { continue }
+      check(stamp, at: step.time, &findings)
+      history.mayHold(stamp)
+    }
+  }
+
+  /// Checks the first appearance of a stamp, if it is an end.
+  func check(_ stamp: Stamp, at time: Instant, _ findings: inout Findings) {
+    guard let due = starts[stamp]?.values.map(earliestEnd).min(), time + EarlyEndRule.rounding < due else { return }
+    findings.broken(.timersAreNeverEarly, "\(stamp.inWords) ends a timed write \((due - time).inWords) early")
+  }
+
+  private func earliestEnd(_ start: Start) -> Instant {
+    start.time + start.duration * 1_000_000 / (1_000_000 + drift)
+  }
+
+  /// Each reading of a simulated clock is rounded to a microsecond.
+  private static let rounding: Duration = .microseconds(5)
+}

@@ -1,0 +1,65 @@
+// Timed writes on running nodes: the log, the history, the disk and signatures. The core's tests have the rules.
+
+import Foundation
+import NIOPosix
+import TestHelpers
+import Testing
+import UnumCore
+
+@testable import Unum
+
+@Suite(.ownThreads) struct TimedWriteTests {
+  private let directory = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)")
+    .path
+
+  @Test(arguments: [[], ["n1"]])
+  func `the log and the history call the end the end of that write`(voters: [String]) async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let log = Log()
+    let one = try await TestNode.start(log: log) {
+      $0.voters = voters
+      $0.dataDirectory = directory
+    }
+    if !voters.isEmpty { try await eventually("it votes") { (try? await one.node.readLinearizable()) != nil } }
+    try await one.node.set(1, for: .seconds(1), timeout: voters.isEmpty ? nil : .seconds(60))
+    try await eventually("it ends") {
+      log.contains("NewVal: 42 Gen: 2 Notifier: timer (the end of the timed write 1.1.1000.42)")
+    }
+    #expect(log.contains("(for 1s, then 42)"))
+    #expect(one.node.metrics.first { $0.name == "unum_timed_sets_total" }?.samples.first?.text == "1")
+    #expect(one.node.history.suffix(2).map(\.origin) == [.application, .timer])
+    #expect(one.node.current == Stamp(generation: 2, value: 42) && one.node.timeLeft == nil)
+    try await one.stop()
+  }
+
+  @Test func `a duration or a bit that is out of range is refused`() async throws {
+    let one = try await TestNode.start()
+    for change in [Write.Change.setTimed(1, for: .zero, then: nil), .setBit(64, to: true), .setBit(-1, to: true)] {
+      let error = await #expect(throws: StoreError.self) { try await one.node.write(Write(change)) }
+      #expect(error?.code == .invalid)
+    }
+    #expect(one.node.current == .initial)
+    try await one.stop()
+  }
+
+  @Test func `a node goes on from the time that its disk has left`() async throws {
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let stamp = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(86_400), then: 0))
+    let settings = try AgentConfiguration(TestNode.configuration()).settings
+    try await Disk(directory, cluster: settings.clusterIdentity).close(
+      with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .seconds(60), on: Loopback.group.next())
+    let log = Log()
+    let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
+    let left = try #require(one.node.timeLeft)
+    #expect(one.node.current == stamp && left > .seconds(3000) && left <= .seconds(3600))
+    #expect(log.contains("has 1 of generation 7 (for 1d, then 0), with 1h 0m 0s left"))
+    try await one.stop()
+  }
+
+  @Test func `a signature covers the timer`() throws {
+    let signatures = NotifySignatures(try EncryptionFixtures.ring(1), cluster: "unum")
+    let timers = [(1, 0), (2, 0), (1, 1)].map { Stamp.Timer(duration: .seconds($0.0), then: Int64($0.1)) } + [nil]
+    let texts = timers.map { signatures.signature(of: Stamp(generation: 1, value: 5, timer: $0), .unknown, by: "n1") }
+    #expect(Set(texts).count == timers.count)
+  }
+}
