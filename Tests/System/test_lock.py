@@ -12,6 +12,7 @@ import re
 import select
 import shlex
 import signal
+import socket
 import subprocess
 import time
 
@@ -140,12 +141,27 @@ def test_a_holder_whose_value_is_replaced_ends_its_command_and_leaves_the_value(
     assert (holder.wait(PATIENCE), state(voter)["value"]) == (LOST, 7)
 
 
-@pytest.mark.parametrize("redirection", ["", "< /dev/null"])
-def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, redirection):
+def test_a_lock_that_is_broken_just_before_the_command_ends_counts_as_lost(lock, voter):
+    holder = lock("echo; read end", "--for", "1h")
+    holder.stdout.readline()
+    voter.ask("POST /set/0")
+    assert "has become 0" in holder.communicate("\n", PATIENCE)[1] and holder.returncode == LOST
+
+
+def test_a_silent_node_costs_no_time_and_is_named_as_the_cause_if_it_is_the_only_one(voter):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        silent = f"127.0.0.1:{server.getsockname()[1]}"
+        assert unum(f"lock --timeout 4s {silent} {voter.url} -- echo ran").stdout == "ran\n"
+        done = unum(f"lock --timeout 200ms {silent} -- echo ran")
+        assert done.returncode == NOT_ACQUIRED and "have not answered" in done.stderr
+
+
+@contextlib.contextmanager
+def at_a_terminal(script):
+    """Runs a script. Yields its shell, and a function that waits for a text and then types."""
     ours, its = pty.openpty()
-    asking = "echo first?; read a < /dev/tty; echo got $a; read a < /dev/tty; echo got $a"
-    script = f"{PROGRAM} lock {voter.url} -- sh -c '{asking}' {redirection}; echo last?; read a; echo got $a"
-    shell = subprocess.Popen(["setsid", "--ctty", "sh", "-c", script], env=ENVIRONMENT, stdin=its, stdout=its, stderr=its)
+    shell = subprocess.Popen(["setsid", "--ctty", "env", "--default-signal", "bash", "-c", script], env=ENVIRONMENT,
+                             stdin=its, stdout=its, stderr=its)
     seen = bytearray()
 
     def shows(text):
@@ -153,17 +169,42 @@ def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, redirectio
             seen.extend(os.read(ours, 4096))
         return text in seen
 
+    def expect(text, answer=b""):
+        until(lambda: shows(text))
+        os.write(ours, answer)
+
     try:
-        # The second answer begins with Ctrl-Z.
-        for prompt, answer in (b"first?", b"one\n"), (b"got one", b"\x1atwo\n"), (b"last?", b"three\n"):
-            until(lambda: shows(prompt))
-            os.write(ours, answer)
-        until(lambda: shows(b"got two") and shows(b"got three"))
+        yield shell, expect
     finally:
         shell.kill()
         shell.wait()
         os.close(ours)
         os.close(its)
+
+
+@pytest.mark.parametrize("redirection", ["", "< /dev/null"])
+def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, redirection):
+    asking = "echo first?; read a < /dev/tty; echo got $a; read a < /dev/tty; echo got $a"
+    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{asking}' {redirection}; read a; echo got $a") as (_, expect):
+        expect(b"first?", b"one\n")
+        # This answer begins with Ctrl-Z.
+        expect(b"got one", b"\x1atwo\n")
+        expect(b"got two", b"three\n")
+        expect(b"got three")
+
+
+def test_the_rest_of_a_pipeline_keeps_the_terminal(voter):
+    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- yes | (read y; read a < /dev/tty; echo got $a)") as (_, expect):
+        expect(b"", b"one\n")
+        expect(b"got one")
+
+
+@pytest.mark.parametrize("first", ["true", "read a"], ids=["plain", "with the terminal"])
+def test_ctrl_c_ends_the_script_around_it_too(voter, first):
+    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{first}; echo runs; exec sleep 100'; exit 0") as (shell, expect):
+        expect(b"", b"\n")
+        expect(b"runs", b"\x03")
+        assert (shell.wait(PATIENCE), state(voter)["value"]) == (-signal.SIGINT, 0)
 
 
 def cut(host):

@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from loopback import JSON, complaint, until, unum
+from loopback import JSON, complaint, run, until, unum
 from test_voters import Cluster, is_ready
 
 
@@ -144,6 +144,7 @@ def test_a_wrong_request_writes_nothing(node):
     stamp = post(node, "/set/5").stamp
     for target in "1?for=999ms", "1?for=31d", "1?for=0", "1?for=", "1?for=soon", "1?then=0", "1?for=5s&then=x", "bit-3/on?for=5s":
         assert node.ask(f"POST /set/{target}").status == 400, target
+    assert run(["curl", "-sw", "%{http_code}", "-d", "for=5s", f"{node.url}/set/1"]).endswith("400")
     assert node.ask("POST /set/bit-64/on").status in (400, 404)
     for line in "set 1 --then 0", "set 1 --for 31d", "set --bit 64 on", "get --hex --json":
         complaint(unum(line, UNUM_ADDR=node.url), 64)

@@ -175,8 +175,15 @@ private final class FakeVoters: ValueStore {
     voters.replace(with: 7)
     if renews { try await lease.renew() }
     #expect(lease.standing() == (renews ? .mustStop : .mayRun))
-    await lease.release()
+    #expect(await lease.release()?.value == (renews ? nil : 7))
     #expect(voters.stamp.value == 7)
+  }
+
+  @Test func `a release whose answer is lost is not taken for somebody else's write`() async throws {
+    let lease = try await held()
+    voters.fail(.answerLost(after: .zero))
+    #expect(await lease.release() == nil)
+    #expect(voters.stamp == Stamp(generation: 3, value: 0))
   }
 
   @Test(arguments: [(nil, "has no timer"), (5, "ends in 5"), (0, "holds the lock")] as [(Int64?, String)])

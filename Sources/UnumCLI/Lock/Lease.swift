@@ -27,6 +27,16 @@ final class Lease: Sendable {
     var lastFailure = "no answer"
   }
 
+  /// What the voters have said to a conditional write.
+  private struct Answer {
+    /// The present stamp.
+    var stamp: Stamp
+    /// When the last copy was sent, if that one was applied.
+    var sent: Instant?
+    /// Whether there were earlier copies, one of which may have been applied.
+    var isRepeated: Bool
+  }
+
   /// Shares of the duration, counted from `State.sent`. From 2 s on, three tries of a renewal fit before the notice.
   /// The kill leaves a tenth for a busy machine before the nine tenths that we promise. The last tenth is for clocks
   /// that drift.
@@ -34,8 +44,6 @@ final class Lease: Sendable {
   private static let latestStart = 0.4
   private static let notice = 0.6
   private static let kill = 0.8
-  /// How often a waiter uses its connection, at most. Nodes and clients close one that is idle for longer.
-  private static let warmInterval: Duration = .seconds(20)
 
   let duration: Duration
   private let store: any ValueStore
@@ -67,6 +75,7 @@ final class Lease: Sendable {
   func acquire(waits: Bool, within limit: Duration?) async throws -> UInt64? {
     let deadline = limit.map { now() + $0 }
     let token = try await Self.within(limit) { try await self.contend(waits: waits) } ?? nil
+    if token == nil, state.withLockedValue({ $0.nodes.isEmpty }) { report("the voters have not answered") }
     return deadline.map { now() < $0 } ?? true ? token : nil
   }
 
@@ -104,17 +113,21 @@ final class Lease: Sendable {
   }
 
   /// Frees the lock if it is ours. If a write is open, this either comes first and voids it, or finds its result.
-  func release() async {
+  /// - Returns: somebody else's stamp, if that has certainly replaced ours since the last renewal.
+  @discardableResult
+  func release() async -> Stamp? {
     let stamps = state.withLockedValue { $0.stamps }
-    let isDone: Bool? = try? await Self.within(requestLimit * 3) {
-      var current = stamps.first
-      for stamp in stamps where stamp == current {
-        current = try await self.send(Write(.set(0), ifCurrent: stamp), outlastsRefusals: false).stamp
-      }
-      return true
+    guard let first = stamps.first else { return nil }
+    let answer = try? await Self.within(requestLimit * 3) {
+      let answer = try await self.send(Write(.set(0), ifCurrent: first), outlastsRefusals: false)
+      guard stamps.dropFirst().contains(answer.stamp) else { return answer }
+      return try await self.send(Write(.set(0), ifCurrent: answer.stamp), outlastsRefusals: false)
     }
-    guard isDone == nil, state.withLockedValue({ $0.sent != nil }) else { return }
-    report("could not release the lock; its timer of \(Quantity.seconds(duration)) will")
+    if let answer { return answer.sent == nil && !answer.isRepeated ? answer.stamp : nil }
+    if state.withLockedValue({ $0.sent != nil }) {
+      report("could not release the lock; its timer of \(Quantity.seconds(duration)) will")
+    }
+    return nil
   }
 
   // MARK: Waiting
@@ -122,7 +135,6 @@ final class Lease: Sendable {
   private func contend(waits: Bool) async throws -> UInt64? {
     var stamp = try await firstStamp(waits: waits)
     var changes: StampSequence.Iterator?
-    var warmed: Instant?
     var said: String?
     while true {
       if stamp.value == 0 {
@@ -137,10 +149,6 @@ final class Lease: Sendable {
       if changes == nil { changes = store.watch().makeAsyncIterator() }
       guard let next = try await changes?.next() else { throw CancellationError() }
       stamp = next
-      guard stamp.value != 0, warmed.map({ now() - $0 > Self.warmInterval }) ?? true else { continue }
-      // The watch occupies a connection. This opens another, so that the attempt needs no handshake.
-      _ = try? await askOneNode { try await $0.read() }
-      warmed = now()
     }
   }
 
@@ -148,14 +156,34 @@ final class Lease: Sendable {
   private func firstStamp(waits: Bool) async throws -> Stamp {
     var hasReported = false
     while true {
-      do throws(StoreError) {
-        return try await store.readLinearizable()
-      } catch {
+      do {
+        return try await readFromQuickestNode()
+      } catch let error as StoreError {
         guard waits, error.code.isRetryable, error.failures.contains(where: \.isFromNode) else { throw error }
         if !hasReported { report("\(error); still trying") }
         hasReported = true
       }
       try await Task.sleep(for: requestLimit / 4)
+    }
+  }
+
+  /// Asks all nodes at once, so that a silent one costs no time. The node that answers gets the writes first.
+  /// - Throws: a node's own error if there is one, which says more than that another node cannot be reached.
+  private func readFromQuickestNode() async throws -> Stamp {
+    let found = await findNodes()
+    let nodes = found.isEmpty ? [store] : found
+    return try await withThrowingTaskGroup(of: (index: Int, stamp: Stamp).self) { tasks in
+      for (index, node) in nodes.enumerated() { tasks.addTask { (index, try await node.readLinearizable()) } }
+      defer { tasks.cancelAll() }
+      var errors: [StoreError] = []
+      while let result = await tasks.nextResult() {
+        do {
+          let (index, stamp) = try result.get()
+          state.withLockedValue { $0.nodes = Array(nodes[index...] + nodes[..<index]) }
+          return stamp
+        } catch let error as StoreError { errors.append(error) }
+      }
+      throw errors.first { $0.failures.contains(where: \.isFromNode) } ?? errors[0]
     }
   }
 
@@ -206,16 +234,17 @@ final class Lease: Sendable {
 
   /// Repeats a conditional write until the voters apply or refuse it.
   /// - Parameter outlastsRefusals: whether to go on after an error such as a wrong token, whose file may be replaced.
-  /// - Returns: the present stamp, and when the last copy was sent if that one was applied.
-  private func send(_ write: Write, outlastsRefusals: Bool) async throws -> (stamp: Stamp, sent: Instant?) {
+  private func send(_ write: Write, outlastsRefusals: Bool) async throws -> Answer {
     var failures = 0
     while true {
       try Task.checkCancellation()
       let sent = now()
       do {
-        return (try await askOneNode { try await $0.write(write).stamp }, sent)
+        return Answer(stamp: try await sendToOneNode(write), sent: sent, isRepeated: failures > 0)
       } catch let error as StoreError {
-        if error.code == .conditionFailed, let current = error.current { return (current, nil) }
+        if error.code == .conditionFailed, let current = error.current {
+          return Answer(stamp: current, sent: nil, isRepeated: failures > 0)
+        }
         guard outlastsRefusals || error.code.isRetryable || error.code == .unknown else { throw error }
         try Task.checkCancellation()
         state.withLockedValue { $0.lastFailure = error.description }
@@ -228,13 +257,13 @@ final class Lease: Sendable {
   }
 
   /// Asks the node that answered last. After a failure it is the next one's turn.
-  private func askOneNode(_ request: @escaping @Sendable (any ValueStore) async throws -> Stamp) async throws -> Stamp {
+  private func sendToOneNode(_ write: Write) async throws -> Stamp {
     let known = state.withLockedValue { $0.nodes }
     let nodes = known.isEmpty ? await findNodes() : known
     let node = nodes.first ?? store
     state.withLockedValue { $0.nodes = nodes }
     do {
-      if let stamp = try await Self.within(requestLimit, { try await request(node) }) { return stamp }
+      if let stamp = try await Self.within(requestLimit, { try await node.write(write).stamp }) { return stamp }
       throw StoreError(.unknown, "a node did not answer within \(Quantity.seconds(requestLimit))")
     } catch let error as StoreError where error.code != .conditionFailed && !Task.isCancelled {
       state.withLockedValue { $0.nodes = Array(nodes.dropFirst()) }

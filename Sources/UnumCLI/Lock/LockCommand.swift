@@ -60,16 +60,19 @@ struct LockCommand: AsyncParsableCommand {
         let holder = LockHolder(program, Array(command.dropFirst()), lease: lease, watchdog: watchdog, on: client.loop)
         return await takeTurn(as: holder, of: lease, within: limit)
       }
+      // A shell goes on with its script after Ctrl-C, unless the program that it waits for dies of the signal.
+      if status == Status.signal(UnixSignal.sigint.rawValue) { JobControl.endByInterrupt() }
       if status != 0 { throw ExitCode(status) }
     }
   }
 
   private func leaseDuration() throws(ConfigurationError) -> Duration {
-    let time = try Quantity.time("--for", duration, atMost: Self.longest)
-    guard Stamp.Timer(duration: time, then: 0)?.duration == time else {
+    guard let time = try? Quantity.time("--for", duration, atMost: Self.longest),
+      Stamp.Timer(duration: time, then: 0)?.duration == time
+    else {
       throw ConfigurationError(
-        given: "--for \(duration)", problem: "no timer has that duration", remedy: "give whole milliseconds, 1s or more"
-      )
+        given: "--for \(duration)", problem: "not a time from 1 s to 1 h, in whole milliseconds",
+        remedy: "give one such as 10s; the lock is renewed for as long as the command runs")
     }
     return time
   }
@@ -100,15 +103,19 @@ struct LockCommand: AsyncParsableCommand {
         }
       }
       defer { tasks.cancelAll() }
-      let status: Int32
       do {
         let token = try await wait(for: lease, within: limit, until: forWait.stream)
-        status = await holder.run(token: token, forwarding: forCommand.stream)
+        let status = await holder.run(token: token, forwarding: forCommand.stream)
+        guard let other = await lease.release(), ![Status.lost, Status.notAcquired].contains(status) else {
+          return status
+        }
+        Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
+        return Status.lost
       } catch {
-        status = Self.status(afterWait: error)
+        let status = Self.status(afterWait: error)
+        await lease.release()
+        return status
       }
-      await lease.release()
-      return status
     }
   }
 

@@ -37,10 +37,9 @@ final class LockHolder: Sendable {
       return LockCommand.Status.notAcquired
     }
     let terminal = JobControl()
-    terminal.lend(to: watchdog.group)
     let timer = loop.scheduleRepeatedTask(initialDelay: checkInterval, delay: checkInterval) { [self] _ in
       enforceLease()
-      terminal.lend(to: watchdog.group)
+      terminal.lendIfNeeded(to: watchdog.group)
       supervisor.reapOrphans()
     }
     let status = await withDiscardingTaskGroup { tasks in
@@ -54,7 +53,7 @@ final class LockHolder: Sendable {
     let stopped = loop.makePromise(of: Void.self)
     timer.cancel(promise: stopped)
     try? await stopped.futureResult.get()
-    terminal.takeBack(from: watchdog.group)
+    terminal.takeBack(from: watchdog.group, status: status)
     // This ends the watchdog, and any process that was forked while the supervisor looked for the last ones.
     watchdog.group.send(.kill)
     guard isLost.withLockedValue({ $0 }) else { return status }

@@ -21,21 +21,32 @@ struct JobControl {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
   }
 
-  /// Puts the command in the foreground if we are there, and if the terminal is its input or it has been stopped for
-  /// using it, as for a password. Otherwise the terminal stays with the script or the pipeline around us.
-  func lend(to group: ProcessGroup) {
+  /// Puts the command in the foreground if we are there and it has been stopped for using the terminal, as for a
+  /// password. Until then the terminal stays with the script or the pipeline around us.
+  func lendIfNeeded(to group: ProcessGroup) {
     let foreground = tcgetpgrp(terminal)
     guard foreground == getpgrp() || group.identifiers.contains(foreground) else { return }
     var info = unsafe siginfo_t()
     _ = unsafe waitid(P_PID, id_t(group.identifier), &info, WSTOPPED | WNOHANG)
-    let isStopped = unsafe info.si_signo != 0
-    let wanted = getpgid(group.identifier)
-    let isMoved = foreground != wanted && (isStopped || isatty(STDIN_FILENO) == 1) && tcsetpgrp(terminal, wanted) == 0
-    guard isStopped || isMoved else { return }
+    guard unsafe info.si_signo != 0 else { return }
+    tcsetpgrp(terminal, getpgid(group.identifier))
     for identifier in group.identifiers { kill(-identifier, SIGCONT) }
   }
 
-  func takeBack(from group: ProcessGroup) {
-    if group.identifiers.contains(tcgetpgrp(terminal)) { tcsetpgrp(terminal, getpgrp()) }
+  /// Ctrl-C has reached only the command while that had the terminal, so the script around us gets it now.
+  /// - Parameter status: the command's, as a shell would report it.
+  func takeBack(from group: ProcessGroup, status: Int32) {
+    guard group.identifiers.contains(tcgetpgrp(terminal)) else { return }
+    tcsetpgrp(terminal, getpgrp())
+    if status == 128 + SIGINT { kill(0, SIGINT) }
+  }
+
+  /// Ends this process as Ctrl-C would. It returns in the first process of a container, which no such signal ends.
+  static func endByInterrupt() {
+    var all = sigset_t()
+    _ = unsafe sigfillset(&all)
+    _ = signal(SIGINT, SIG_DFL)
+    _ = unsafe pthread_sigmask(SIG_UNBLOCK, &all, nil)
+    raise(SIGINT)
   }
 }

@@ -83,6 +83,7 @@ final class RouteRequest: Sendable {
   /// Refuses unknown and repeated parameters: a request may ask for a guarantee, and a typing error must not
   /// take that away.
   func checkParameters() throws(HTTPProblem) {
+    try refuseParametersInBody()
     guard !parameters.isEmpty, let own = route.parameters else { return }
     for (index, (name, _)) in parameters.enumerated() {
       guard own.contains(name) || name == "format" || name == "cluster" else {
@@ -97,6 +98,15 @@ final class RouteRequest: Sendable {
       }
     }
     _ = try parameter("format", is: "json or text", Format.init(rawValue:))
+  }
+
+  /// `curl -d for=30m` would otherwise write for ever. Other bodies beside a value in the path, such as a webhook's, are
+  /// not meant for us.
+  private func refuseParametersInBody() throws(HTTPProblem) {
+    guard let bytes = body?.readableBytesView, !bytes.isEmpty,
+      let name = route.parameters?.first(where: { bytes.starts(with: "\($0)=".utf8) })
+    else { return }
+    throw .badRequest("Nothing was done: \(name)= belongs in the query, after a ? in the address, and not in the body.")
   }
 
   /// A parameter as `read` understands it; nil if it is not there.

@@ -144,7 +144,7 @@ import Testing
   }
 
   @Test func `a later version's message or operation is refused, and its problem is still a problem`() throws {
-    #expect(refusal([12]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 3]) == .unsupported)
+    #expect(refusal([12]) == .unsupported && refusal([5] + Self.words(100, 11, 5) + [0, 1, 10]) == .unsupported)
     let forwardingToken = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .timeout)
     #expect(
       try decode([7] + Self.words(8, 9) + [200, 1, 200, 0]).get()

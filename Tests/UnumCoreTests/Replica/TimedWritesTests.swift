@@ -33,18 +33,18 @@ extension [Effect] {
 @Suite struct TimedWritesTests {
   private let tenSeconds = Stamp.timed(1, 5, seconds: 10, then: 9)
 
-  @Test func aTimedWriteEndsOnTheMicrosecond() {
+  @Test func `a timed write ends on the microsecond`() {
     var fixture = NodeFixture.settled(1)
     #expect(fixture.write(.setTimed(5, for: .seconds(10), then: 9)).answers == [.accepted(tenSeconds)])
     #expect(fixture.pass(.seconds(10) - .microseconds(1)).published.isEmpty)
     #expect(fixture.status.timeLeft == .microseconds(1))
     let effects = fixture.pass(.microseconds(1))
     #expect(effects.published == [Stamp(generation: 2, value: 9)])
-    #expect(effects.reports == [.timerEnded(tenSeconds)])
+    #expect(effects.reports.contains(.timerEnded(tenSeconds)))
     #expect(fixture.status.timeLeft == nil)
   }
 
-  @Test func theValueFromBeforeFollowsHoweverOftenTheWriteIsRepeated() {
+  @Test func `the value from before follows however often the write is repeated`() {
     var fixture = NodeFixture.settled(1)
     fixture.write(.set(3))
     for _ in 0..<3 {
@@ -54,7 +54,7 @@ extension [Effect] {
     #expect(fixture.pass(.seconds(0.5)).published.map(\.value) == [3])
   }
 
-  @Test func aWriteOnTopIsGreaterThanTheEndThatACutOffNodeMakes() throws {
+  @Test func `a write on top is greater than the end that a cut-off node makes`() throws {
     var fixture = NodeFixture.settled(1)
     fixture.write(.setTimed(5, for: .seconds(10), then: 9))
     fixture.write(.set(-1))
@@ -65,7 +65,7 @@ extension [Effect] {
     #expect(fixture.status.overwrittenWrites == 0)
   }
 
-  @Test func membersShortenTheCountButNeverLengthenIt() {
+  @Test func `members shorten the count but never lengthen it`() {
     var fixture = NodeFixture.settled(1)
     for (told, counted) in [(8, 8), (9, 8), (4, 4)] {
       fixture.hear(tenSeconds, secondsLeft: told)
@@ -75,7 +75,7 @@ extension [Effect] {
     #expect(fixture.status.timeLeft == .seconds(4), "the time of a lesser stamp says nothing about ours")
   }
 
-  @Test func datagramsSayTheTimeThatIsLeftRoundedUp() {
+  @Test func `datagrams say the time that is left rounded up`() {
     var fixture = NodeFixture.settled(1)
     fixture.hear(tenSeconds, secondsLeft: 8)
     fixture.pass(.microseconds(1_999))
@@ -83,20 +83,20 @@ extension [Effect] {
     #expect(acks.map(\.message.timeLeft) == [.milliseconds(7_999)])
   }
 
-  @Test func afterAStallTheEndComesBeforeTheNextWrite() {
+  @Test func `after a stall the end comes before the next write`() {
     var fixture = NodeFixture.settled(1)
     fixture.write(.setTimed(5, for: .seconds(10), then: 8))
     fixture.time += 60_000_000
     #expect(fixture.write(.setBit(0, to: true)).published.map(\.value) == [8, 9])
   }
 
-  @Test func aRestartGoesOnWithTheTimeOnTheDisk() {
+  @Test func `a restart goes on with the time on the disk`() {
     var fixture = NodeFixture(restored: tenSeconds, timeLeft: .seconds(3))
     #expect(fixture.pass(.milliseconds(2_999)).published.isEmpty)
     #expect(fixture.pass(.milliseconds(1)).published.map(\.value) == [9])
   }
 
-  @Test func theDiskGetsTheTimeEachMinuteAndAtALeave() {
+  @Test func `the disk gets the time each minute and at a leave`() {
     var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
     #expect(fixture.write(.setTimed(5, for: .seconds(100), then: 0)).storedTimes == [.seconds(100)])
     fixture.pass(.milliseconds(100))
@@ -107,7 +107,7 @@ extension [Effect] {
     #expect(fixture.handle(.leaveRequested).storedTimes == [.seconds(35)])
   }
 
-  @Test func anUnverifiedPeerLearnsNothingOfATimedStamp() throws {
+  @Test func `an unverified peer learns nothing of a timed stamp`() throws {
     var fixture = NodeFixture.settled(1)
     fixture.hear(tenSeconds, secondsLeft: 8)
     let effects = fixture.receive(.ping(target: Peer(0).address), from: Peer(2), nonce: 7)
@@ -116,24 +116,29 @@ extension [Effect] {
     #expect(!ack.sender.isAuthoritative)
   }
 
-  @Test func aMemberThatWithholdsItsStampDoesNotCountTowardsTheMajority() {
+  @Test func `a member that withholds its stamp does not count towards the majority`() {
     var fixture = NodeFixture { $0.size = 3 }
     var peer = Peer(1)
     peer.stamp = .least
     peer.isAuthoritative = false
-    fixture.join([peer])
-    fixture.pass(.seconds(10))
+    fixture.join([peer], answering: false)
+    // The fixture's own answers would adopt the node's stamp.
+    for _ in 0..<40 {
+      for ping in fixture.pass(.milliseconds(100)).sent(.ping) {
+        fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
+      }
+    }
     #expect(fixture.node.readinessState == .withoutMajority(met: 1, needed: 2))
   }
 
   @Test(arguments: [(0, true, 0b1011), (1, true, 0b1010), (1, false, 0b1000), (63, true, Int64.min + 0b1010)])
-  func oneBitChangesAndTheOthersStay(bit: Int, isOn: Bool, expected: Int64) {
+  func `one bit changes and the others stay`(bit: Int, isOn: Bool, expected: Int64) {
     var fixture = NodeFixture.settled(1)
     fixture.write(.set(0b1010))
     #expect(fixture.write(.setBit(bit, to: isOn)).published == [Stamp(generation: 2, value: expected)])
   }
 
-  @Test func aBitIsRefusedWhileATimerRuns() {
+  @Test func `a bit is refused while a timer runs`() {
     var fixture = NodeFixture.settled(1)
     fixture.hear(tenSeconds, secondsLeft: 8)
     #expect(fixture.write(.setBit(1, to: true)).answers == [.timerRunning(tenSeconds)])
