@@ -74,7 +74,8 @@ class World:
         for receiver in self.voters + self.followers:
             if receiver.name == name:
                 for delay in self.delays(sender, receiver):
-                    self.later(delay, None, self.deliver, receiver.address, sender.name, sender.shown, sender.countdown.time_left(), message)
+                    self.later(delay, None, self.deliver, receiver.address, sender.name, sender.shown,
+                               sender.countdown.time_left(), message)
 
     def deliver(self, address, sender, shown, time_left, message):
         for receiver in self.voters + self.followers:  # perhaps a later process
