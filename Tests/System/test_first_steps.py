@@ -36,10 +36,10 @@ NO_MISTAKES = {
 
 
 def test_a_client_warns_of_unknown_variables_without_their_values_and_goes_on(node):
-    done = unum("get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_BIN="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES)
+    done = unum("get", UNUM_ADDR=node.url, UNUM_ADDRESS="a", UNUM_CACHE="b", UNUM_JSON="1", UNUM_TOKEN="secret", **NO_MISTAKES)
     assert (done.returncode, done.stdout) == (0, f"{node.stamp().split('.')[1]}\n")
     assert done.stderr.replace(" is ignored: there is no such variable", "").splitlines() == [
-        "unum: UNUM_ADDRESS; did you mean UNUM_ADDR?", "unum: UNUM_BIN", "unum: UNUM_JSON; did you mean --json?",
+        "unum: UNUM_ADDRESS; did you mean UNUM_ADDR?", "unum: UNUM_CACHE", "unum: UNUM_JSON; did you mean --json?",
         "unum: UNUM_TOKEN; did you mean UNUM_TOKEN_FILE?"]
 
 

@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from loopback import JSON, complaint, run, until, unum
+from loopback import JSON, PATIENCE, complaint, run, until, unum
 from test_voters import Cluster, is_ready
 
 
@@ -103,6 +103,19 @@ def test_readers_see_the_time_left_and_what_follows(nodes):
     until(lambda: get(nodes[1])["left_ms"] < answer.json["left_ms"])
 
 
+def test_an_event_has_the_time_left(node):
+    post(node, "/set/1?for=1h")
+    assert 3500000 < next(node.watch())["data"]["left_ms"] <= 3600000
+    post(node, "/set/5")
+
+
+def test_a_notify_carries_the_timer_to_a_node_that_is_no_member(start):
+    receiver = start()
+    stamp = post(start("--notify", f"127.0.0.1:{receiver.port}").writable(), "/set/1?for=1h&then=-7").stamp
+    until(lambda: receiver.stamp().startswith("2."))
+    assert receiver.stamp() == stamp == "2.1.3600000.-7"
+
+
 def test_a_write_on_top_cancels_the_timer(nodes):
     _, earliest = write_timed(nodes[0], 1, 1)
     stamp = post(nodes[0], "/set/9?wait=all&timeout=15s").stamp
@@ -146,7 +159,7 @@ def test_a_wrong_request_writes_nothing(node):
         assert node.ask(f"POST /set/{target}").status == 400, target
     assert run(["curl", "-sw", "%{http_code}", "-d", "for=5s", f"{node.url}/set/1"]).endswith("400")
     assert node.ask("POST /set/bit-64/on").status in (400, 404)
-    for line in "set 1 --then 0", "set 1 --for 31d", "set --bit 64 on", "get --hex --json":
+    for line in "set 1 --then 0", "set 1 --for 31d", "set 1 --for 50000m", "set --bit 64 on", "get --hex --json":
         complaint(unum(line, UNUM_ADDR=node.url), 64)
     assert node.stamp() == stamp
 
@@ -190,6 +203,35 @@ def test_it_ends_after_a_restart_from_disk(start, tmp_path):
     end = write_timed(first, 1, 2)
     first.kill()
     await_end([start("--data", tmp_path / "data")], *end)
+
+
+@pytest.mark.parametrize("options", [(), ("--voters", "a")], ids=["without voters", "a voter"])
+def test_a_restart_after_a_stop_goes_on_with_the_time_that_was_left(start, tmp_path, options):
+    options = *options, "--data", tmp_path / "data"
+    first = start(*options, name="a").writable()
+    post(first, "/set/1?for=1h")
+    until(lambda: get(first)["left_ms"] < 3599000)
+    first.process.terminate()
+    assert first.process.wait(PATIENCE) == 0
+    second = start(*options, name="a")
+    assert 3500000 < until(lambda: get(second).get("left_ms")) <= 3599000
+
+
+def test_with_voters_a_linearizable_read_prints_the_time_left(voters):
+    post(voters["a"], "/set/1?for=1h&wait=all&timeout=15s")
+    assert 3500000 < json.loads(command(voters["d"], "get --linearizable --json"))["left_ms"] <= 3600000
+
+
+def test_with_voters_an_early_write_of_what_follows_is_not_called_the_end(voters):
+    """It makes the same stamp as the end would, as each release of a lock does."""
+    post(voters["a"], "/set/1?for=1h&then=0&wait=all&timeout=15s")
+    generation = post(voters["a"], "/set/0").json["generation"]
+
+    def origins():
+        entries = voters["d"].ask("GET /history", JSON).json["entries"]
+        return [entry["origin"] for entry in entries if entry["stamp"]["generation"] == generation]
+
+    assert until(origins) == ["notifier"]
 
 
 def test_with_voters_a_condition_includes_the_timer_and_all_see_the_end(voters):

@@ -119,6 +119,23 @@ private final class FakeVoters: ValueStore {
     #expect(lease.standing() == .mustBeKilled)
   }
 
+  @Test func `a holder that was paused gets no more time before the kill`() async throws {
+    let lease = try await held()
+    voters.advance(.seconds(79))
+    #expect(lease.standing() == .mustStop)
+    voters.advance(.seconds(1))
+    #expect(lease.standing() == .mustBeKilled)
+  }
+
+  @Test func `after a failure the next node gets the write`() async throws {
+    let nodes = [voters, FakeVoters()]
+    for node in nodes { node.fail(.refused(.unavailable)) }
+    let lease = Lease(for: .seconds(3600), in: voters, nodes: { nodes }, report: { _ in })
+    #expect(try await lease.acquire(waits: false, within: nil) == 2)
+    let unusedFaults = nodes.flatMap { node in node.state.withLockedValue { $0.faults } }
+    #expect(unusedFaults.isEmpty)
+  }
+
   @Test func `a renewal that is found applied counts from its first copy`() async throws {
     let lease = try await held()
     voters.advance(.seconds(20))

@@ -36,6 +36,17 @@ import UnumCore
     #expect(request.contains("seen=7.1.60000.-2 ") && request.contains("If-Match: \"7.1.60000.-2\"\r\n"))
   }
 
+  @Test func `timed writes and bits keep their condition and their wait`() async throws {
+    let node = try await FakeNode(.problem(409, "timer_running", fields: "ETag: \"7.1.60000.-2\"\r\n"))
+    let client = try client(node.address)
+    let free = Stamp(generation: 6, value: 0)
+    _ = try? await client.set(1, for: .seconds(5), ifCurrent: free, waitFor: .majority, timeout: .seconds(7))
+    _ = try? await client.setBit(3, to: true, ifCurrent: free, waitFor: .majority, timeout: .seconds(7))
+    for part in ["If-Match: \"6.0\"\r\n", "wait=majority", "timeout=7000ms"] {
+      #expect(node.requests.count { $0.contains(part) } == 2, "\(part)")
+    }
+  }
+
   @Test func `a running timer is a final refusal, with its stamp`() async throws {
     let first = try await FakeNode(.problem(409, "timer_running", fields: "ETag: \"7.1.60000.-2\"\r\n"))
     let second = try await FakeNode(.value(5))

@@ -141,7 +141,7 @@ extension StoreError {
 extension Quantity {
   /// Parses a duration option. As on a node, a bare number means seconds.
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
-    guard let time = time(text, atMost: longest) ?? time(text + "s", atMost: longest) else {
+    guard let time = time(text.last?.isNumber == true ? text + "s" : text, atMost: longest) else {
       throw ConfigurationError(
         given: "\(flag) \(text)", problem: "not a time of at most \(Quantity.seconds(longest))",
         remedy: "give one such as 500ms or 30s")

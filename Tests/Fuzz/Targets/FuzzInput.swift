@@ -102,6 +102,7 @@ struct FuzzInput {
     // Most speak for themselves; some only pretend to.
     message.sender.cookie = bits & 16 == 0 ? FuzzInput.cookie : integer()
     message.lineage = lineage()
+    message.timeLeft = message.stamp.timer?.duration
     var room = Wire.maximumPlainSize - Wire.size(of: message)
     for _ in 0..<below(24) {
       let record = record(near: clock)

@@ -218,7 +218,11 @@ private struct VoterHistory {
     try expect(record.identity == synced.identity, "the disk has become \(record.identity)")
     try expect(record.promised >= synced.promised, "the promise has fallen from \(synced) to \(record)")
     try expect(!synced.isNewer(than: record), "\(synced) has been replaced by the older \(record)")
-    try expect(VoterRecord(identity: record.identity, words: record.words) == record, "no disk can hold \(record)")
+    // The timers have a place of their own on the disk.
+    var untimed = record
+    untimed.state.stamp.timer = nil
+    for seat in untimed.state.seats.indices { untimed.state.seats[seat].before.timer = nil }
+    try expect(VoterRecord(identity: record.identity, words: record.words) == untimed, "no disk can hold \(record)")
     storing = record
   }
 

@@ -47,6 +47,17 @@ import Testing
     #expect(fixture.node.stamp == Stamp(generation: 2, value: 9))
   }
 
+  @Test func `a member's timed stamp ends on a node that gave up its own for it`() {
+    var right = Peer(1)
+    right.stamp = .timed(7, 70, seconds: 10, then: 9)
+    var fixture = ahead(by: 3, knowing: [right]).fixture
+    fixture.wallAtStart = NodeFixture.wall
+    _ = fixture.handle(.timePassed)
+    #expect(fixture.node.stamp == right.stamp)
+    fixture.pass(.seconds(10))
+    #expect(fixture.node.stamp == Stamp(generation: 8, value: 9))
+  }
+
   @Test func `a node whose clock is corrected adopts the members' stamp, and sends none that they refuse`() {
     var (right, wrong) = (Peer(1), Peer(2))
     right.stamp = Stamp(generation: 7, value: 70)

@@ -138,6 +138,17 @@ extension [Effect] {
     #expect(fixture.write(.setBit(bit, to: isOn)).published == [Stamp(generation: 2, value: expected)])
   }
 
+  @Test func `a change builds on the write that still waits for the disk`() {
+    var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    fixture.write(.set(0b100))
+    fixture.write(.setBit(0, to: true))
+    fixture.write(.setTimed(1, for: .seconds(10), then: nil))
+    let timed = Stamp.timed(3, 1, seconds: 10, then: 0b101)
+    #expect(fixture.write(.setBit(1, to: true)).answers == [.timerRunning(timed)])
+    for _ in 0..<2 { _ = fixture.handle(.stored) }
+    #expect(fixture.node.stamp == timed)
+  }
+
   @Test func `a bit is refused while a timer runs`() {
     var fixture = NodeFixture.settled(1)
     fixture.hear(tenSeconds, secondsLeft: 8)
