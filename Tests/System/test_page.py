@@ -102,7 +102,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     assert node.ask("POST /set/1?for=2h&then=-7").status == 200
     assert re.search(r"Timer: (2h|1h 59m) .*left, then -7\.", node.ask("GET /", "Accept: text/html").text.partition("<script")[0])
     page = browse(node.url)
-    until(lambda: page["origin"].text == "Generation 1, written here")
+    until(lambda: page["origin"].text == "Generation 2, written here")
     # From now on no answer of the node corrects the count.
     page.execute_script("show = () => {}")
     first = page["countdown"].text
@@ -110,7 +110,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     assert re.fullmatch(r"Timer: 1h 5\dm \d+s left, then -7\.", page["countdown"].text)
     assert node.ask("POST /set/2?for=1s").status == 200
     until(lambda: (page["number"].text, page["countdown"].text) == ("-7", ""))
-    until(lambda: page["origin"].text == "Generation 4, the end of a timed write")
+    until(lambda: page["origin"].text == "Generation 5, the end of a timed write")
     page.all("#history summary")[0].click()
     until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
 
@@ -320,11 +320,10 @@ SCHEMATHESIS = """
 "query.seen" = "0.42"
 "query.timeout" = "2s"
 "query.last" = "1s"
-"query.for" = "1s"
 [checks]
 not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
 [[operations]]
-include-path-regex = "^/(set|add)"
+include-path-regex = "^/add"
 parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
 [[operations]]
 include-path = "/get"
@@ -334,6 +333,18 @@ parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizabl
 include-path-regex = "^/notify"
 parameters = { "query.format" = "json" }
 """
+# A fixed `for` would replace the invalid ones that should be refused, and without it `then` is refused. So each has its own run.
+ANY_TIMER = """
+[[operations]]
+include-path-regex = "^/set"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
+checks.positive_data_acceptance.expected-statuses = ["2xx", 400, 409, 503, 504]
+"""
+VALID_TIMER = """
+[[operations]]
+include-path-regex = "^/set"
+parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" = "1s" }
+"""
 
 
 @pytest.mark.parametrize("choice", [
@@ -341,11 +352,12 @@ parameters = { "query.format" = "json" }
     "--exclude-path /watch --exclude-path /notify/{value}/{generation}",
     # How high a generation may be depends on the clock, which no description can say.
     "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
-], ids=["most", "notify"])
+    "--mode positive --include-path-regex ^/set",
+], ids=["most", "notify", "valid writes"])
 def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
     # Only with voters is all valid that the description allows, and only without them is a notify.
-    voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if choice.startswith("--exclude") else []
+    voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if not choice.startswith("--include") else []
     url = start("--cluster", "local", "--size", "1", *voters).writable().url
-    (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS)
+    (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS + (VALID_TIMER if "--mode" in choice else ANY_TIMER))
     run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,
          *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split()], cwd=tmp_path)
