@@ -6,7 +6,7 @@ public struct Write: Equatable, Sendable {
   public enum Change: Equatable, Sendable {
     /// Replace it with this one.
     case set(Int64)
-    /// Replace it with this one for a time within ``Stamp/Timer/durations``, after which `then` follows. If that is nil,
+    /// Replace it with this one for a time within `Stamp.Timer.durations`, after which `then` follows. If that is nil,
     /// the value before follows; on top of a timed write, what was to follow that. Any later write cancels the timer.
     case setTimed(Int64, for: Duration, then: Int64?)
     /// Turn one bit on or off, from 0 (the lowest) to 63. With voters that is atomic. Without, it is a write on the
