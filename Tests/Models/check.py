@@ -24,6 +24,7 @@ def by_search(history):
     answered, unknown = split(history)
     ops, seen = answered + unknown, set()
     stamps = {op.stamp[0]: op.stamp for op in answered}  # A generation has one stamp, so no order that gives it another can fit.
+    highest = max(stamps, default=0)  # No answer shows a write beyond it.
 
     def extend(done, stamp):
         ends = [op.end for i, op in enumerate(answered) if not done >> i & 1]
@@ -32,13 +33,16 @@ def by_search(history):
         if (done, stamp) in seen:
             return False
         seen.add((done, stamp))
+        steps = []
         for i, op in enumerate(ops):
             if not done >> i & 1 and op.start < min(ends):
-                result = run(op, stamp)
-                fits = result == (op.status, op.stamp) if i < len(answered) else result[0] == 200
-                if fits and stamps.get(result[1][0], result[1]) == result[1] and extend(done | 1 << i, result[1]):
-                    return True
-        return False
+                status, after = run(op, stamp)
+                fits = (status, after) == (op.status, op.stamp) if i < len(answered) else status == 200
+                if fits and after == stamp:  # It changes nothing, so if any order fits, one that goes on with it does.
+                    return extend(done | 1 << i, stamp)
+                if fits and stamps.get(after[0], after) == after and after[0] <= highest:
+                    steps.append((done | 1 << i, after))
+        return any(extend(*step) for step in steps)
 
     return extend(0, INITIAL)
 
