@@ -312,6 +312,16 @@ class TestJudge:
         self.write(20.0, client.Refused(), required=(7, 5))
         assert self.found == []
 
+    def test_the_time_without_a_majority_does_not_count_after_a_heal(self):
+        self.truth.change(1, UP, 0.0)
+        self.truth.change(0, UP, 0.5, side=1)
+        self.ask(19.9, 503)
+        self.truth.change(0, UP, 20.0, side=TOGETHER)
+        self.ask(20.1, 503, [self.PEER])
+        assert self.found == []
+        self.ask(26.0, 503, [self.PEER])
+        assert self.found == ["unready"]
+
     def test_a_node_without_a_value_may_wait_for_a_majority_but_no_longer(self):
         self.ask(1.0, 503)
         self.ask(20.0, 503)

@@ -184,7 +184,7 @@ class Judge:
         text = f"is {state}, and /readyz answers {observation.ready}: {observation.why}"
         was_ready = self.ready[node] == state.started_at
         is_excused = self._lacks_quorum(node, observation.states, now)
-        since = now if was_ready else state.started_at + state.paused
+        since = now if was_ready else max(state.started_at + state.paused, self.lacked_quorum_at[node])
         check("readyz", "unready", since, is_ready or is_excused, text, self.bounds.ready)
         if was_ready:
             self._count(node, "readyz", "unready", is_ready, f"n{node + 1} {text}")
