@@ -18,6 +18,7 @@ import UnumText
     sample.members[1].httpPort = 0
     sample.members[1].roundTrip = nil
     sample.members[1].lastHeard = nil
+    sample.members[1].version = nil
     sample.overwrittenWrites = 1
     let text = JSON.text(JSON.Members(sample.status()))
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
@@ -30,6 +31,7 @@ import UnumText
     #expect(members[0]["rtt_ms"] as? Double == 1.204)
     #expect(members[0]["last_heard_ms"] as? Double == 250)
     #expect(members[0]["generation"] as? Int == 3)
+    #expect(members[0]["version"] as? String == "0.1.0" && members[1]["version"] is NSNull)
     #expect(members[0]["http_port"] as? Int == 8080 && members[1]["http_port"] is NSNull)
     #expect(members[1]["generation"] is NSNull && members[1]["rtt_ms"] is NSNull)
     #expect((json["convergence"] as? [String: Int]) == ["current": 1, "behind": 0, "unheard": 0])
@@ -41,12 +43,13 @@ import UnumText
     sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
     sample.overwrittenWrites = 1
     sample.unknownWrites = 2
+    sample.members[1].version = nil
     let lines = MembersText.text(sample.status()).split(separator: "\n", omittingEmptySubsequences: false)
     #expect(
       lines[..<3] == [
-        "NAME         ADDRESS          HTTP  STATUS  INCARNATION       GENERATION  VALUE  RTT       COPY",
-        "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   1795219200000000  3           -5     1.204 ms  this node",
-        "longer-name  10.0.0.200:7946  8080  alive   1795219200000000  3           -5     1.204 ms  current",
+        "NAME         ADDRESS          HTTP  STATUS  VERSION  INCARNATION       GENERATION  VALUE  RTT       COPY",
+        "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    1795219200000000  3           -5     1.204 ms  this node",
+        "longer-name  10.0.0.200:7946  8080  alive   unknown  1795219200000000  3           -5     1.204 ms  current",
       ])
     #expect(lines[4].hasPrefix("Value 42, generation 0: 1 of 1 other is current."))
     #expect(lines[5...] == ["Of 7 writes to this node, 1 was overwritten, and 2 more may have been.", ""])

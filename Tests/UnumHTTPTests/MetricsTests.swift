@@ -143,6 +143,19 @@ struct MetricsPage {
     #expect(page.value("unum_messages_dropped_total", ["reason": "not_member"]) == 0)
   }
 
+  @Test func `active members are counted by version, in a bounded number of series`() throws {
+    func counts(_ versions: [String?]) throws -> [String?: Double] {
+      var sample = Sample()
+      sample.members = versions.indices.map { Sample.member("n", UInt32($0)) } + [Sample.member("x", 99, status: .left)]
+      for (index, version) in versions.enumerated() { sample.members[index].version = version }
+      let series = try page(sample).samples.filter { $0.name == "unum_members_versions" }
+      return Dictionary(uniqueKeysWithValues: series.map { ($0.labels["version"], $0.value) })
+    }
+    #expect(try counts(["0.2.0", "0.1.0", nil, "0.2.0"]) == ["0.1.0": 1, "0.2.0": 2, "unknown": 1])
+    let many = try counts((1...20).map { "0.0.\($0)" } + ["9.0.0", "9.0.0"])
+    #expect(many.count == 9 && many["9.0.0"] == 2 && many["other"] == 13)
+  }
+
   @Test func `labels survive whatever they hold, and series of one name are grouped`() throws {
     let hostile = "a\"b\\c\nd} 7\u{1B}"
     let metric = { (name: String, label: String, value: Double) in

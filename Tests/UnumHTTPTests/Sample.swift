@@ -22,6 +22,6 @@ struct Sample {
     Member(
       name: name, address: Address(ipv4: 0x0A00_0000 + last, port: 7946), httpPort: 8080, status: status,
       incarnation: 1_795_219_200_000_000, stamp: Stamp(generation: 3, value: -5), lastHeard: .milliseconds(250),
-      roundTrip: .microseconds(1204), convergence: isSelf ? nil : .current, isSelf: isSelf)
+      roundTrip: .microseconds(1204), convergence: isSelf ? nil : .current, isSelf: isSelf, version: "0.1.0")
   }
 }

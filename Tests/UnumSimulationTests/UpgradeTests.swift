@@ -13,7 +13,9 @@ import UnumSimulation
 
   private static func messages(from sender: Address) -> [Message] {
     let records = addresses.map {
-      Record(address: $0, incarnation: 9, state: .suspect, name: "n", httpPort: 8080, accuser: $0)
+      Record(
+        address: $0, incarnation: 9, state: .suspect, name: "n", httpPort: 8080, version: SoftwareVersion(1, 2, 3),
+        accuser: $0)
     }
     let bodies: [Message.Body] = [
       .ping(target: sender), .ack, .join, .gossip, .page(more: true), .indirectAck(target: sender, incarnation: 3),
@@ -49,6 +51,29 @@ import UnumSimulation
   @Test func `a header alone stays as it is`() {
     let header = Header(cluster: 1).bytes
     #expect(LaterVersion.rewritten(header) == header)
+  }
+
+  /// Above 64 members, most learn of a newcomer only by hearsay. A host comes back before anybody has missed it.
+  @Test(arguments: [(5, 0.2), (20, 0.1), (80, 0)])
+  func `every node shows the version that each member runs now, also after a rollback`(hosts: Int, loss: Double) {
+    var configuration = ClusterConfiguration(seed: 1, seeds: (0..<hosts).map { $0 == 0 ? [[1]] : [[0]] })
+    configuration.conditions.loss = loss
+    var cluster = Cluster(configuration)
+    var expected = [String?](repeating: "0.1.0", count: hosts)
+    func check(_ moment: Comment) {
+      cluster.run(for: .seconds(15))
+      let wrong = (0..<hosts).filter { cluster.status(of: $0).members.map(\.version) != expected }
+      #expect(wrong.isEmpty && cluster.violation == nil, moment)
+    }
+    check("at the start")
+    for (host, isLater) in [(2, true), (0, true), (2, false)] {
+      cluster.perform(.crash(host))
+      cluster.perform(.upgrade(host, isLater))
+      cluster.run(for: .milliseconds(5))
+      cluster.perform(.start(host))
+      expected[host] = isLater ? "0.2.0" : "0.1.0"
+      check("after n\(host) restarted")
+    }
   }
 
   /// One list, one value, and nothing refused, at every moment of an upgrade and after it.

@@ -323,11 +323,12 @@ import UnumCore
     try await server.close()
   }
 
-  @Test func `members learn the port of an application's own server`() async throws {
+  @Test func `members learn each other's version, and the port of an application's own server`() async throws {
     let one = try await TestNode.start { $0.httpPort = 9 }
     let two = try await TestNode.start("n2", joining: one)
     try await eventually("they know each other") { two.node.members.count == 2 }
     #expect(Dictionary(uniqueKeysWithValues: two.node.members.map { ($0.name, $0.httpPort) }) == ["n1": 9, "n2": 0])
+    #expect(two.node.members.map(\.version) == [UnumNode.version, UnumNode.version])
     try await two.stop()
     try await one.stop()
   }

@@ -86,7 +86,8 @@ extension Agent {
   func begin(http: Address?, isOpen: Bool) {
     let (advertised, signatures) = bindings.withLockedValue { ($0.found, $0.signatures) }
     let identity = Identity(
-      address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http))
+      address: advertised.address, name: configuration.name, httpPort: advertised.httpPort(of: http),
+      version: SoftwareVersion(text: UnumNode.version))
     logStart(of: identity, advertised, http: http, isOpen: isOpen)
     let notifier = Notifier(
       peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,

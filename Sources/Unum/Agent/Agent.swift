@@ -54,7 +54,9 @@ final class Agent: Sendable {
     joinPorts = JoinPorts(beside: datagrams)
     datagramAddress = datagrams.localAddress
     tracer = Tracer(log: log)
-    let identity = Identity(address: advertised.address, name: configuration.name, httpPort: 0)
+    let identity = Identity(
+      address: advertised.address, name: configuration.name, httpPort: 0,
+      version: SoftwareVersion(text: UnumNode.version))
     let signatures = keys.map { NotifySignatures($0, cluster: configuration.cluster) }
     bindings = NIOLockedValueBox(Bindings(identity: identity, found: advertised, signatures: signatures))
     timer = .makeEmptyBox(eventLoop: datagrams.loop)

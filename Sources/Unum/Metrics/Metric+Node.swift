@@ -5,7 +5,7 @@ package import UnumCore
 extension Metric {
   package static func all(of status: StatusSnapshot, _ readiness: DetailedNodeState) -> [Metric] {
     let parts: [[Metric]] = [
-      value(status), timer(status), members(status), detection(status.counters),
+      value(status), timer(status), members(status), versions(status), detection(status.counters),
       datagrams(status.counters, hasVoters: status.agreement != nil),
       status.agreement.map { voters($0, own: status.members.first(where: \.isSelf)) } ?? [], health(status, readiness),
     ]
@@ -63,6 +63,20 @@ extension Metric {
         labels: [("copy", $0.rawValue)])
     }
     return [clocks] + states + keys + copies
+  }
+
+  /// An upgrade has two versions. A member that lies could name many, so all beyond the most common few are `other`.
+  private static func versions(_ status: StatusSnapshot) -> [Metric] {
+    let shown = 8
+    let active = status.members.filter(\.isActive)
+    let counts = Dictionary(active.map { ($0.version ?? "unknown", 1) }, uniquingKeysWith: +)
+      .sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+    let rest = counts.dropFirst(shown).reduce(0) { $0 + $1.value }
+    return (Array(counts.prefix(shown)) + (rest > 0 ? [(key: "other", value: rest)] : [])).map {
+      gauge(
+        "unum_members_versions", "Active members, this node included, by the version of Unum that they run.", $0.value,
+        labels: [("version", $0.key)])
+    }
   }
 
   private static func detection(_ counters: Counters) -> [Metric] {

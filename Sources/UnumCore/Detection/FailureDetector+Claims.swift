@@ -20,6 +20,7 @@ extension FailureDetector {
       guard incoming.isOwnWord, record.incarnation == sender.incarnation else { continue }
       _ = merge(
         record, from: sender.address, hints: &hints, learnt: &learnt, &context, using: &generator, into: &outbox)
+      learnVersion(from: record, &context)
     }
     for record in records where record.address != sender.address {
       let held = merge(
@@ -36,6 +37,13 @@ extension FailureDetector {
       }
     }
     return (owed, learnt)
+  }
+
+  /// A member's own word replaces what others have said about its version. That is no news, so `Merge` ignores it.
+  private func learnVersion(from own: Record, _ context: inout Context) {
+    guard let index = context.members.index(of: own.address), context.members[index].incarnation == own.incarnation
+    else { return }
+    context.members.observe(at: index) { $0.learn(version: own.version) }
   }
 
   private mutating func noteArrival(of incoming: Incoming, _ context: inout Context, into outbox: inout Outbox) {
@@ -124,7 +132,8 @@ extension FailureDetector {
   }
 
   /// We take a member's name and HTTP port only from the member itself, or an attacker could make others post to any
-  /// port. If others report different ones, the member may have restarted, so we ask it.
+  /// port. If others report different ones, the member may have restarted, so we ask it. We also ask if they do not
+  /// know the version of its new incarnation.
   private func keepingKnownName(_ claim: Record, from sender: Address, _ context: Context, into outbox: inout Outbox)
     -> Record
   {
@@ -133,7 +142,8 @@ extension FailureDetector {
     var record = claim
     record.name = member.name
     record.httpPort = member.httpPort
-    if record != claim, claim.state != .left, member.isActive, member.isReached {
+    let losesVersion = claim.version == .unknown && member.version != .unknown && claim.incarnation > member.incarnation
+    if record != claim || losesVersion, claim.state != .left, member.isActive, member.isReached {
       outbox.tell(.doubt(claim.address, by: sender))
     }
     return record

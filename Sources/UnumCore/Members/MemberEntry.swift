@@ -1,6 +1,6 @@
 // One member, as this node knows it: its record, which is gossiped, and our own observations, which are not.
 //
-// It is small, because the member list is nearly all of a node that grows with the cluster: 104 bytes each, and a
+// It is small, because the member list is nearly all of a node that grows with the cluster: 120 bytes each, and a
 // datagram touches two cache lines of them. So the fields of the record are stored here without its accuser, in an
 // order that wastes no space. A value that cannot occur stands for "not known yet" instead of an optional, whose flag
 // would take eight bytes of padding. Storing the record itself, with optionals, would take 176 bytes.
@@ -23,6 +23,8 @@ struct MemberEntry: Equatable, Sendable {
   private(set) var roundTrip = RoundTrip()
   private var lastHeard = Instant.never
   private var lastStamp = MemberEntry.noStamp
+  /// It fills the three bytes after the stamp.
+  private(set) var version: SoftwareVersion
   /// The cookie that marks its datagrams to us (see `Cookies`); 0 until it has answered us at its address.
   private(set) var cookie: UInt64 = 0
 
@@ -33,12 +35,13 @@ struct MemberEntry: Equatable, Sendable {
     state = record.state
     incarnation = record.incarnation
     name = record.name
+    version = record.version
     self.since = since
   }
 
   /// The record that we hold of it. Its accuser is always nil here: accusers belong to the suspicion.
   var record: Record {
-    Record(address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort)
+    Record(address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version)
   }
 
   /// When we last received a datagram that we accept as its own; nil if we never did.
@@ -100,6 +103,9 @@ struct MemberEntry: Equatable, Sendable {
   /// It answered our nonce at its address, and marks its datagrams to us with this cookie from now on.
   mutating func learn(cookie: UInt64) { self.cookie = cookie }
 
+  /// It has told us its version itself.
+  mutating func learn(version: SoftwareVersion) { self.version = version }
+
   /// We have pinged it now. We keep its HTTP port only if it reported that itself, so that nobody can make us post to a
   /// port of their choice.
   mutating func stopPresuming(hasOwnPort: Bool) {
@@ -130,6 +136,7 @@ struct MemberEntry: Equatable, Sendable {
     httpPort = record.httpPort
     guard record.incarnation != incarnation else { return }
     incarnation = record.incarnation
+    version = record.version
     // It may be another process: until we hear from that one, its stamp is unknown.
     forgetStamp()
   }

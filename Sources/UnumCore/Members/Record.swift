@@ -10,6 +10,8 @@ package struct Record: Equatable, Sendable {
   package var state: State
   package var name: String
   package var httpPort: UInt16
+  /// The release that it runs in this incarnation.
+  package var version: SoftwareVersion
   /// The accuser, when the state is suspect or dead; otherwise nil.
   package var accuser: Address?
   /// Whether somebody says that a suspect or dead member's connection ended and its port refuses another one (see
@@ -17,21 +19,23 @@ package struct Record: Equatable, Sendable {
   package var hasEvidence = false
 
   package init(
-    address: Address, incarnation: UInt64, state: State, name: String, httpPort: UInt16, accuser: Address? = nil
+    address: Address, incarnation: UInt64, state: State, name: String, httpPort: UInt16,
+    version: SoftwareVersion = .unknown, accuser: Address? = nil
   ) {
     self.address = address
     self.incarnation = incarnation
     self.state = state
     self.name = name
     self.httpPort = httpPort
+    self.version = version
     self.accuser = accuser
   }
 
   /// A node's own record when it starts at this address.
-  init(_ identity: Identity, incarnation: UInt64) {
+  package init(_ identity: Identity, incarnation: UInt64) {
     self.init(
       address: identity.address, incarnation: incarnation, state: .alive, name: identity.name,
-      httpPort: identity.httpPort)
+      httpPort: identity.httpPort, version: identity.version)
   }
 
   /// The claimed state of a member, in the order in which one claim outranks another of the same incarnation. Only the

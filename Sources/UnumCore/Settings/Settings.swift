@@ -17,11 +17,14 @@ package struct Identity: Equatable, Sendable {
   package var name: String
   /// The TCP port of the HTTP interface at the same IP address; 0 when other nodes cannot reach it there.
   package var httpPort: UInt16
+  /// The release of Unum that it runs, for people.
+  package var version: SoftwareVersion
 
-  package init(address: Address, name: String, httpPort: UInt16) {
+  package init(address: Address, name: String, httpPort: UInt16, version: SoftwareVersion = .unknown) {
     self.address = address
     self.name = name
     self.httpPort = httpPort
+    self.version = version
   }
 }
 

@@ -24,6 +24,8 @@ public struct Member: Equatable, Sendable {
   public var httpPort: UInt16
   /// Whether it runs, as far as this node knows.
   public var status: MemberStatus
+  /// The release of Unum that it runs, such as `0.1.0`; nil if nobody has told this node.
+  public var version: String?
   /// Rises when it restarts or refutes a suspicion (SWIM, section 4.2).
   public var incarnation: UInt64
   /// The greatest stamp that it sent us in this incarnation; nil when it sent none.
@@ -45,7 +47,7 @@ public struct Member: Equatable, Sendable {
   public init(
     name: String, address: Address, httpPort: UInt16 = 0, status: MemberStatus = .alive, incarnation: UInt64 = 1,
     stamp: Stamp? = nil, lastHeard: Duration? = nil, roundTrip: Duration? = nil, convergence: Convergence? = nil,
-    isSelf: Bool = false, encryptionKey: KeyID? = nil, role: Role? = nil
+    isSelf: Bool = false, encryptionKey: KeyID? = nil, role: Role? = nil, version: String? = nil
   ) {
     self.name = name
     self.address = address
@@ -59,6 +61,7 @@ public struct Member: Equatable, Sendable {
     self.isSelf = isSelf
     self.encryptionKey = encryptionKey
     self.role = role
+    self.version = version
   }
 
   /// Whether it is alive or suspect, and so may hold the value.
@@ -75,7 +78,7 @@ public enum MemberEvent: Equatable, Sendable {
 
 extension Member: Codable {
   private enum CodingKeys: String, CodingKey {
-    case name, address, status, incarnation, generation, value, text, convergence, key, role
+    case name, address, status, version, incarnation, generation, value, text, convergence, key, role
     case httpPort = "http_port"
     case lastHeard = "last_heard_ms"
     case roundTrip = "rtt_ms"
@@ -92,6 +95,7 @@ extension Member: Codable {
     name = try fields.decode(String.self, forKey: .name)
     httpPort = try fields.decodeIfPresent(UInt16.self, forKey: .httpPort) ?? 0
     status = try fields.decode(MemberStatus.self, forKey: .status)
+    version = try fields.decodeIfPresent(String.self, forKey: .version)
     incarnation = try fields.decode(UInt64.self, forKey: .incarnation)
     stamp = try? Stamp(from: decoder)
     lastHeard = try fields.decodeIfPresent(Double.self, forKey: .lastHeard).map(Duration.init(jsonMilliseconds:))
@@ -110,6 +114,7 @@ extension Member: Codable {
     try fields.encode(address.description, forKey: .address)
     try fields.encode(httpPort == 0 ? nil : httpPort, forKey: .httpPort)
     try fields.encode(status, forKey: .status)
+    try fields.encode(version, forKey: .version)
     try fields.encode(incarnation, forKey: .incarnation)
     try fields.encode(stamp?.generation, forKey: .generation)
     try fields.encode(stamp?.value, forKey: .value)
@@ -142,7 +147,8 @@ extension Member {
         stamp: isSelf ? stamp : member.stamp,
         lastHeard: isSelf ? .zero : member.heard.map { max(now - $0, .zero) },
         roundTrip: member.roundTrip.estimate,
-        convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf)
+        convergence: isSelf ? nil : Convergence(of: member, against: stamp, since: changed), isSelf: isSelf,
+        version: member.version.text)
     }
   }
 

@@ -39,7 +39,8 @@
 //              R  each record: 1 byte, the number of bytes that follow;
 //                   address; 8 bytes of incarnation; 1 byte of state (bits 0-1), "an accuser follows" (bit 2) and
 //                   "there is evidence" (bit 3);
-//                   accuser's address if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8
+//                   accuser's address if so; 2 bytes of HTTP port; 1 byte of length and the name, in UTF-8;
+//                   3 bytes of the member's release (`SoftwareVersion`), zeros if it is unknown
 //              Z  anything; we write zeros, up to the size that the answer may have
 //              4  CRC-32C of everything before it
 //
@@ -130,7 +131,7 @@ package enum Wire {
   /// With names of the usual length it covers a second ping as well.
   package static let introductionSize = safePlainSize
   /// The size of a record with the longest name at an IPv6 address, without an accuser.
-  package static let largestRecord = 96
+  package static let largestRecord = 99
 
   /// The name cut to at most `maximumName` bytes, between characters.
   package static func truncated(_ name: String) -> String {

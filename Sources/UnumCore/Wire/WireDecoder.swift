@@ -168,6 +168,7 @@ struct WireDecoder {
     let name = try text(limit: Wire.maximumName)
     var record = Record(
       address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, accuser: accuser)
+    if position < end { record.version = SoftwareVersion(try integer(), try integer(), try integer()) }
     record.hasEvidence = bits & 8 != 0 && (state == .suspect || state == .dead)
     return record
   }

@@ -54,7 +54,7 @@ extension Wire {
 
   /// The size of one record, with the byte that says it.
   package static func size(of record: Record) -> Int {
-    1 + size(of: record.address) + 12 + record.name.utf8.count + (record.accuser.map { size(of: $0) } ?? 0)
+    1 + size(of: record.address) + 15 + record.name.utf8.count + (record.accuser.map { size(of: $0) } ?? 0)
   }
 
   /// The size of an answer without a body and without records, from the node at this address.
@@ -203,6 +203,9 @@ struct WireEncoder {
     put(record.httpPort)
     put(UInt8(record.name.utf8.count))
     bytes.append(contentsOf: record.name.utf8)
+    put(record.version.major)
+    put(record.version.minor)
+    put(record.version.patch)
   }
 
   mutating func pad(to size: Int) {

@@ -214,7 +214,8 @@ function row(member) {
   const element = document.createElement("tr");
   element.append(
     cell(member.name + (member.role ? ` (${member.role})` : "")), cell(member.address, "more"),
-    cell(member.status, member.status), cell(member.text), cell(member.generation, "more"), cell(milliseconds(member.rtt_ms), "more"),
+    cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
+    cell(member.text), cell(member.generation, "more"), cell(milliseconds(member.rtt_ms), "more"),
     cell(member.self ? "this node" : member.convergence));
   return element;
 }

@@ -8,7 +8,7 @@ import UnumText
 enum MembersText {
   /// An aligned table, lines on convergence, the timer and the voters, and the last lost writes.
   static func text(_ status: StatusSnapshot) -> String {
-    var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
+    var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
     rows += status.members.map(row)
     if status.members.contains(where: { $0.encryptionKey != nil }) {
       let keys = status.members.map { $0.encryptionKey.map { $0.description } ?? "-" }
@@ -52,7 +52,7 @@ enum MembersText {
   private static func row(_ member: Member) -> [String] {
     [
       UntrustedText.name(member.name), "\(member.address)", member.reachedPort.map { "\($0)" } ?? "-",
-      member.status.rawValue,
+      member.status.rawValue, member.version ?? "unknown",
       "\(member.incarnation)", member.stamp.map { "\($0.generation)" } ?? "-",
       member.stamp.map { "\($0.value)" } ?? "-", member.roundTrip.map { "\($0.inMilliseconds) ms" } ?? "-",
       member.isSelf ? "this node" : member.convergence?.rawValue ?? "-",

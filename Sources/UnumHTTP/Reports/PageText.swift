@@ -89,6 +89,7 @@ enum PageText {
     let status = member.status.rawValue
     let name = UntrustedText.visible(member.name) + (member.role.map { " (\($0.rawValue))" } ?? "")
     return "<tr>" + cell(name) + cell("\(member.address)", "more") + cell(status, status)
+      + cell(member.version ?? "unknown", "more")
       + cell(member.stamp.map { String($0.value) }) + cell(member.stamp.map { String($0.generation) }, "more")
       + cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, "more")
       + cell(member.isSelf ? "this node" : member.convergence?.rawValue)

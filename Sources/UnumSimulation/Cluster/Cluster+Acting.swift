@@ -56,11 +56,7 @@ extension Cluster {
   package mutating func startAcquainted(_ count: Int, settings: Settings = Settings()) {
     precondition(hosts.isEmpty, "others are there that would not be known")
     for seeds in ClusterConfiguration.joiningFirst(count) { addHost(seeds: seeds, settings: settings) }
-    let records = hosts.indices.map { host in
-      Record(
-        address: hosts[host].address, incarnation: hosts[host].clock.now(at: time).wall, state: .alive,
-        name: name(of: host), httpPort: DefaultPort.http)
-    }
+    let records = hosts.indices.map { Record(identity(of: $0), incarnation: hosts[$0].clock.now(at: time).wall) }
     guard let members = Membership(of: records) else { return }
     for number in 0..<count { perform(.start(number)) }
     for number in 0..<count {
@@ -71,7 +67,9 @@ extension Cluster {
   }
 
   private func identity(of host: Int) -> Identity {
-    Identity(address: hosts[host].advertised ?? hosts[host].address, name: name(of: host), httpPort: DefaultPort.http)
+    Identity(
+      address: hosts[host].advertised ?? hosts[host].address, name: name(of: host), httpPort: DefaultPort.http,
+      version: hosts[host].speaksLaterVersion ? LaterVersion.release : LaterVersion.earlierRelease)
   }
 
   private mutating func makeNode(on host: Int, restored: StampWithLineage) -> Node {

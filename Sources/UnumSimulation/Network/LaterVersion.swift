@@ -14,6 +14,10 @@ package enum LaterVersion {
   package static let number = Wire.version + 1
   /// The kind number that this version uses for `gossip`. A node treats an unknown kind as `gossip`.
   package static let kind: UInt8 = 77
+  /// The release that its nodes name in their records, and the one that all others name. Neither follows the real
+  /// one, or each release would change every run.
+  static let release = SoftwareVersion(0, 2, 0)
+  static let earlierRelease = SoftwareVersion(0, 1, 0)
 
   /// A datagram of ours as a node of the made-up version would send it. It has the same size if it was padded, and is
   /// no longer than a node sends on this path; if there is no room for more bytes, only kinds and flags are new.

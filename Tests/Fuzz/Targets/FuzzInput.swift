@@ -86,6 +86,8 @@ struct FuzzInput {
       address: address(), incarnation: number(near: clock), state: Record.State(rawValue: bits & 3) ?? .alive,
       name: Wire.truncated(name()), httpPort: bits & 8 == 0 ? 8080 : integer())
     if bits & 4 != 0 { record.accuser = address() }
+    // From spare bits, so that the inputs of the corpus keep their meaning.
+    record.version = SoftwareVersion(0, bits >> 6, bits >> 4 & 3)
     return record
   }
 

@@ -146,7 +146,7 @@ import Testing
     let ping = try #require(asked.sent(.ping, to: Peer(1).address).first)
     let outdated = Record(address: Peer(0).address, incarnation: 1, state: .suspect, name: "", httpPort: 0)
     let answer = Peer(2).message(
-      .misdirected, nonce: ping.message.nonce, rumours: Array(repeating: outdated, count: 53))
+      .misdirected, nonce: ping.message.nonce, rumours: Array(repeating: outdated, count: 47))
     var bytes = Array(Wire.encode(answer, cluster: NodeFixture.cluster).dropLast(Wire.checksumSize))
     bytes += Array(repeating: 0, count: Wire.maximumSize - Wire.checksumSize - bytes.count)
     bytes += Checksum.crc32c(bytes[...]).bigEndianBytes

@@ -12,6 +12,7 @@ struct Peer: Equatable {
   var address: Address
   var incarnation: UInt64 = NodeFixture.wall - 1_000_000
   var name: String
+  var version = SoftwareVersion(0, 1, 0)
   var stamp = Stamp.initial
   var lineage = Lineage.unknown
   var timeLeft: Duration?
@@ -24,14 +25,15 @@ struct Peer: Equatable {
   /// Peer number 1 is at 10.0.0.1, and so on. Number 0 is the node under test.
   init(_ number: Int) {
     address = Address(ipv4: 0x0A00_0000 | UInt32(number), port: 7946)
-    name = "p\(number)"
+    // Short names, so that forty records fit into a datagram.
+    name = "p\(number % 1000)"
     cookie = 0xC00C_1E00 + UInt64(number)
   }
 
   func record(_ state: Record.State = .alive, incarnation: UInt64? = nil, accuser: Address? = nil) -> Record {
     Record(
       address: address, incarnation: incarnation ?? self.incarnation, state: state, name: name, httpPort: 8080,
-      accuser: accuser)
+      version: version, accuser: accuser)
   }
 
   func message(_ body: Message.Body, nonce: UInt64 = 0, digest: UInt64 = 0, rumours: [Record] = []) -> Message {

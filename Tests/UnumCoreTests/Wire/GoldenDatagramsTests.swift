@@ -1,6 +1,7 @@
-// The format on the wire: one datagram of each kind, byte by byte. Nodes of one version must understand each other,
-// whichever is newer, so a change here is a change of the version, or a mistake.
+// The format on the wire: a datagram of each kind, as each release wrote it. The bytes are in `Tests/Golden`, and never
+// change: every later version must read the same meaning from them.
 
+import Foundation
 import Testing
 
 @testable import UnumCore
@@ -24,11 +25,12 @@ import Testing
   }
 
   static let records = [
-    Record(address: v4, incarnation: 5, state: .suspect, name: "é", httpPort: 8080, accuser: v6),
+    Record(
+      address: v4, incarnation: 5, state: .suspect, name: "é", httpPort: 8080, version: .init(1, 2, 3), accuser: v6),
     Record(address: v6, incarnation: 6, state: .left, name: "", httpPort: 0),
   ]
 
-  /// The datagrams by name, as in the file.
+  /// One message of each kind, by its name in the files.
   static let messages: [(name: String, message: Message)] = [
     ("ping", message(.ping(target: v6))), ("ack", message(.ack, records)), ("misdirected", message(.misdirected)),
     ("join", message(.join, paddedSize: 100)), ("ping_req", message(.pingRequest(target: v4, deadline: 250))),
@@ -39,116 +41,116 @@ import Testing
     ("agreement", message(.agreement(.forwardingTokenWanted))),
   ]
 
-  private static let golden: [(name: String, bytes: String)] = [
-    (
-      "ping",
-      "0200f13d9f0db8d079f702010101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a001306fd00000000"
-        + "0000000000000000001234ffff0080497c12"
-    ),
-    (
-      "ack",
-      "0200f13d9f0db8d079f702020101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a00000228040a0000"
-        + "011f0a00000000000000050506fd000000000000000000000000001234ffff1f9002c3a91f06fd00000000000000"
-        + "0000000000001234ffff000000000000000603000000c5bc4b7e"
-    ),
-    (
-      "misdirected",
-      "0200f13d9f0db8d079f702030101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a000000ef2ee35e"
-    ),
-    (
-      "join",
-      "0200f13d9f0db8d079f702040301020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a0000000000000000"
-        + "00000000988ceeb6"
-    ),
-    (
-      "ping_req",
-      "0200f13d9f0db8d079f702050101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a0009040a0000011f"
-        + "0a00fa000515ab8e"
-    ),
-    (
-      "indirect_ack",
-      "0200f13d9f0db8d079f702060101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a000f040a0000011f"
-        + "0a0000000000000007009b478c86"
-    ),
-    (
-      "nack",
-      "0200f13d9f0db8d079f702070101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a0000005ce26d4f"
-    ),
-    (
-      "gossip",
-      "0200f13d9f0db8d079f702080101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a00000128040a0000"
-        + "011f0a00000000000000050506fd000000000000000000000000001234ffff1f9002c3a947888a75"
-    ),
-    (
-      "pull",
-      "0200f13d9f0db8d079f702090101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a008807040a000001"
-        + "1f0a0000000000000000000000000000000100000000000000020000000000000003000000000000000400000000"
-        + "000000050000000000000006000000000000000700000000000000080000000000000009000000000000000a0000"
-        + "00000000000b000000000000000c000000000000000d000000000000000e000000000000000f00784ba753"
-    ),
-    (
-      "page",
-      "0200f13d9f0db8d079f7020a0101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a0001010228040a00"
-        + "00011f0a00000000000000050506fd000000000000000000000000001234ffff1f9002c3a91f06fd000000000000"
-        + "000000000000001234ffff000000000000000603000000b6dd9320"
-    ),
-    (
-      "notice",
-      "0200f13d9f0db8d079f7020b0101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a00010200ed2adde3"
-    ),
-    (
-      "direct_mail",
-      "0200f13d9f0db8d079f7020c0101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a000000880f45d4"
-    ),
-    (
-      "agreement",
-      "0200f13d9f0db8d079f7020d0101020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a00010600306570ac"
-    ),
-  ]
+  /// The fields that only some datagrams have.
+  private static let variants: [(name: String, message: Message)] = {
+    func changed(_ body: Message.Body, _ change: (inout Message) -> Void) -> Message {
+      var message = message(body)
+      change(&message)
+      return message
+    }
+    var dead = Record(address: v6, incarnation: 7, state: .dead, name: "d", httpPort: 1, accuser: v4)
+    dead.hasEvidence = true
+    let storing = changed(.ping(target: v4)) {
+      ($0.sender.durability, $0.sender.storedGeneration, $0.sender.storedHash) = (.storing, 0x71, 0x7273)
+    }
+    let starting = changed(.gossip) {
+      ($0.sender.address, $0.sender.isAuthoritative, $0.sender.isHeldBack, $0.sender.isLossy) = (v6, false, true, true)
+    }
+    return [
+      ("timed", changed(.gossip) { ($0.stamp, $0.timeLeft) = (timed, .milliseconds(61_500)) }),
+      ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }), ("storing", storing),
+      ("stored", changed(.gossip) { $0.sender.durability = .stored }), ("held_back", starting),
+      ("evidence", message(.gossip, [dead])),
+      ("first_pull", message(.pull(after: nil, buckets: (0..<128).map { $0 }))),
+    ]
+  }()
+
+  private static let timed = Stamp(generation: 0x11, value: -2, timer: .init(duration: .seconds(1800), then: -7))
+
+  /// The voters' other messages, with each operation, and with a timer wherever one can be.
+  private static let voting: [(name: String, message: Message)] = {
+    let (ballot, earlier) = (Ballot(counter: 9, proposer: 2 << 56 | 5), Ballot(counter: 8, proposer: 1 << 56 | 6))
+    let seats = [
+      Seat(holder: 0x1111, round: 30, batch: 41, before: Stamp(generation: 16, value: 160)),
+      Seat(holder: Seat.vacant, round: 28), Seat(holder: 0x3333, round: 29, batch: 43, before: timed),
+    ]
+    let state = AgreedState(round: 30, stamp: timed, seats: seats)
+    let operations: [AgreedOperation] = [
+      .init(.read), .init(.set(1), if: timed), .init(.add(-2)), .init(.setBit(63, to: true)),
+      .init(.setTimed(3, for: .seconds(4), then: nil)), .init(.setTimed(5, for: .seconds(6), then: 7)),
+    ]
+    let token = ForwardingToken(process: 8, expires: Instant(microseconds: 9), problem: .noSeat)
+    let id = ForwardID(process: 6, number: 1)
+    let answer = PollAnswer(
+      nonce: 12, identity: 0x1111, accepted: earlier, round: 30, highest: ballot, disk: .hung, holdsSeat: true,
+      isProposing: false, heard: SeatSet(bits: 6), impasse: .belowKnown)
+    let all: [(String, AgreementMessage)] = [
+      ("prepare", .prepare(ballot)), ("accept", .accept(ballot, state)), ("commit", .commit(state)),
+      ("vote", .vote(VoterFixture.record(0x1111, promised: ballot, accepted: earlier, state))),
+      ("submit", .submit(identity: 0x1111, Batch(id: 41, after: 29, operations: operations))),
+      ("token", .forwardingToken(token, VoterView(states: [.voting, .diskHung, .noSeat], proposer: 0))),
+      ("forward", .forward(Forward(id: id, forwardingToken: token, timeout: .seconds(2), operations: operations))),
+      ("verdict", .verdict(id, .applied(before: timed), token)), ("poll", .poll(nonce: 12)),
+      ("poll_answer", .pollAnswer(answer)),
+    ]
+    return all.map { ($0, message(.agreement($1))) }
+  }()
+
+  private static let all = messages + variants + voting
+  private static let cluster = Hash.of("unum")
+  private static let folder = TidyTests.root + "/Tests/Golden"
+  /// The release whose bytes this version writes. To write others, add a folder, and name it here.
+  private static let latest = "0.1.0"
+
+  /// The datagrams of a release, by name.
+  private static func golden(_ release: String) throws -> [String: [UInt8]] {
+    let lines = try String(contentsOfFile: "\(folder)/\(release)/datagrams.txt", encoding: .utf8).split(separator: "\n")
+    return try Dictionary(
+      uniqueKeysWithValues: lines.map { $0.split(separator: " ") }.map { words in
+        let digits = Array(words[1])
+        let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
+        return (String(words[0]), try pairs.map { try #require(UInt8($0, radix: 16)) })
+      })
+  }
 
   private static func hex(_ bytes: [UInt8]) -> String {
     bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
   }
 
-  @Test func `each kind of datagram encodes to its golden bytes, and decodes again`() throws {
-    #expect(Self.messages.map(\.name) == Message.Kind.allCases.map(\.name))
-    #expect(Self.golden.map(\.name) == Self.messages.map(\.name))
-    for ((name, bytes), (_, message)) in zip(Self.golden, Self.messages) {
-      let written = Wire.encode(message, cluster: Hash.of("unum"))
-      #expect(Self.hex(written) == bytes, "\(name)")
-      #expect(try Wire.decode(written, cluster: Hash.of("unum")) == message)
+  @Test func `the datagrams of every release keep their meaning`() throws {
+    for release in try FileManager.default.contentsOfDirectory(atPath: Self.folder) {
+      for (name, bytes) in try Self.golden(release) {
+        let meaning = Self.all.first { $0.name == name }?.message
+        #expect(try Wire.decode(bytes, cluster: Self.cluster) == meaning, "\(name) of \(release)")
+      }
     }
   }
 
-  /// The generation that the disk has follows what the kind carries.
-  @Test func `a stamp on its way to the disk encodes to its golden bytes`() throws {
-    var message = Self.message(.ping(target: Self.v4))
-    message.sender.durability = .storing
-    message.sender.storedGeneration = 0x71
-    let written = Wire.encode(message, cluster: Hash.of("unum"))
-    #expect(
-      Self.hex(written)
-        == "0200f13d9f0db8d079f702011901020304050607080000000000000011fffffffffffffffe414243444546474851"
-        + "52535455565758212223242526272831323334353637386162636465666768040a0000011f0a000f040a0000011f0a"
-        + "000000000000007100a5255984")
-    #expect(try Wire.decode(written, cluster: Hash.of("unum")) == message)
-    message.sender.storedHash = 0x7273
-    let longer = Wire.encode(message, cluster: Hash.of("unum"))
-    #expect(Self.hex(longer).dropLast(8).hasSuffix("0011040a0000011f0a0000000000000071727300"))
-    #expect(try Wire.decode(longer, cluster: Hash.of("unum")) == message)
+  @Test func `each message encodes to its golden bytes`() throws {
+    let golden = try Self.golden(Self.latest)
+    for (name, message) in Self.all {
+      let written = Wire.encode(message, cluster: Self.cluster)
+      let isGolden = golden[name] == written
+      #expect(isGolden, "datagrams.txt lacks the line: \(name) \(Self.hex(written))")
+    }
+  }
+
+  /// The voters' messages have no list, so we ask the decoder which first bytes it knows.
+  @Test func `every kind of message has a golden datagram`() {
+    #expect(Self.messages.map(\.message.body.kind) == Message.Kind.allCases)
+    #expect(Self.messages.map(\.name) == Message.Kind.allCases.map(\.name))
+    let known = (UInt8.min...UInt8.max).filter { number in
+      var decoder = WireDecoder([number], from: 0, to: 1)
+      let read = Result { () throws(DecodeError) in try decoder.agreementMessage() }
+      return read != .failure(DecodeError(.unsupported))
+    }
+    let covered = Self.all.compactMap { _, message -> UInt8? in
+      guard case .agreement(let body) = message.body else { return nil }
+      var encoder = WireEncoder()
+      encoder.put(body)
+      return encoder.bytes.first
+    }
+    #expect(covered.sorted() == known)
   }
 
   @Test func `the answer to another version encodes to its golden bytes`() {

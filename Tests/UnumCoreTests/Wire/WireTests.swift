@@ -22,7 +22,8 @@ import Testing
             records.append(
               Record(
                 address: address, incarnation: incarnation, state: state, name: name,
-                httpPort: incarnation == 1 ? 0 : 65_535, accuser: accuser))
+                httpPort: incarnation == 1 ? 0 : 65_535,
+                version: incarnation == 1 ? .unknown : SoftwareVersion(255, 254, 253), accuser: accuser))
           }
         }
       }
@@ -236,12 +237,15 @@ import Testing
     message.body = .ack
     message.rumours = [Record(address: Self.v4, incarnation: 9, state: .alive, name: "ab", httpPort: 1)]
     // 86 is the number of records, 87 the record's size, 88 the address, 95 the incarnation, 103 the state, 104 the port,
-    // 106 the name.
+    // 106 the name, 109 the version.
     Self.check(nil, message) { _ in }
     Self.check(.malformed, message) { $0[86] = 2 }
     Self.check(.malformed, message) { $0[86] = 255 }
     Self.check(.malformed, message) { $0[87] = 20 }
     Self.check(.malformed, message) { $0[87] = 22 }
+    Self.check(.malformed, message) { $0[87] = 25 }
+    // A record may end before its version.
+    Self.check(nil, message) { $0[87] = 21 }
     Self.check(.incarnation, message) { $0[102] = 0 }
     Self.check(.malformed, message) { $0[103] = 4 }
     Self.check(.malformed, message) { $0[106] = 3 }
@@ -251,7 +255,7 @@ import Testing
     for (count, dropReason) in [(64, nil), (65, .malformed)] as [(UInt8, DropReason?)] {
       Self.check(dropReason, message) {
         $0.replaceSubrange(106..<109, with: [count] + Array(repeating: UInt8(ascii: "a"), count: Int(count)))
-        $0[87] = 19 + count
+        $0[87] = 22 + count
       }
     }
   }

@@ -1,0 +1,52 @@
+// Where a node gets a member's version from, and that it decides nothing.
+
+import Testing
+
+@testable import UnumCore
+
+@Suite struct SoftwareVersionTests {
+  private var fixture = NodeFixture.settled(3)
+  private var peer = Peer(1)
+
+  private var shown: String? { fixture.member(peer)?.version }
+
+  @Test func `only three numbers that fit a byte are a version`() {
+    #expect(SoftwareVersion(text: "1.20.255").text == "1.20.255")
+    for wrong in ["", "1.2", "1.2.3.4", "1.2.256", "1.2.x", "0.0.0"] {
+      #expect(SoftwareVersion(text: wrong).text == nil)
+    }
+  }
+
+  @Test mutating func `a higher incarnation brings its version, even by hearsay, and nobody has to ask`() {
+    #expect(shown == "0.1.0")
+    peer.incarnation += 1
+    peer.version = SoftwareVersion(0, 2, 0)
+    let effects = fixture.receive(from: Peer(2), rumours: [peer.record()])
+    #expect(shown == "0.2.0" && effects.sent(.ping, to: peer.address).isEmpty)
+  }
+
+  @Test(arguments: Record.State.allCases)
+  mutating func `others cannot change the version within an incarnation`(state: Record.State) {
+    peer.version = SoftwareVersion(6, 6, 6)
+    fixture.receive(from: Peer(2), rumours: [peer.record(state)])
+    #expect(shown == "0.1.0")
+  }
+
+  @Test mutating func `a new incarnation without a version is unknown, until the member has answered`() throws {
+    peer.incarnation += 1
+    peer.version = .unknown
+    let effects = fixture.receive(from: Peer(2), rumours: [peer.record()])
+    #expect(shown == nil)
+    let ping = try #require(effects.sent(.ping, to: peer.address).first { $0.message.sender.wantsIntroduction })
+    peer.version = SoftwareVersion(0, 2, 0)
+    fixture.receive(.ack, from: peer, nonce: ping.message.nonce, rumours: [peer.record()])
+    #expect(shown == "0.2.0")
+  }
+
+  @Test mutating func `another version in a suspect's own record refutes nothing`() {
+    fixture.accuse(peer, by: Peer(2))
+    peer.version = SoftwareVersion(0, 2, 0)
+    fixture.receive(from: peer, rumours: [peer.record()])
+    #expect(shown == "0.2.0" && fixture.member(peer)?.status == .suspect)
+  }
+}

@@ -1,0 +1,90 @@
+// What releases wrote on their disks, encrypted and signed. The files are in `Tests/Golden`, and never change: every
+// later version must read the same meaning from them. `GoldenDatagramsTests` has the meaning of the plain datagrams.
+
+import Foundation
+import NIOPosix
+import TestHelpers
+import Testing
+
+@testable import Unum
+@testable import UnumCore
+
+@Suite(.ownThreads) struct GoldenFilesTests {
+  private static let folder = #filePath.components(separatedBy: "/Tests/")[0] + "/Tests/Golden"
+  private let plain = Stamp(generation: 17, value: -2)
+  private let timed = Stamp(generation: 17, value: -2, timer: .init(duration: .seconds(1800), then: -7))
+  private let lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758)
+
+  /// Opens a copy of a data directory of 0.1.0, as a starting node does. That writes the newest record again, which
+  /// must come out as 0.1.0 wrote it, so that a node can be rolled back.
+  private func open(_ name: String, voters: [String]? = nil) async throws -> Disk {
+    let copy = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)").path
+    try FileManager.default.copyItem(atPath: "\(Self.folder)/0.1.0/\(name)", toPath: copy)
+    defer { try? FileManager.default.removeItem(atPath: copy) }
+    var settings = Settings()
+    settings.voters = voters.map { VoterSet($0) }
+    let bytes = Array(try #require(FileManager.default.contents(atPath: copy + "/value")))
+    let written = try DiskFormat.reading(bytes, cluster: Hash.of(settings.clusterIdentity)).store.image
+    // The newest of the three records is in the middle.
+    let isSame = written[..<DiskFormat.slotSize] == bytes[DiskFormat.slotSize..<2 * DiskFormat.slotSize]
+    #expect(isSame)
+    let disk = try Disk(copy, cluster: settings.clusterIdentity)
+    await disk.close(with: nil, within: .seconds(60), on: MultiThreadedEventLoopGroup.singleton.next())
+    #expect(!disk.wasTorn && disk.restored.lineage == lineage)
+    return disk
+  }
+
+  @Test func `a directory of the first release keeps its value and its members`() async throws {
+    let disk = try await open("plain")
+    #expect(disk.restored.stamp == plain && disk.timeLeft == nil && disk.votes == VoterRecord(identity: 0x1111))
+    #expect(disk.lastSeen.map(\.address.description) == ["10.0.0.1:7946", "[fd00::1234]:65535"])
+    #expect(disk.lastSeen.map(\.lost) == [nil, 1_795_300_020_000_000])
+  }
+
+  @Test func `a directory of the first release keeps its timer`() async throws {
+    let disk = try await open("timed")
+    #expect(disk.restored.stamp == timed && disk.timeLeft == .milliseconds(61_500))
+  }
+
+  @Test func `a voter's directory of the first release keeps its promise and its vote`() async throws {
+    let disk = try await open("voter", voters: ["c", "a", "b"])
+    let earlier = Stamp(generation: 15, value: 150, timer: .init(duration: .seconds(2), then: 3))
+    let seats = [
+      Seat(holder: 0x1111, round: 30, batch: 41, before: Stamp(generation: 16, value: 160)),
+      Seat(holder: Seat.vacant, round: 28), Seat(holder: 0x3333, round: 29, batch: 43, before: earlier),
+    ]
+    #expect(disk.restored.stamp == timed && disk.votes.identity == 0x1111)
+    #expect(disk.votes.promised == Ballot(counter: 9, proposer: 2 << 56 | 5))
+    #expect(disk.votes.accepted == Ballot(counter: 8, proposer: 1 << 56 | 6))
+    #expect(disk.votes.state == AgreedState(round: 30, stamp: timed, seats: seats))
+  }
+
+  @Test func `the encrypted datagrams of every release decrypt to its plain ones`() throws {
+    for release in try FileManager.default.contentsOfDirectory(atPath: Self.folder) {
+      let encrypted = try datagrams(in: "\(release)/encrypted.txt")
+      for (name, plain) in try datagrams(in: "\(release)/datagrams.txt") {
+        let ring = try EncryptionFixtures.ring(1)
+        let ours = try EncryptedNode(ring).send(plain).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        let golden = try #require(encrypted[name], "\(release)/encrypted.txt lacks the line: \(name) \(ours)")
+        #expect(EncryptedNode(ring, boot: 2).read(golden) == .success(plain), "\(name) of \(release)")
+      }
+    }
+  }
+
+  @Test func `a notify is signed as in the first release`() throws {
+    let golden = "wabG19TTb4hSzJd9lBqBI6Xm/ygo8B+V2QjzNjYqerE="
+    let signatures = NotifySignatures(try EncryptionFixtures.ring(1), cluster: "unum")
+    #expect(signatures.accept(golden, for: timed, lineage, by: "n1"))
+    #expect(signatures.signature(of: timed, lineage, by: "n1") == golden)
+  }
+
+  private func datagrams(in file: String) throws -> [Substring: [UInt8]] {
+    let lines = try String(contentsOfFile: "\(Self.folder)/\(file)", encoding: .utf8).split(separator: "\n")
+    return try Dictionary(
+      uniqueKeysWithValues: lines.map { $0.split(separator: " ") }.map { words in
+        let digits = Array(words[1])
+        let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
+        return (words[0], try pairs.map { try #require(UInt8($0, radix: 16)) })
+      })
+  }
+}
