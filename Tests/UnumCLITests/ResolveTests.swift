@@ -68,6 +68,18 @@ private func words(_ configuration: ServeConfiguration) -> String { "\(configura
     #expect(try words(configuration([name: text])) == words(configuration()))
   }
 
+  @Test func `a directory of secrets names the files that no option names, and those of TLS only with https`() throws {
+    func paths(_ flags: [String: String]) throws -> [String?] {
+      let all = try configuration(flags, ["SECRETS_DIR": "d/"])
+      return [all.secrets.keys, all.secrets.tokens, all.certificate.chain, all.certificate.key].map { $0?.path }
+    }
+    #expect(try paths(["encrypt": "prefer"]) == ["d/keys", "d/tokens", nil, nil])
+    #expect(try paths(["https": ":1"]) == ["d/keys", "d/tokens", "d/tls.crt", "d/tls.key"])
+    #expect(try paths(["https": ":1", "key-file": "k", "tls-cert-file": "c"]) == ["k", "d/tokens", "c", "d/tls.key"])
+    #expect(try paths(["https": ":1", "token-file": "t", "tls-key-file": "p"]) == ["d/keys", "t", "d/tls.crt", "p"])
+    #expect(throws: ConfigurationError.self) { try paths(["tls-cert-file": "c"]) }
+  }
+
   @Test func anEmptyVariableCountsAsUnset() throws {
     let empty = Dictionary(uniqueKeysWithValues: Setting.all.map { ($0.variable, "") })
     #expect(try words(configuration([:], empty)) == words(configuration()))

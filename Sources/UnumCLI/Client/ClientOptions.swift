@@ -23,7 +23,7 @@ struct ClientOptions: ParsableArguments {
 
   static let statuses = """
     An address is host, host:port, or an http or https URL. A node connected to its cluster is preferred. Default: \
-    UNUM_ADDR, else 127.0.0.1:8080. UNUM_TOKEN_FILE stands in for --token-file, \
+    UNUM_ADDR, else 127.0.0.1:8080. UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, \
     UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session where there is one.
 
     The exit status is 0 on success, 1 if a node refuses or is not ready, 2 if no node answers, and 64 if the command \
@@ -72,7 +72,7 @@ extension ClusterClient {
       let client = try ClusterClient(
         addresses: addresses, session: session, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
         onCutOff: warnOfCutOff)
-      let files = try trust.load(into: client)
+      let files = try trust.load(into: client, of: addresses)
       try await withThrowingTaskGroup(of: Void.self) { tasks in
         tasks.addTask { await FileReloader.follow(files) { Terminal.printError($1) } }
         defer { tasks.cancelAll() }
@@ -130,7 +130,8 @@ extension StoreError {
 
   private var advice: String {
     if refusal?.status == 401 {
-      return "the node wants a valid token; name a file with one in --token-file or UNUM_TOKEN_FILE"
+      return
+        "the node wants a valid token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
     }
     guard status == 2 else { return description }
     return description.contains("not trusted")

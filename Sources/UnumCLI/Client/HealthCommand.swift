@@ -21,7 +21,8 @@ struct HealthCommand: AsyncParsableCommand {
       Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
 
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
-      asked; any node can say where it is. Addresses and tokens then work as for unum get.
+      asked. Any node can say where it is, but with a token or https, give the voter's own address. Addresses and \
+      tokens then work as for unum get.
       """)
 
   /// Named like the node's own option, so that one environment serves both.
@@ -41,7 +42,7 @@ struct HealthCommand: AsyncParsableCommand {
     if let address = addresses.first, voter == nil || http != nil {
       throw ConfigurationError(
         given: address, problem: "addresses are only for --voter, in place of --http",
-        remedy: voter == nil ? "give --http \(address)" : "give one or the other")
+        remedy: voter == nil ? "name the node on this machine with --http <ip:port>" : "give one or the other")
     }
     if let voter { try await checkSeat(of: voter) } else { try await checkReadiness() }
   }
@@ -50,7 +51,7 @@ struct HealthCommand: AsyncParsableCommand {
     let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
     let asked = isLocal ? ["\(try HealthCommand.target(.ofProcess(["http": http])))"] : addresses
     try await ClusterClient.run(asked, trust: trust) { client in
-      let problem = try await VoterCheck(name: name, client: client).problem()
+      let problem = try await VoterCheck(name: name, client: client, sendsToken: trust.hasToken).problem()
       HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
       if problem != nil { throw ExitCode.failure }
     }
@@ -64,8 +65,7 @@ struct HealthCommand: AsyncParsableCommand {
         addresses: ["\(target)"], timeout: HealthCommand.timeLimit,
         eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
       )
-      // A node needs no token for this, so only one that was typed is sent.
-      if trust.tokenFile != nil { _ = try trust.load(into: client) }
+      try trust.loadTypedToken(into: client)
       return HealthCommand.say(try await client.readiness())
     } catch let error as StoreError where error.code == .unavailable {
       // A node's own line begins with "not ready" too.

@@ -1,13 +1,76 @@
-// `unum keygen`: a new key for a cluster.
+// `unum keygen`: a new key for a cluster, or a directory with a key and tokens.
+//
+// It makes no certificate. That needs the nodes' names and has to be renewed, which is the work of a CA or of openssl.
 
 import ArgumentParser
+import SystemPackage
 import Unum
+import UnumFiles
+import UnumText
 
-/// Prints a new key.
+/// Prints a new key, or fills a directory for `--secrets-dir`.
 struct KeygenCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "keygen", abstract: "Print a new key for --key-file.",
-    discussion: "Write it into a file that only the node's user may read: (umask 077; unum keygen > keys)")
+    commandName: "keygen", abstract: "Print a new key, or write a key and tokens.",
+    discussion: """
+      With a directory, it writes the files that --secrets-dir reads: keys, and tokens with one token for each scope. \
+      Only their owner may read them. If either exists, it changes nothing, and exits with 1.
 
-  func run() throws { try Terminal.answer(ClusterKeys.generate()) }
+      Without one, it prints a key, for --key-file or for changing a cluster's key.
+      """)
+
+  @Argument(help: ArgumentHelp("Where to write; it is created if need be.", valueName: "dir"), completion: .directory)
+  var directory: String?
+
+  func run() throws {
+    if let directory {
+      let secrets = try SecretsDirectory(OptionValue(directory, from: .flag("keygen"), mayBeSecret: false))
+      try Self.fill(secrets)
+      try Terminal.answer(Self.nextSteps(with: secrets))
+    } else {
+      try Terminal.answer(ClusterKeys.generate())
+    }
+  }
+
+  /// Writes both files, or neither.
+  private static func fill(_ secrets: SecretsDirectory) throws(OutputFailure) {
+    let tokens = [("read", "reader"), ("write", "writer"), ("admin", "admin")].map { "\($0) \(token()) \($1)\n" }
+    let files = [
+      (secrets.path(of: .keys), ClusterKeys.generate() + "\n"), (secrets.path(of: .tokens), tokens.joined()),
+    ]
+    var created: [String] = []
+    var current = secrets.path
+    do {
+      try Directory.createParents(of: FilePath(secrets.path))
+      _ = try Directory.create(secrets.path)
+      for (path, text) in files {
+        current = path
+        let file = try FileDescriptor.open(
+          FilePath(path), .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec], permissions: .ownerReadWrite)
+        created.append(path)
+        try file.closeAfter {
+          try file.put(text)
+          try file.sync()
+        }
+      }
+    } catch {
+      for path in created { try? Directory.remove(path) }
+      let exists = "it exists, and a cluster may be using it; name another directory"
+      throw OutputFailure(
+        output: current, reason: error as? Errno == .fileExists ? exists : FilePath(current).explanation(of: error))
+    }
+  }
+
+  /// 192 bits from the system's random generator. A multiple of three bytes needs no padding in base64.
+  private static func token() -> String { Base64.text((0..<24).map { _ in UInt8.random(in: 0...255) }) }
+
+  private static func nextSteps(with secrets: SecretsDirectory) -> String {
+    """
+    Wrote a key to \(secrets.path(of: .keys)), and read, write and admin tokens to \(secrets.path(of: .tokens)).
+    For TLS, add a certificate as \(secrets.path(of: .certificate)), and its key as \(secrets.path(of: .privateKey)).
+    Copy the directory to each node, as the user that runs it. Then:
+      unum serve --secrets-dir \(secrets.path) --join <hosts>    (for TLS, add --https :8443)
+      unum members --secrets-dir \(secrets.path)                 (for TLS, add https://<host>:8443)
+    """
+  }
 }

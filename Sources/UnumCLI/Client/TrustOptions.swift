@@ -7,31 +7,67 @@ import UnumHTTP
 /// The options of every command that takes addresses.
 struct TrustOptions: ParsableArguments {
   @Option(
+    help: ArgumentHelp(
+      "Use the tokens in this directory, and for https its ca.crt, or else its tls.crt.", valueName: "dir"),
+    completion: .directory)
+  private var secretsDir: String?
+  @Option(
     help: ArgumentHelp("Send the token with the widest scope in this token file.", valueName: "file"),
     completion: .file())
-  var tokenFile: String?
+  private var tokenFile: String?
   @Option(
     help: ArgumentHelp(
       "For https, trust the certificates in this file (PEM), and not the system's.", valueName: "file"),
     completion: .file())
   private var caFile: String?
 
-  /// Loads the files into the client, and returns their reloaders.
-  func load(into client: ClusterClient) throws(ConfigurationError) -> [FileReloader] {
+  /// Whether `load` gives the client a token.
+  var hasToken: Bool { givenDirectory != nil || single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE") != nil }
+
+  private var givenDirectory: OptionValue? {
+    Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR", mayBeSecret: false)
+  }
+
+  /// Loads `--token-file` alone, for a request that needs no token.
+  func loadTypedToken(into client: ClusterClient) throws(ConfigurationError) {
+    guard let tokenFile else { return }
+    let file = try OptionValue(tokenFile, from: .flag("--token-file"), mayBeSecret: true).file(of: .tokens)
+    try client.useToken(in: file.read())
+  }
+
+  /// Loads the files into a client of these addresses, and returns their reloaders.
+  func load(into client: ClusterClient, of addresses: [String]) throws(ConfigurationError) -> [FileReloader] {
+    let directory = try givenDirectory.map(SecretsDirectory.init)
+    let trusted = directory?.trustedFile()
+    if let trusted { try Self.requireTLS(of: addresses, given: trusted.given) }
+    let tokens = try single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
+    let authorities = try single(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
     var followed: [FileReloader] = []
-    if let file = try Self.given(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens) {
-      followed.append(try Self.load(file, with: client.useToken))
-    }
-    if let file = try Self.given(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates) {
-      followed.append(try Self.load(file, with: client.useAuthorities))
-    }
+    if let file = tokens ?? directory?.file(.tokens) { followed.append(try Self.load(file, with: client.useToken)) }
+    if let file = authorities ?? trusted { followed.append(try Self.load(file, with: client.useAuthorities)) }
     return followed
   }
 
-  private static func given(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
-    if let path { return OptionValue(path, from: .flag(flag), mayBeSecret: true) }
+  /// What was given for a single file. Its variable does not count beside a typed `--secrets-dir`: it may be left over
+  /// from another cluster.
+  private func single(_ path: String?, _ flag: String, or variable: String) -> OptionValue? {
+    path == nil && secretsDir != nil ? nil : Self.given(path, flag, or: variable)
+  }
+
+  /// A user who has a certificate to trust expects TLS. A forgotten `https://` must not send the token in cleartext.
+  /// This machine is no exception, because some commands go on to the members that its node lists.
+  private static func requireTLS(of addresses: [String], given: String) throws(ConfigurationError) {
+    guard let plain = addresses.first(where: { !$0.hasPrefix("https://") }) else { return }
+    throw ConfigurationError(
+      given: given, problem: "\(plain) does not use TLS", remedy: "give addresses such as https://node1:8443")
+  }
+
+  private static func given(_ path: String?, _ flag: String, or variable: String, mayBeSecret: Bool = true)
+    -> OptionValue?
+  {
+    if let path { return OptionValue(path, from: .flag(flag), mayBeSecret: mayBeSecret) }
     guard let path = CurrentProcess.variable(variable), !path.isEmpty else { return nil }
-    return OptionValue(path, from: .variable(variable), mayBeSecret: true)
+    return OptionValue(path, from: .variable(variable), mayBeSecret: mayBeSecret)
   }
 
   private static func load(
@@ -42,12 +78,9 @@ struct TrustOptions: ParsableArguments {
     return FileReloader(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
   }
 
-  /// A user who gives `--ca-file` expects TLS. A forgotten `https://` must not send the token in cleartext.
+  /// Refuses `--ca-file` beside an address without TLS.
   func checkIsUsed(for addresses: [String]) throws(ConfigurationError) {
-    guard let caFile, let plain = addresses.first(where: { !$0.hasPrefix("https://") }) else { return }
-    throw ConfigurationError(
-      given: "--ca-file \(caFile)", problem: "\(plain) does not use TLS",
-      remedy: "give addresses such as https://node1:8443")
+    if let caFile { try Self.requireTLS(of: addresses, given: "--ca-file \(caFile)") }
   }
 }
 

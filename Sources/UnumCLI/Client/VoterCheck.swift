@@ -13,6 +13,8 @@ struct VoterCheck {
   let name: String
   /// A client of the nodes that the user has named.
   let client: ClusterClient
+  /// Whether that client has a token.
+  let sendsToken: Bool
 
   private struct NotVoting: Error {
     let reason: String
@@ -43,10 +45,10 @@ struct VoterCheck {
     guard let member = list.members.first(where: { $0.isActive && $0.name == name }) else {
       throw NotVoting(reason: "\(shownName) is away")
     }
-    // The member list has no ports for TLS, and a token that was meant for TLS must not travel without it.
-    guard let address = member.url(securePort: nil), !client.addresses.contains(where: { $0.hasPrefix("https://") })
-    else {
-      throw NotVoting(reason: "the address at which to ask \(shownName) is not known; add it to the command")
+    // The member list has no ports for TLS, and a token that was meant for TLS or for loopback must not travel without.
+    let mayUsePlainPort = !sendsToken && !client.addresses.contains { $0.hasPrefix("https://") }
+    guard mayUsePlainPort, let address = member.url(securePort: nil) else {
+      throw NotVoting(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
     }
     return try ClusterClient(of: address, like: client)
   }

@@ -25,11 +25,15 @@ struct CertificateFiles: Sendable {
 }
 
 extension GivenOptions {
-  /// Requires all TLS options or none.
+  /// Requires all TLS options or none. A directory of secrets stands in for the two files.
   func checkTLS(among settings: [Setting]) throws(ConfigurationError) {
     let options = settings.filter { Setting.tls.map(\.name).contains($0.name) }
-    let missing = options.filter { given($0) == nil }.map { "\($0.flag) (\($0.variable))" }
+    let hasDirectory = given(Setting.named("secrets-dir")) != nil
+    let needed = options.filter { !hasDirectory || $0.value != .file }
+    let missing = needed.filter { given($0) == nil }.map { "\($0.flag) (\($0.variable))" }
     guard !missing.isEmpty, let first = options.compactMap(given).first else { return }
-    throw first.error("TLS also needs \(missing.joined(separator: " and "))", remedy: "give all three, or none")
+    throw first.error(
+      "TLS also needs \(missing.joined(separator: " and "))",
+      remedy: hasDirectory ? "give both, or neither" : "give all three, or none")
   }
 }

@@ -17,6 +17,8 @@ struct SecretFile: Equatable, Sendable {
   /// As it was given, for messages: `--token-file /etc/unum/tokens`.
   let given: String
   let path: String
+  /// Where such a file comes from, if the user did not choose its name and so cannot name another.
+  var origin: String?
 
   /// What a file held at one moment.
   struct Content: Equatable, Sendable {
@@ -52,11 +54,11 @@ struct SecretFile: Equatable, Sendable {
       // A path that `given` hides may be a secret, and then so are its parts.
       let reason = given.hasSuffix(path) ? FilePath(path).explanation(of: error) : "\(error)"
       throw ConfigurationError(
-        given: given, problem: "cannot be read (\(reason))", remedy: "name a file of \(kind.rawValue)")
+        given: given, problem: "cannot be read (\(reason))", remedy: origin ?? "name a file of \(kind.rawValue)")
     }
     guard file.type == .regular else {
       throw ConfigurationError(
-        given: given, problem: "is not a regular file", remedy: "name a file of \(kind.rawValue)")
+        given: given, problem: "is not a regular file", remedy: origin ?? "name a file of \(kind.rawValue)")
     }
     // A certificate is no secret.
     guard kind == .certificates || file.permissions.isDisjoint(with: .otherReadWrite) else {
@@ -75,6 +77,7 @@ struct SecretFile: Equatable, Sendable {
 
 /// What a node keeps in such files.
 struct SecretSettings: Sendable {
+  var directory: SecretsDirectory?
   var tokens: SecretFile?
   var keys: SecretFile?
   var encryption = EncryptionMode.require

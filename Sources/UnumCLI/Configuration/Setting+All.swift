@@ -74,6 +74,15 @@ extension Setting {
 
   static let security: [Setting] = [
     Setting(
+      "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none",
+      help: "The keys and tokens of unum keygen; for --https also tls.crt and tls.key."
+    ) { configuration, given in
+      // Settings are applied in the order of this list, so the option for a single file wins.
+      let directory = try SecretsDirectory(given)
+      configuration.secrets = SecretSettings(
+        directory: directory, tokens: directory.file(.tokens), keys: directory.file(.keys))
+    },
+    Setting(
       "allowed-host", .list("host,…"), variable: "ALLOWED_HOSTS", default: "none",
       help: "Host names that browsers may use for this node, besides its own."
     ) { $0.server.routes.allowedHosts = try $1.hostNames() },
@@ -109,7 +118,12 @@ extension Setting {
     Setting(
       "https", .text("ip:port"), variable: "HTTPS_ADDR", default: "none",
       help: "The HTTPS address to listen on; remote clients must send tokens here."
-    ) { $0.server.secureAddress = $1.text },
+    ) { configuration, given in
+      configuration.server.secureAddress = given.text
+      let directory = configuration.secrets.directory
+      configuration.certificate = CertificateFiles(
+        chain: directory?.file(.certificate), key: directory?.file(.privateKey))
+    },
     Setting(
       "tls-cert-file", .file, variable: "TLS_CERT_FILE", default: "none", mayGetSecret: true,
       help: "The certificate for --https, and then its chain, in PEM format."

@@ -99,6 +99,8 @@ struct GivenOptions {
     if let text = flags[setting.name] {
       return OptionValue(text, from: .flag(setting.flag), mayBeSecret: setting.mayGetSecret)
     }
+    // `--secrets-dir` is a flag for all the files, and so wins over their variables.
+    if setting.value == .file, flags["secrets-dir"] != nil { return nil }
     guard let text = environment[setting.variable], !text.isEmpty else { return nil }
     return OptionValue(text, from: .variable(setting.variable), mayBeSecret: setting.mayGetSecret)
   }

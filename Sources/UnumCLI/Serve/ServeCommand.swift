@@ -31,6 +31,12 @@ struct ServeCommand: AsyncParsableCommand {
     let logger = makeLogger(configuration.log)
     UnknownVariables.warn(logger, for: ServeCommand.self, node: .ofProcess(options.flags))
     let secrets = try NodeSecrets(loadingInto: &configuration)
+    if let directory = configuration.secrets.directory, directory.has(.certificate),
+      configuration.server.secureAddress == nil
+    {
+      logger.warning(
+        "\(directory.path(of: .certificate)) is not used, so tokens travel in cleartext: add --https :8443")
+    }
     // This comes before anything is bound, so that we do not miss a signal during the start.
     let signals = await StopSignals()
     let (hangUps, hangUp) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
