@@ -30,6 +30,9 @@ from loopback import ENVIRONMENT, PROGRAM, ROOT, Nodes, parse_metrics, run, tool
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
 os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
 
+# These tests need a cluster of their own, so they run only if their file is named.
+collect_ignore = ["test_kubernetes.py"]
+
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 Answer = collections.namedtuple("Answer", "status text")

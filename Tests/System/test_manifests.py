@@ -1,10 +1,12 @@
-"""The Kubernetes manifests and the compose file, without Kubernetes: rules that no schema can check, and pods as processes."""
+"""The Kubernetes manifests and the compose file: what neither a schema nor the cluster of test_kubernetes.py can check.
+
+That cluster has one machine and IPv4, and does not enforce NetworkPolicies.
+"""
 
 import base64
 import ipaddress
 import re
 import shutil
-import time
 
 import pytest
 import yaml
@@ -15,6 +17,7 @@ from loopback import PROGRAM, ROOT, run, tool, until
 DEPLOY = ROOT / "deploy"
 ENCRYPTED = (DEPLOY / "kubernetes-encrypted/kustomization.yaml").read_text()
 VOTERS = (DEPLOY / "kubernetes-voters/kustomization.yaml").read_text()
+TLS = (DEPLOY / "kubernetes-tls/kustomization.yaml").read_text()
 # How long a node takes to leave once it has drained.
 LEAVING_SECONDS = 5
 
@@ -53,7 +56,7 @@ def base(build):
 
 @pytest.mark.parametrize("version", ["1.27", "1.32"])
 def test_the_manifests_fit_the_oldest_kubernetes_that_we_name_and_a_later_one(build, tmp_path, version):
-    (tmp_path / "all.yaml").write_text("\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text]))
+    (tmp_path / "all.yaml").write_text("\n---\n".join([build().text, build(ENCRYPTED).text, build(VOTERS).text, build(TLS).text]))
     # Strict, because otherwise a misspelt field passes.
     run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, tmp_path / "all.yaml"])
 
@@ -63,32 +66,23 @@ def test_the_base_has_every_manifest_and_the_image_of_this_version(base):
     assert base.container["image"] == f"unum:{run([PROGRAM, '--version'])}"
 
 
-def test_what_is_selected_by_labels_and_ports_exists(base):
-    policy, services = base["NetworkPolicy", "unum"]["spec"], [base["Service", name]["spec"] for name in ("unum", "unum-peers")]
-    selectors = [base.set["selector"], base["PodDisruptionBudget", "unum"]["spec"]["selector"], policy["podSelector"]]
-    selectors += [one["labelSelector"] for one in base.pod["topologySpreadConstraints"]]
-    for labels in [one["matchLabels"] for one in selectors] + [one["selector"] for one in services]:
-        assert labels.items() <= base.set["template"]["metadata"]["labels"].items()
-    named = {(port["name"], port["protocol"]) for port in base.container["ports"]}
-    assert {(port["targetPort"], port["protocol"]) for service in services for port in service["ports"]} <= named
-    # Not every network that enforces policies knows the names of ports.
-    numbered = {(port["containerPort"], port["protocol"]) for port in base.container["ports"]}
-    assert {(port["port"], port["protocol"]) for rule in policy["ingress"] for port in rule["ports"]} <= numbered
-    assert ("Service", base.variables["CLUSTER_ADDR"]) in base
+def test_the_policy_the_budget_and_the_spread_select_the_pods(base):
+    selectors = [base["PodDisruptionBudget", "unum"]["spec"]["selector"], base["NetworkPolicy", "unum"]["spec"]["podSelector"]]
+    for selector in selectors + [one["labelSelector"] for one in base.pod["topologySpreadConstraints"]]:
+        assert selector["matchLabels"].items() <= base.set["template"]["metadata"]["labels"].items()
 
 
-def test_each_node_has_a_disk_to_which_it_can_write_and_nothing_else(base):
-    (claim,), security = base.set["volumeClaimTemplates"], base.pod["securityContext"]
-    # A volume of the pod itself would end with it.
-    assert (list(base.mounts), base.pod.get("volumes")) == ([claim["metadata"]["name"]], None)
-    assert base.mounts[claim["metadata"]["name"]]["mountPath"] == base.variables["DATA_DIR"]
-    assert security["fsGroup"] == security["runAsGroup"] and base.container["securityContext"]["readOnlyRootFilesystem"]
+@pytest.mark.parametrize("overlay", [ENCRYPTED, TLS], ids=["encrypted", "TLS"])
+def test_the_policy_opens_each_port_of_a_node_by_its_number(build, overlay):
+    """Not every network that enforces policies knows the names of ports."""
+    objects = build(overlay)
+    opened = {(port["port"], port["protocol"]) for rule in objects["NetworkPolicy", "unum"]["spec"]["ingress"] for port in rule["ports"]}
+    assert opened == {(port["containerPort"], port["protocol"]) for port in objects.container["ports"]}
 
 
-def test_a_new_cluster_can_meet_its_majority(base):
-    assert base.variables["CLUSTER_SIZE"] == str(base.set["replicas"])
-    assert base.set["podManagementPolicy"] == "Parallel"
-    assert base["Service", base.set["serviceName"]]["spec"]["publishNotReadyAddresses"]
+def test_a_node_can_write_to_its_disk_and_nothing_else(base):
+    assert base.mounts["data"]["mountPath"] == base.variables["DATA_DIR"]
+    assert (list(base.mounts), base.container["securityContext"]["readOnlyRootFilesystem"]) == (["data"], True)
 
 
 def test_updates_and_drains_of_machines_neither_hurry_nor_hang(base):
@@ -115,13 +109,6 @@ def test_the_policy_lets_pods_reach_any_name_server_and_monitoring_reach_pods(ba
     assert {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}} in [peer.get("namespaceSelector") for peer in peers]
 
 
-def test_encrypted_pods_may_read_their_keys_and_restart_for_new_ones(build):
-    one, other = (build(ENCRYPTED, keys).pod["volumes"][0]["secret"] for keys in ("one\n", "one\nother\n"))
-    assert one["secretName"] != other["secretName"]
-    # The file belongs to root and the pod's group. The node refuses it if everybody may read it.
-    assert one["defaultMode"] == 0o440
-
-
 def test_the_overlay_of_the_document_works(build, base):
     example = re.search(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.S)[1]
     overlay, built = yaml.safe_load(example), build(example)
@@ -132,7 +119,7 @@ def test_the_overlay_of_the_document_works(build, base):
     assert built.variables == base.variables | {"LOG_FORMAT": "json", "CLUSTER_SIZE": str(built.set["replicas"])}
 
 
-def start_pod(host, address, objects, name=None, size="2"):
+def start_pod(host, address, objects):
     """Does what the kubelet does: mounts the disk and the secrets, fills in the variables, and starts the program."""
     root = host.network.directory / host.name
     for volume in objects.pod.get("volumes", []):
@@ -142,60 +129,25 @@ def start_pod(host, address, objects, name=None, size="2"):
             (place / name).chmod(volume["secret"]["defaultMode"])
             (place.parent / name).symlink_to(f"..data/{name}")
     (root / objects.mounts["data"]["mountPath"][1:]).mkdir(parents=True)
-    fields = {"metadata.name": name or host.name, "metadata.namespace": "a-namespace", "status.podIP": address}
+    fields = {"metadata.name": host.name, "metadata.namespace": "a-namespace", "status.podIP": address}
     own = {name: f"{root}{value}" if value[0] == "/" else fields.get(value, value) for name, value in objects.variables.items()}
     # A value may name the variables before it.
     own = {name: re.sub(r"\$\((\w+)\)", lambda match: own[match[1]], value) for name, value in own.items()}
-    # By default as in an overlay with two replicas: two of five would never be ready.
-    return host.start(**own | {"CLUSTER_SIZE": size})
+    # As in an overlay with two replicas: two of five would never be ready.
+    return host.start(**own | {"CLUSTER_SIZE": "2"})
 
 
-@pytest.mark.parametrize("prefix, encrypted", [("10.0.0.{}/24", False), ("fd77::{}/64", True)], ids=["IPv4", "IPv6 and encrypted"])
-def test_two_pods_meet_keep_their_value_and_drain(network, build, prefix, encrypted):
-    objects = build(ENCRYPTED, run([PROGRAM, "keygen"])) if encrypted else build()
-    hosts = {prefix.format(number).partition("/")[0]: network.host(prefix.format(number)) for number in (1, 2)}
+def test_two_pods_with_a_key_meet_over_ipv6(network, build):
+    objects = build(ENCRYPTED, run([PROGRAM, "keygen"]))
+    hosts = {f"fd77::{number}": network.host(f"fd77::{number}/64") for number in (1, 2)}
     for host in hosts.values():
         host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
-    one, other = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
+    one, _ = pods = [start_pod(host, address, objects) for address, host in hosts.items()]
     until(lambda: is_whole(pods))
     assert one.ask("/set/5?wait=2", "POST").status == 200
-    assert [("key" in member) for member in one.members()] == [encrypted] * 2
+    assert all("key" in member for member in one.members())
     assert "cluster a-namespace," in one.log()
     run([*one.host.enter, PROGRAM, "health"], env=one.variables | {"PATH": "/usr/bin"})
-
-    other.kill()
-    for pod in pods:
-        pod.start()
-    until(lambda: is_whole(pods))
-    assert one.value() == other.value() == "5"
-
-    # While the services forget a pod, it says that it is not ready, and still answers.
-    begun = time.monotonic()
-    other.process.terminate()
-    until(lambda: (other.ask("/readyz").status, other.value()) == (503, "5"))
-    until(lambda: other.ask("/get").status != 200)
-    assert time.monotonic() - begun >= int(objects.variables["DRAIN_SECONDS"]) - 0.5
-    assert other.process.wait(LEAVING_SECONDS + 1) == 0
-
-
-def test_the_pods_of_the_overlay_with_voters_agree_and_after_a_restart_of_all_two_are_enough(network, build, base):
-    objects = build(VOTERS)
-    names = [f"unum-{number}" for number in range(objects.set["replicas"])]
-    assert objects.variables == base.variables | {"VOTERS": ",".join(names), "CLUSTER_SIZE": str(len(names))}
-    hosts = {f"10.0.0.{number}": network.host(f"10.0.0.{number}/24") for number in range(1, len(names) + 1)}
-    for host in hosts.values():
-        host.names({objects.variables["CLUSTER_ADDR"]: list(hosts)})
-    pods = [start_pod(hosts[address], address, objects, name, str(len(names))) for address, name in zip(hosts, names)]
-    until(lambda: all(pod.ask("/get?linearizable").status == 200 for pod in pods))
-    assert pods[1].write(5) == (1, 5) and pods[0].stamp("/add/2", "POST") == (2, 7)
-    for pod in pods:
-        pod.kill()
-    alone = pods[0].start()
-    probe = objects.container["readinessProbe"]["httpGet"]["path"]
-    until(lambda: "has met 1 of the 2 nodes" in alone.ask(probe).text)
-    assert (alone.ask("/get").status, alone.ask("/add/1", "POST").status) == (200, 503)
-    pods[2].start()
-    until(lambda: alone.ask("/get?linearizable") == (200, "7") and alone.ask(probe).status == 200)
 
 
 @pytest.fixture
