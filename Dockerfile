@@ -1,4 +1,4 @@
-# Unum as a container: one program, the four libraries that it needs, the certificates that it trusts, and nothing else.
+# Unum as a container: one program, the five libraries that it needs, the certificates that it trusts, and nothing else.
 #
 # The run-time base is empty. A program that links Swift's libraries statically still needs the C library, because name
 # look-ups only work with a shared one. So the loader and the few shared libraries that the program names are copied from
@@ -18,16 +18,19 @@ WORKDIR /src
 COPY Package.swift ./
 COPY Sources ./Sources
 COPY Tests ./Tests
-COPY deploy/build ./deploy/
+COPY deploy/build deploy/notices ./deploy/
 SHELL ["/bin/bash", "-euo", "pipefail", "-c"]
 # Compiled files stay in the builder's cache, so a second build compiles only what changed. The same step copies the
-# program out, because a cache is not part of any layer; /unum keeps its symbols.
+# program and its libraries' licences out, because a cache is not part of any layer; /unum keeps its symbols.
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-packages,target=/var/cache/swiftpm,sharing=locked \
     deploy/build --product unum --cache-path /var/cache/swiftpm && \
     cp .build/release/unum /unum && \
-    install -D --strip /unum /image/usr/bin/unum
-# The files that a package of the program would also install. CommandLine.md of the guide says how to copy them out.
+    install -D --strip /unum /image/usr/bin/unum && \
+    mkdir -p /image/usr/share/doc/unum && \
+    deploy/notices > /image/usr/share/doc/unum/NOTICES.txt
+# `deploy/package` takes the program and these files from the image.
+COPY LICENSE /image/usr/share/doc/unum/
 COPY deploy/unum.1 /image/usr/share/man/man1/
 RUN share=/image/usr/share && \
     mkdir -p $share/bash-completion/completions $share/zsh/site-functions $share/fish/vendor_completions.d && \
@@ -47,6 +50,12 @@ RUN ldd /image/usr/bin/unum | grep -o '/lib[^ ]*' | xargs -I{} cp -L --parents {
     echo 'hosts: files dns' > /image/etc/nsswitch.conf && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt && \
     install -d -o 10001 -g 10001 /image/data
+# The versions and licences of what we copied from Debian, at the paths where scanners for vulnerabilities look.
+RUN mkdir -p /image/var/lib/dpkg/status.d && \
+    for package in libc6 libgcc-s1 libstdc++6 zlib1g ca-certificates; do \
+      dpkg --status $package > /image/var/lib/dpkg/status.d/$package && \
+      find /usr/share/doc -follow -path "*/$package/copyright" -exec install -D -m 644 {} /image{} ';'; \
+    done
 
 # The tests of `swift test`. Some of them read files outside of Sources and Tests.
 FROM swift:6.3-bookworm AS test

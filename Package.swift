@@ -49,7 +49,8 @@ let package = Package(
   products: [
     .executable(name: "unum", targets: ["UnumCLI"]),
     .executable(name: "unum-sim", targets: ["UnumSimulationCLI"]),
-    .library(name: "Unum", targets: ["Unum"]),
+    // `Unum` exports types of the core, and the comparison of APIs (`.ci/api`) sees only the targets that a product names.
+    .library(name: "Unum", targets: ["Unum", "UnumCore"]),
     .library(name: "UnumHTTP", targets: ["UnumHTTP"]),
     .library(name: "UnumClient", targets: ["UnumClient"]),
   ],

@@ -1,5 +1,5 @@
 # Stages that `.ci/run` appends to the Dockerfile, to take its programs out of the image's build. So the checks run the program
-# that we ship, and the libraries are optimised once for the image, the trials, the counters and the fuzzer.
+# that we ship, and the libraries are optimised once for the image, the package, the trials, the counters and the fuzzer.
 
 FROM build AS counted
 RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
@@ -10,6 +10,7 @@ RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
 
 FROM scratch AS programs
 COPY --from=counted /unum /unum-sim /operations /
+COPY --from=counted /image /image
 
 # The package manager replaces libFuzzer's `main` with an empty one, unless it instruments all libraries too. So we link again.
 FROM build AS instrumented

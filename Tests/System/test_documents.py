@@ -34,10 +34,12 @@ ELSEWHERE = {
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
     r"Tests/Benchmarks/": "people, on a quiet machine; CI runs `counters`",
     r"docker (build|network|run|compose)": "test_containers.py",
-    r"kubectl|unum keygen .* deploy/kubernetes-encrypted": "test_manifests.py, which validates what they would apply",
+    r"kubectl|.* deploy/kubernetes-encrypted/keys|\.ci/kubernetes": "test_kubernetes.py, and the step of CI that runs it",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
     r".*deploy/examples/single-active-service|systemctl enable --now scheduler": "test_lock.py",
     r"deploy/chaos": "test_chaos.py",
+    r"deploy/package|apt-get \w+ \S*unum|tar .*unum-": "test_package.py",
+    r".* /etc/default/unum|systemctl enable --now unum|unum \w+ .*localhost:808[12]$": "test_systemd.py and test_package.py",
     r".*(deploy/examples/nginx-maintenance|\bweb[12]\b)": "test_watch_recipes.py",
 }
 # What runs in place of the reader's words: the program under test, and an end for a stream.
@@ -247,7 +249,7 @@ def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
 
 def test_documents_alerts_and_the_dashboard_use_only_those_metrics():
     for path in [*DOCUMENTS, ROOT / "deploy/monitoring/alerts.yaml", ROOT / "deploy/monitoring/dashboard.json"]:
-        used = set(re.findall(r"\b(unum_\w+?)(?:_bucket|_sum|_count)?\b", path.read_text()))
+        used = set(re.findall(r"\b(unum_[a-z]\w+?)(?:_bucket|_sum|_count)?\b", path.read_text()))
         assert used <= listed("Monitoring.md", "metric"), path
 
 

@@ -1,95 +1,46 @@
-"""The unit of deploy/systemd, under a real systemd that boots in a second, in namespaces of its own."""
+"""The units of deploy/systemd, under this machine's systemd, booted a second time."""
 
-import os
-import pathlib
 import re
-import subprocess
 import time
 
 import pytest
 
-from loopback import ENVIRONMENT, PROGRAM, ROOT, run, tool, until
+from loopback import PROGRAM, ROOT, run, tool, until
+from systemd_machine import booted
 
 pytestmark = pytest.mark.slow
 
 UNIT = ROOT / "deploy/systemd/unum.service"
-NAMESPACES = ["--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup"]
-
-
-class Machine:
-    def __init__(self, systemd):
-        self.enter = ["nsenter", "--target", systemd, *NAMESPACES, "sh", "-ec"]
-
-    def run(self, script, text=None):
-        return run([*self.enter, script], env=ENVIRONMENT, input=text)
-
-    def can(self, script):
-        return subprocess.run([*self.enter, script], env=ENVIRONMENT, capture_output=True).returncode == 0
-
-    def __getitem__(self, name):
-        """A property of the unit."""
-        return self.run(f"systemctl show unum --property {name} --value")
-
-    def ask(self, path, options=""):
-        """The text of an answer, and its status behind it."""
-        return " ".join(self.run(f"curl -sm 20 -w ' %{{http_code}}' {options} localhost:8080{path} || true").split())
-
-    def journal(self, options=""):
-        return self.run(f"journalctl --sync; journalctl --no-pager --quiet --output cat --unit unum {options}")
-
-    def restart_with(self, *lines):
-        """Adds these lines to the unit, as `systemctl edit` does."""
-        self.run("install -D -m 644 /dev/stdin /etc/systemd/system/unum.service.d/test.conf", "\n".join(["[Service]", *lines]))
-        self.run("systemctl daemon-reload; systemctl restart unum")
-
-    def replaces(self, signal):
-        """Waits until another process runs in place of the one that gets this signal."""
-        old = self["MainPID"]
-        self.run(f"systemctl kill --signal {signal} unum")
-        until(lambda: self["MainPID"] not in (old, "0"))
+TEMPLATE = ROOT / "deploy/systemd/unum@.service"
 
 
 @pytest.fixture
-def group():
-    """A new control group, because systemd takes the one that it starts in for the whole tree."""
-    mounted = run("findmnt --noheadings --first-only --types cgroup2 --output TARGET || true")
-    if not mounted or not os.access(mounted, os.W_OK):
-        pytest.skip("systemd needs root, and control groups that can be changed")
-    (made := pathlib.Path(mounted, f"unum-test-{os.getpid()}")).mkdir(exist_ok=True)
-    yield made
-    until(lambda: subprocess.run(["find", made, "-depth", "-type", "d", "-delete"], capture_output=True).returncode == 0)
-
-
-@pytest.fixture
-def machine(network, group, tmp_path):
-    """A machine on which the unit has started."""
+def installed(network):
+    """A machine that has the program and the units."""
     tool("systemctl")
-    boot = network.spawn(["sh", "-c", f'echo $$ > {group}/cgroup.procs && exec "$@"', "-", "unshare", *NAMESPACES, "--kill-child",
-                          ROOT / "Tests/System/boot_systemd", tmp_path, PROGRAM, UNIT])
-    try:
-        children = pathlib.Path(f"/proc/{boot.pid}/task/{boot.pid}/children")
-        systemd = until(lambda: boot.poll() is not None or children.read_text().strip())
-        machine = Machine(str(systemd))
-        until(lambda: boot.poll() is not None or machine.can("grep -x systemd /proc/1/comm; systemctl is-active basic.target"), 60)
-        # If even this does not start, the fault is not in our unit.
-        if not machine.can("systemd-run --property Type=oneshot -p DynamicUser=yes -p PrivateUsers=yes -p PrivateDevices=yes "
-                           "-p ProcSubset=pid -p ProtectSystem=strict -p SystemCallFilter=@system-service /bin/true"):
-            pytest.skip("systemd cannot run a confined unit on this machine")
-        # The last one is what a machine with 64 processors does by itself.
-        machine.run("cat > /etc/default/unum; systemctl enable --now unum",
-                    "CLUSTER_ADDR=127.0.0.1:7947\nADVERTISE_ADDR=127.0.0.1\nNIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64\n")
+    with booted(network, "/") as machine:
+        machine.put(PROGRAM, "/usr/bin/unum")
+        for unit in UNIT, TEMPLATE:
+            machine.put(unit, f"/etc/systemd/system/{unit.name}")
         yield machine
-        print(machine.journal())
-    finally:
-        boot.kill()
 
 
-def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path):
+@pytest.fixture
+def machine(installed):
+    """A machine on which the unit has started."""
+    # The last one is what a machine with 64 processors does by itself.
+    installed.run("cat > /etc/default/unum; systemctl enable --now unum",
+                  "CLUSTER_ADDR=127.0.0.1:7947\nADVERTISE_ADDR=127.0.0.1\nNIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64\n")
+    return installed
+
+
+@pytest.mark.parametrize("path", [UNIT, TEMPLATE], ids=lambda path: path.name)
+def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path, path):
     # The program need not be installed here. Only with `--recursive-errors` does the status tell of a line that was left out.
-    (unit := tmp_path / "unum.service").write_text(re.sub("(?m)^ExecStart=.*", "ExecStart=/bin/true", UNIT.read_text()))
+    (unit := tmp_path / path.name).write_text(re.sub("(?m)^ExecStart=.*", "ExecStart=/bin/true", path.read_text()))
     run([tool("systemd-analyze"), "verify", "--recursive-errors=no", "--man=no", unit])
     # An exposure below 2, of 10.
-    run(["systemd-analyze", "security", "--offline=true", "--threshold=19", UNIT])
+    run(["systemd-analyze", "security", "--offline=true", "--threshold=19", path])
 
 
 def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
@@ -144,7 +95,7 @@ def test_the_documents_lines_for_tokens_and_keys_work_and_only_a_restart_brings_
     old, new = "the-first-token-of-this-test", "the-second-token-of-this-test"
     give(old)
     page = (ROOT / "deploy/README.md").read_text()
-    machine.restart_with(*re.findall(r"\b(?:LoadCredential|Environment=(?:TOKEN|KEY)_FILE)=[^`\s]+", page))
+    machine.restart_with(*re.findall(r"\b(?:LoadCredential|Environment=SECRETS_DIR)=[^`\s]+", page))
     assert (accepted(), encrypting_keys(1)) == ([old], 1)
     give(new)
     machine.run("systemctl kill --signal HUP unum")
@@ -158,3 +109,29 @@ def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
     assert not machine.can("echo HTTP_ADDR=nonsense > /etc/default/unum; systemctl restart unum")
     until(lambda: (machine["ActiveState"], machine["ExecMainStatus"]) == ("failed", "64"))
     assert machine["RestartPreventExitStatus"] == "64 65"
+
+
+def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance():
+    unit, template = ({line for line in path.read_text().splitlines() if not line.startswith("#")} for path in (UNIT, TEMPLATE))
+    assert all("%i" in line for line in template - unit)
+    assert {line.split("=")[0] for line in unit - template} == {"Description", "Environment", "EnvironmentFile", "StateDirectory"}
+
+
+def test_the_guides_two_instances_have_their_own_cluster_value_and_user(installed):
+    machine = installed
+    machine.run("ip link add eth0 up type veth peer name eth1; ip link set eth1 up; ip address add 10.0.0.1/24 dev eth0")
+    machine.run("cat > /etc/hosts", "127.0.0.1 localhost\n10.0.0.1 node1\n")
+    assert not machine.can("systemctl start unum@limits")
+    # The other machines, as far as a majority needs them. A node of another cluster could not join.
+    for cluster, port in ("limits", 7951), ("rollout", 7952):
+        machine.run(f"systemd-run unum --cluster {cluster} --size 3 --bind 0.0.0.0:0 --http 0.0.0.0:0 --join node1:{port}")
+    section = (ROOT / "deploy/README.md").read_text().partition("### Several clusters on one machine")[2]
+    setup, session = re.findall(r"(?s)```\w+\n(.*?)```", section)[:2]
+    machine.run(setup)
+    until(lambda: machine.can("unum health --http 127.0.0.1:8081; unum health --http 127.0.0.1:8082"))
+    for command, shown in re.findall(r"\$ (.*)\n(.*)", session):
+        assert machine.run(command) == shown
+    machine.run("systemctl stop unum@limits; systemctl clean --what=state unum@limits")
+    assert machine.run("ls /var/lib/private") == "unum@rollout"
+    machine.run("systemctl start unum@limits")
+    assert len(set(machine.run("stat -Lc %u /var/lib/unum@limits /var/lib/unum@rollout").split())) == 2

@@ -106,7 +106,7 @@ def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_
     shop = contain(application["command"], stdout=subprocess.PIPE, text=True)
     with shop.stdout as log:
         assert log.readline() == "The limit is 42\n"
-        ((_, write, read),) = blocks(SIDECAR / "README.md")
+        ((*_, write, read),) = blocks(SIDECAR / "README.md")
         install(node.host)
         node.host.run(typed(f"env UNUM_ADDR=127.0.0.1:{port} {write.line.partition(' -- ')[2]}"))
         until(lambda: read.fits(log.readline()))

@@ -1,0 +1,183 @@
+"""What `deploy/package` makes, and the life of the package on a clean system with a real systemd."""
+
+import os
+import pathlib
+import platform
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from loopback import PROGRAM, ROOT, run, tool, until
+from systemd_machine import booted
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("package")]
+
+# Where `.ci/run release` leaves the image's files.
+IMAGE = pathlib.Path(PROGRAM).parent / "image"
+# Two instances join the node of unum.service. The ports are for gossip and for HTTP.
+INSTANCES = {"b": (7947, 8081), "c": (7948, 8082)}
+UNITS = "unum unum@b unum@c"
+
+
+def documented(page, start):
+    """The command of a document that starts like this."""
+    (line,) = re.findall(rf"(?m)^{start}.*", (ROOT / page).read_text())
+    return line
+
+
+@pytest.fixture(scope="module")
+def image_files():
+    if not IMAGE.exists():
+        pytest.skip(f"{IMAGE} does not have the image's files; `.ci/run engine release` takes them out")
+    return IMAGE
+
+
+@pytest.fixture(scope="module")
+def made(image_files, tmp_path_factory):
+    output = tmp_path_factory.mktemp("package")
+    run(["deploy/package", "--from", image_files, "--output", output])
+    return output
+
+
+@pytest.fixture(scope="module")
+def clean_system(made, tmp_path_factory):
+    """The files of a minimal Debian with systemd; on Ubuntu, of a minimal Ubuntu."""
+    if os.geteuid() != 0:
+        pytest.skip("mmdebstrap needs root")
+    system, folder = platform.freedesktop_os_release(), tmp_path_factory.mktemp("system")
+    sources = run(["apt-get", "indextargets", "--format", "deb $(REPO_URI) $(RELEASE) main", "Created-By: Packages", "Component: main",
+                   f"Origin: {system['ID'].title()}"])
+    run(["unshare", "--mount", tool("mmdebstrap"), "--variant=apt", "--include=systemd", "--dpkgopt=force-unsafe-io",
+         system["VERSION_CODENAME"], folder, "-"], input="\n".join(sorted(set(sources.splitlines()))), within=900)
+    yield folder
+    shutil.rmtree(folder)
+
+
+@pytest.fixture
+def machine(network, made, clean_system):
+    """The clean system, with what `deploy/package` has made where the documents expect it."""
+    with booted(network, clean_system) as machine:
+        for file in made.iterdir():
+            machine.put(file, f"/.build-package/{file.name}")
+        assert not machine.can("command -v swift || command -v unum")
+        yield machine
+
+
+def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_path):
+    assert len(run("sha256sum --check SHA256SUMS", cwd=made).splitlines()) == len(list(made.iterdir())) - 1 == 3
+    run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
+    for copy in "usr", "unum-*":
+        run(f"cmp {copy}/bin/unum {IMAGE}/usr/bin/unum && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path)
+    depends = run(f"dpkg-deb --field {made}/*.deb Depends")
+    assert re.fullmatch(r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g", depends)
+
+
+def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
+    notices = (image_files / "usr/share/doc/unum/NOTICES.txt").read_text()
+    sections = dict(re.findall(r"(?ms)^>>> ([^\n]+)\n(.*?)(?=^>>> |\Z)", notices))
+    direct = re.findall(r'\.package\(url: ".*/([\w-]+)"', (ROOT / "Package.swift").read_text())
+    expected = {rf"{name} \d+\.\d+\.\d+": "Apache License" for name in [*direct, "swift-collections"]} | {
+        r"Swift runtime 6\.\d.*": "Runtime Library Exception",
+        r"CNIOBoringSSL in swift-nio-ssl: revision \w{40}": "The OpenSSL Project Authors",
+        r"CCryptoBoringSSL in swift-crypto: revision \w{40}": "The BoringSSL Authors",
+        r"CNIOLLHTTP in swift-nio: \d+\.\d+\.\d+": "MIT License"}
+    for heading, words in expected.items():
+        assert any(re.fullmatch(heading, title) and words in text for title, text in sections.items()), heading
+    # The package manager resolves it, but no module that we use needs it.
+    assert "swift-certificates" not in "".join(sections)
+
+
+def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
+    tool("swiftc")
+    files = {
+        "release/unum.product/Objects.LinkFileList": f"{tmp_path}/release/Secret.build/Secret.swift.o\n",
+        "release/Secret.build/sources": f"{tmp_path}/checkouts/secret/Sources/Secret/Secret.swift\n",
+        "checkouts/secret/README.md": ""}
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).write_text(text)
+    done = subprocess.run([ROOT / "deploy/notices", tmp_path], capture_output=True, text=True)
+    assert (done.returncode, done.stdout) == (1, "") and "secret is linked in, but has no licence file" in done.stderr
+
+
+@pytest.mark.parametrize("call, flags, words", [
+    ("arc4random()", "", "needs GLIBC_2.36"), ("0", "-Wl,-z,pack-relative-relocs", "needs GLIBC_ABI_DT_RELR"),
+    ("0", "-Wl,--no-as-needed -lresolv", "needs libresolv.so.2")])
+def test_a_program_that_needs_more_than_we_promise_is_not_packaged(tmp_path, call, flags, words):
+    if "relocs" in flags and platform.machine() != "x86_64":
+        pytest.skip("older linkers pack relocations only for x86-64")
+    (tmp_path / "usr/bin").mkdir(parents=True)
+    run(f"{tool('gcc')} -x c - {flags} -o {tmp_path}/usr/bin/unum", input=f"#include <stdlib.h>\nint main() {{ return {call}; }}")
+    done = subprocess.run([ROOT / "deploy/package", "--from", tmp_path, "--output", tmp_path / "made"], capture_output=True, text=True)
+    assert done.returncode == 1 and words in done.stderr and not (tmp_path / "made").exists(), done.stderr
+
+
+def apt(machine, command):
+    return machine.run(f"echo 'APT::Get::Assume-Yes true;' > /etc/apt/apt.conf.d/yes; DEBIAN_FRONTEND=noninteractive {command}")
+
+
+def install(machine):
+    return apt(machine, documented("README.md", "apt-get install"))
+
+
+def upgrade(machine):
+    """Installs the same files as a later version."""
+    machine.run("dpkg-deb --raw-extract /.build-package/*.deb /tmp/later; sed -i 's/^Version: .*/&+1/' /tmp/later/DEBIAN/control")
+    machine.run("dpkg-deb --build -Znone /tmp/later")
+    apt(machine, "apt-get install /tmp/later.deb")
+
+
+def start_cluster(machine):
+    machine.run("echo 127.0.0.1 localhost node1 node2 node3 > /etc/hosts; echo ADVERTISE_ADDR=127.0.0.1 >> /etc/default/unum")
+    machine.run(documented("deploy/README.md", "printf .* >> /etc/default/unum"))
+    for name, (gossip, http) in INSTANCES.items():
+        machine.run(f"cat /etc/default/unum - > /etc/default/unum@{name}", f"BIND_ADDR=0.0.0.0:{gossip}\nHTTP_ADDR=0.0.0.0:{http}\n")
+    machine.run(f"systemctl enable --now {UNITS}")
+
+
+def await_value(machine, value):
+    until(lambda: machine.run("for port in 8080 8081 8082; do unum get localhost:$port || true; done").split() == [str(value)] * 3)
+
+
+def processes(machine):
+    """The process of each unit; 0 if it has none."""
+    return [int(number) for number in machine.run(f"systemctl show --property MainPID --value {UNITS}").split()]
+
+
+def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
+    assert "systemctl enable --now unum" in install(machine)
+    assert processes(machine) == [0, 0, 0] and not machine.can("systemctl is-enabled unum")
+    machine.run("cd /usr/share; ls man/man1/unum.1.gz bash-completion/*/unum zsh/vendor-completions/_unum fish/*/unum.fish")
+    start_cluster(machine)
+    await_value(machine, 42)
+    assert machine.run("unum set 7 --wait 3") == "7"
+
+    machine.run("systemctl stop unum@c")
+    before, variables = processes(machine), machine.run("cat /etc/default/unum")
+    upgrade(machine)
+    after = processes(machine)
+    assert not {0, *before} & set(after[:2]) and after[2] == 0
+    machine.run("systemctl start unum@c")
+    await_value(machine, 7)
+
+    apt(machine, "apt-get remove unum")
+    assert processes(machine) == [0, 0, 0] and not machine.can("command -v unum")
+    install(machine)
+    assert machine.run("cat /etc/default/unum") == variables
+    machine.run(f"systemctl start {UNITS}")
+    await_value(machine, 7)
+
+    apt(machine, "apt-get purge unum")
+    assert machine.run("find /etc /usr /var/lib -name '*unum*' | sort").split() == ["/etc/default/unum@b", "/etc/default/unum@c"]
+    install(machine)
+    start_cluster(machine)
+    await_value(machine, 42)
+
+
+def test_the_archive_brings_a_unit_that_runs(machine):
+    machine.run(documented("deploy/README.md", "tar -xf"))
+    machine.run("cp /usr/local/share/doc/unum/unum.default /etc/default/unum")
+    start_cluster(machine)
+    await_value(machine, 42)
