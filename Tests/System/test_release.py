@@ -32,6 +32,13 @@ def test_a_tag_that_is_not_the_version_is_refused(step, tag, tmp_path):
     assert done.returncode == 1 and f"the tag is '{tag}', but the version" in done.stdout
 
 
+@pytest.mark.parametrize("harm", ["rm unum.deb", "echo >> unum.deb"])
+def test_a_build_with_a_missing_or_damaged_file_is_refused(harm, tmp_path):
+    run(f"mkdir amd64; cd amd64; touch unum.deb unum.tar.gz; sha256sum unum.* > SHA256SUMS; {harm}", cwd=tmp_path)
+    done = attempt(ROOT / ".ci/release", "publish", run([PROGRAM, "--version"]), tmp_path, env=os.environ | GITHUB)
+    assert done.returncode == 1 and "amd64 are missing or damaged" in done.stdout
+
+
 @pytest.fixture
 def registry(image, tmp_path):
     """Its address. The engine forgets the images of that name afterwards."""

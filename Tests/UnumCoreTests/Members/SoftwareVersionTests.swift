@@ -43,6 +43,15 @@ import Testing
     #expect(shown == "0.2.0")
   }
 
+  @Test mutating func `a late datagram of the previous process does not bring its version back`() {
+    let previous = peer
+    peer.incarnation += 1
+    peer.version = SoftwareVersion(0, 2, 0)
+    fixture.receive(from: peer, rumours: [peer.record()])
+    fixture.receive(from: previous, rumours: [previous.record()])
+    #expect(shown == "0.2.0")
+  }
+
   @Test mutating func `another version in a suspect's own record refutes nothing`() {
     fixture.accuse(peer, by: Peer(2))
     peer.version = SoftwareVersion(0, 2, 0)
