@@ -332,15 +332,6 @@ parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizabl
 [[operations]]
 include-path-regex = "^/notify"
 parameters = { "query.format" = "json" }
-"""
-# A fixed `for` would replace the invalid ones that should be refused, and without it `then` is refused. So each has its own run.
-ANY_TIMER = """
-[[operations]]
-include-path-regex = "^/set"
-parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
-checks.positive_data_acceptance.expected-statuses = ["2xx", 400, 409, 503, 504]
-"""
-VALID_TIMER = """
 [[operations]]
 include-path-regex = "^/set"
 parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" = "1s" }
@@ -349,15 +340,17 @@ parameters = { "query.wait" = "majority", "header.If-Match" = "*", "query.for" =
 
 @pytest.mark.parametrize("choice", [
     # A stream has no end; test_waiting.py reads it.
-    "--exclude-path /watch --exclude-path /notify/{value}/{generation}",
+    "--exclude-path-regex ^/(watch|notify|set)",
     # How high a generation may be depends on the clock, which no description can say.
     "--include-path /notify/{value}/{generation} --exclude-checks positive_data_acceptance",
     "--mode positive --include-path-regex ^/set",
-], ids=["most", "notify", "valid writes"])
+    "--mode negative --include-path-regex ^/set",
+], ids=["most", "notify", "valid writes", "invalid writes"])
 def test_answers_to_valid_and_invalid_requests_are_what_the_description_says(start, tmp_path, choice):
     # Only with voters is all valid that the description allows, and only without them is a notify.
     voters = ["--voters", "n1", "--data", str(tmp_path / "a")] if not choice.startswith("--include") else []
     url = start("--cluster", "local", "--size", "1", *voters).writable().url
-    (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS + (VALID_TIMER if "--mode" in choice else ANY_TIMER))
+    # A fixed parameter would replace the invalid one that should be refused.
+    (tmp_path / "schemathesis.toml").write_text("" if "negative" in choice else SCHEMATHESIS)
     run([sys.executable, "-m", "schemathesis.cli", "--config-file", "schemathesis.toml", "run", f"{url}/openapi.json", "--url", url,
          *f"--checks all --max-examples 40 --seed 1 --no-color {choice}".split()], cwd=tmp_path)
