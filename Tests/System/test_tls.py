@@ -291,7 +291,7 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
     node, root = secure(Certificate("elsewhere.example", issuer=ROOT)), tmp_path / "root.pem"
     for host in "localhost", "127.0.0.1":
         status, text = unum("set", "5", "--ca-file", root, f"https://{host}:{node.secure_port}")
-        assert status == 2 and "its certificate is for another name" in text
+        assert status == 2 and "its certificate is for another name" in text and "subjectAltName" in text
     url = f"https://localhost:{secure().secure_port}"
     (tmp_path / "other.pem").write_text(Certificate().chain)
     for trust in [], ["--ca-file", tmp_path / "other.pem"]:

@@ -76,6 +76,19 @@ import UnumSimulation
     }
   }
 
+  /// A node keeps a member's old name until the member has told it the new one, and gossips the old one meanwhile.
+  @Test(arguments: [(20, 0.1), (80, 0), (80, 0.1)])
+  func `every node learns the new name of a member that restarts before anybody has missed it`(hosts: Int, loss: Double) {
+    var configuration = ClusterConfiguration(seed: 1, seeds: (0..<hosts).map { $0 == 0 ? [[1]] : [[0]] })
+    configuration.conditions.loss = loss
+    var cluster = Cluster(configuration)
+    cluster.run(for: .seconds(15))
+    for action in [Action.vanish(2), .rename(2, as: 99), .start(2)] { cluster.perform(action) }
+    cluster.run(for: .seconds(15))
+    let wrong = (0..<hosts).filter { !cluster.status(of: $0).members.contains { $0.name == "n99" } }
+    #expect(wrong.isEmpty && cluster.violation == nil)
+  }
+
   /// One list, one value, and nothing refused, at every moment of an upgrade and after it.
   @Test(arguments: [1, 2, 3] as [UInt64])
   func `five nodes are replaced one by one under writes, and the value never goes back`(seed: UInt64) {

@@ -13,7 +13,7 @@ import UnumText
 
 /// The options of `get`, `set`, `add`, `watch` and `members`.
 struct ClientOptions: ParsableArguments {
-  @Flag(help: "Print JSON, as the node sends it.") var json = false
+  @Flag(help: "Print JSON.") var json = false
   @Option(
     help: ArgumentHelp(
       "Remember the last value in this file; later commands never show an older one.", valueName: "file"),
@@ -83,7 +83,7 @@ extension ClusterClient {
         given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: error.description,
         remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
     } catch let error as StoreError {
-      error.report(asJSON: json)
+      error.report(asJSON: json, trust: trust)
       throw ExitCode(error.status)
     } catch let error as NodeFailure {
       Terminal.printError(error.description)
@@ -115,8 +115,8 @@ extension MultiThreadedEventLoopGroup {
 
 extension StoreError {
   /// Prints the node's own JSON, or else a one-line message.
-  func report(asJSON json: Bool) {
-    if json, let refusal { Terminal.say(refusal.body) } else { Terminal.printError(advice) }
+  func report(asJSON json: Bool, trust: TrustOptions) {
+    if json, let refusal { Terminal.say(refusal.body) } else { Terminal.printError(advice(hasToken: trust.hasToken)) }
   }
 
   fileprivate var status: Int32 {
@@ -128,14 +128,18 @@ extension StoreError {
     }
   }
 
-  private var advice: String {
+  private func advice(hasToken: Bool) -> String {
     if refusal?.status == 401 {
-      return
-        "the node wants a valid token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
+      return hasToken
+        ? "the node does not know this token; use one from the node's own file of tokens"
+        : "the node wants a token; name a file with one in --token-file or UNUM_TOKEN_FILE, or give --secrets-dir"
     }
     guard status == 2 else { return description }
-    return description.contains("not trusted")
-      ? "\(self); name its authority's certificate with --ca-file" : "\(self); name others, or set UNUM_ADDR"
+    let remedies: KeyValuePairs = [
+      "not trusted": "name its authority's certificate with --ca-file",
+      "for another name": "use a host from its subjectAltName, or give the node a certificate that has this one",
+    ]
+    return "\(self); \(remedies.first { description.contains($0.key) }?.value ?? "name others, or set UNUM_ADDR")"
   }
 }
 

@@ -173,7 +173,7 @@ struct WriteOptions: ParsableArguments {
     } catch {
       // Scripts repeat a write that needs voters after status 1, so an applied write must never exit with 1.
       guard error.code.wasWritten == true, write.needsVoters else { throw error }
-      error.report(asJSON: options.json)
+      error.report(asJSON: options.json, trust: options.trust)
       throw ExitCode(3)
     }
   }

@@ -112,7 +112,7 @@ struct LockCommand: AsyncParsableCommand {
         Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
         return Status.lost
       } catch {
-        let status = Self.status(afterWait: error)
+        let status = self.status(afterWait: error)
         await lease.release()
         return status
       }
@@ -135,12 +135,12 @@ struct LockCommand: AsyncParsableCommand {
     }
   }
 
-  private static func status(afterWait error: any Error) -> Int32 {
+  private func status(afterWait error: any Error) -> Int32 {
     switch error {
     case let code as ExitCode: return code.rawValue
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")
-    case let error as StoreError: error.report(asJSON: false)
+    case let error as StoreError: error.report(asJSON: false, trust: trust)
     default: Terminal.printError("\(error)")
     }
     return Status.unavailable

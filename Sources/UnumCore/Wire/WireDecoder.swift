@@ -166,9 +166,10 @@ struct WireDecoder {
     let accuser = bits & 4 != 0 ? try self.address() : nil
     let httpPort = try integer(UInt16.self)
     let name = try text(limit: Wire.maximumName)
+    let version = SoftwareVersion(try integer(), try integer(), try integer())
     var record = Record(
-      address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, accuser: accuser)
-    if position < end { record.version = SoftwareVersion(try integer(), try integer(), try integer()) }
+      address: address, incarnation: incarnation, state: state, name: name, httpPort: httpPort, version: version,
+      accuser: accuser)
     record.hasEvidence = bits & 8 != 0 && (state == .suspect || state == .dead)
     return record
   }

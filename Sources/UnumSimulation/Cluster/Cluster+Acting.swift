@@ -202,7 +202,8 @@ extension Cluster {
       hosts[host].activity == .down && (hosts[host].unmounted != nil) == isMounted && host != roles?.voters.first
     case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
     case .rename(let host, let namesake):
-      hosts[host].activity == .down && (namesake == host ? hosts[host].namesake != nil : mayUnseat(namesake))
+      hosts[host].activity == .down
+        && (namesake == host ? hosts[host].namesake != nil : roles == nil || mayUnseat(namesake))
     case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
       .setIdleTimeout, .slowNames, .share, .powerCut, .backUp:
       true

@@ -75,17 +75,13 @@ enum WireTarget {
 
   /// Each message has one encoding of ours: whatever encodes decodes to the same message, and has the computed length.
   /// Whatever else decodes to it is a later version's, with something that we do not know, and is no shorter.
-  /// Only a record that ends before its version grows, by those three bytes.
   static func runRoundTrip(_ bytes: [UInt8]) throws(BrokenRule) {
     let datagram = Wire.framed(bytes)
     if datagram.count <= Wire.maximumPlainSize, let message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) {
       let again = Wire.encode(message, cluster: FuzzInput.cluster)
-      let most = datagram.count + 3 * message.rumours.count { $0.version == .unknown }
-      try expect(again.count <= most, "\(message) takes \(again.count) bytes, and took \(datagram.count)")
-      let sentOn = try? Wire.decode(again, cluster: FuzzInput.cluster)
-      // A message knows the size to which it is padded, so one that has grown is no longer the same.
-      let isSame = again.count <= datagram.count ? sentOn == message : sentOn?.rumours == message.rumours
-      try expect(isSame || again.count > Wire.maximumPlainSize, "\(message) changes when it is sent on")
+      try expect(again.count <= datagram.count, "\(message) takes \(again.count) bytes, and took \(datagram.count)")
+      try expect(
+        (try? Wire.decode(again, cluster: FuzzInput.cluster)) == message, "\(message) changes when it is sent on")
     }
     var input = FuzzInput(bytes)
     let message = input.message(from: input.address(), nonce: nil, near: FuzzInput.wall)

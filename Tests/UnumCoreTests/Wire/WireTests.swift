@@ -242,10 +242,9 @@ import Testing
     Self.check(.malformed, message) { $0[86] = 2 }
     Self.check(.malformed, message) { $0[86] = 255 }
     Self.check(.malformed, message) { $0[87] = 20 }
-    Self.check(.malformed, message) { $0[87] = 22 }
+    Self.check(.malformed, message) { $0[87] = 21 }
+    Self.check(.malformed, message) { $0[87] = 23 }
     Self.check(.malformed, message) { $0[87] = 25 }
-    // A record may end before its version.
-    Self.check(nil, message) { $0[87] = 21 }
     Self.check(.incarnation, message) { $0[102] = 0 }
     Self.check(.malformed, message) { $0[103] = 4 }
     Self.check(.malformed, message) { $0[106] = 3 }
