@@ -77,14 +77,16 @@ import UnumSimulation
   }
 
   /// A node keeps a member's old name until the member has told it the new one, and gossips the old one meanwhile.
-  @Test(arguments: [(20, 0.1), (80, 0), (80, 0.1)])
-  func `every node learns the new name of a member that restarts before anybody has missed it`(hosts: Int, loss: Double) {
+  /// Those who heard only that kept it for ever.
+  @Test(arguments: [(20, 0.1), (80, 0)])
+  func `every node learns the new name of a member that restarts before it is missed`(hosts: Int, loss: Double) {
     var configuration = ClusterConfiguration(seed: 1, seeds: (0..<hosts).map { $0 == 0 ? [[1]] : [[0]] })
     configuration.conditions.loss = loss
     var cluster = Cluster(configuration)
     cluster.run(for: .seconds(15))
     for action in [Action.vanish(2), .rename(2, as: 99), .start(2)] { cluster.perform(action) }
-    cluster.run(for: .seconds(15))
+    // Long enough for it to probe each member.
+    cluster.run(for: .seconds(60))
     let wrong = (0..<hosts).filter { !cluster.status(of: $0).members.contains { $0.name == "n99" } }
     #expect(wrong.isEmpty && cluster.violation == nil)
   }

@@ -263,10 +263,10 @@ struct Admission: Equatable, Sendable {
       // so only a long ping gets its record.
       var isInQuestion = sender.incarnation > held || sender.incarnation < held && incoming.request != nil
       if incoming.request?.target == sender.address {
-        // A member that we listed on others' reports has not told us its name and its port.
+        // A new cookie is from a process that we know only from others' reports, so its name and port may be wrong.
         let port = context.members[index].httpPort
         let isIntroduced = incoming.message.rumours.contains { $0.address == sender.address && $0.httpPort == port }
-        if !context.members[index].isReached, !isIntroduced { isInQuestion = true }
+        if context.members[index].cookie != sender.cookie, !isIntroduced { isInQuestion = true }
         context.members.observe(at: index) { member in
           member.learn(cookie: sender.cookie)
           member.stopPresuming(hasOwnPort: isIntroduced)
