@@ -143,7 +143,7 @@ def unum_figures(size, first_host, kind=Node):
         for rate in [50, 200]:
             lost, took, packets, real = streams.stream(cluster, rate)
             yield (f"writes in a stream, {rate} a second",
-                   f"{100 * lost:.1f} % lost; {statistics.median(took):.1f} ms median, {percentile(took, 0.99):.1f} ms p99"
+                   f"{100 * lost:.3g} % lost; {statistics.median(took):.1f} ms median, {percentile(took, 0.99):.1f} ms p99"
                    f"; {packets:.0f} packets/s", [lost, statistics.median(took), percentile(took, 0.99), packets, real])
         times = []
         for _ in range(5):
