@@ -19,6 +19,7 @@ import ctypes
 import http.client
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -29,6 +30,12 @@ from loopback import ENVIRONMENT, PROGRAM, ROOT, Nodes, parse_metrics, run, tool
 
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
 os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
+
+# `nohup` and a script's `&` make pytest ignore these signals, and the programs that it starts would ignore them too. A handler
+# that does nothing is the same for pytest, but is not inherited.
+for number in signal.SIGHUP, signal.SIGINT, signal.SIGQUIT:
+    if signal.getsignal(number) == signal.SIG_IGN:
+        signal.signal(number, lambda *_: None)
 
 # These tests need a cluster of their own, so they run only if their file is named.
 collect_ignore = ["test_kubernetes.py"]
