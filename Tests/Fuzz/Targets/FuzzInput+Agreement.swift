@@ -43,10 +43,12 @@ extension FuzzInput {
   private mutating func state(seats: Int, near clock: UInt64) -> AgreedState {
     let (round, size) = (max(count(near: clock), 1), byte() < 240 ? seats : VoterSet.sizes[below(3)])
     var state = AgreedState(
-      round: round, stamp: stamp(near: clock), seats: (0..<size).map { Seat(holder: FuzzInput.disk($0), round: 1) })
+      round: round, stamp: encodableStamp(near: clock),
+      seats: (0..<size).map { Seat(holder: FuzzInput.disk($0), round: 1) })
     for _ in 0..<below(3) {
       let holder = flag() ? Seat.vacant : FuzzInput.disk(below(8))
-      state.seats[below(size)] = Seat(holder: holder, round: round, batch: UInt64(byte()), before: stamp(near: clock))
+      state.seats[below(size)] = Seat(
+        holder: holder, round: round, batch: UInt64(byte()), before: encodableStamp(near: clock))
     }
     return state
   }
@@ -57,7 +59,8 @@ extension FuzzInput {
       .add(argument), .add(1), .set(argument), .read, .setBit(Int(argument & 63), to: argument < 0),
       .setTimed(argument, for: .seconds(1), then: nil), .setTimed(1, for: .seconds(2), then: argument), .read,
     ]
-    return AgreedOperation(changes[Int((bits & 3) | (bits & 8) / 2)], if: bits & 4 == 0 ? nil : stamp(near: clock))
+    let condition = bits & 4 == 0 ? nil : encodableStamp(near: clock)
+    return AgreedOperation(changes[Int((bits & 3) | (bits & 8) / 2)], if: condition)
   }
 
   /// Up to a full batch.
@@ -100,7 +103,7 @@ extension FuzzInput {
 
   mutating func verdict(near clock: UInt64) -> AgreedResults {
     switch below(3) {
-    case 0: .applied(before: stamp(near: clock))
+    case 0: .applied(before: encodableStamp(near: clock))
     case 1: .notApplied(problem())
     default: .unknown(problem())
     }

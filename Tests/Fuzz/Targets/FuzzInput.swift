@@ -73,6 +73,13 @@ struct FuzzInput {
     return Stamp(generation: generation, value: value, timer: timer)
   }
 
+  /// A stamp that a datagram can carry, though a decoder may refuse it. On the wire, a generation's highest bit says
+  /// that a timer follows.
+  mutating func encodableStamp(near clock: UInt64) -> Stamp {
+    let any = stamp(near: clock)
+    return Stamp(generation: any.generation & ~Wire.timedBit, value: any.value, timer: any.timer)
+  }
+
   /// Unknown, or anything.
   mutating func lineage() -> Lineage { flag() ? Lineage(recent: integer(), older: integer()) : .unknown }
 
@@ -99,7 +106,7 @@ struct FuzzInput {
         address: sender, incarnation: bits & 4 == 0 ? FuzzInput.wall : number(near: clock),
         isAuthoritative: bits & 1 == 0,
         wantsIntroduction: bits & 2 != 0),
-      stamp: stamp(near: clock), digest: bits & 8 == 0 ? 0 : integer(), nonce: nonce ?? integer(),
+      stamp: encodableStamp(near: clock), digest: bits & 8 == 0 ? 0 : integer(), nonce: nonce ?? integer(),
       body: body(near: clock))
     // Most speak for themselves; some only pretend to.
     message.sender.cookie = bits & 16 == 0 ? FuzzInput.cookie : integer()
