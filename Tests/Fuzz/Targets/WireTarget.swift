@@ -77,8 +77,10 @@ enum WireTarget {
   /// Whatever else decodes to it is a later version's, with something that we do not know, and is no shorter.
   static func runRoundTrip(_ bytes: [UInt8]) throws(BrokenRule) {
     let datagram = Wire.framed(bytes)
-    if datagram.count <= Wire.maximumPlainSize, let message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) {
+    if datagram.count <= Wire.maximumPlainSize, var message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) {
       let again = Wire.encode(message, cluster: FuzzInput.cluster)
+      // We never send more time left than the timer has. A receiver ignores more, because it only shortens its count.
+      if let left = message.timeLeft, let timer = message.stamp.timer { message.timeLeft = min(left, timer.duration) }
       try expect(again.count <= datagram.count, "\(message) takes \(again.count) bytes, and took \(datagram.count)")
       try expect(
         (try? Wire.decode(again, cluster: FuzzInput.cluster)) == message, "\(message) changes when it is sent on")
