@@ -90,6 +90,12 @@ import Testing
       #expect(encode(message) == bytes && Wire.size(of: message) == bytes.count, "\(message)")
       #expect(try decode(bytes).get() == message)
     }
+    // Only a timeout of more than two minutes comes back changed.
+    var forward = Self.forward(Self.operations)
+    forward.timeout = .seconds(121)
+    let bytes = encode(.forward(forward))
+    forward.timeout = .seconds(120)
+    #expect(try decode(bytes).get() == .forward(forward))
   }
 
   @Test func `the longest messages fit a small datagram, even from an IPv6 address and with a disk's state`() throws {
