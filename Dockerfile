@@ -65,7 +65,7 @@ COPY . .
 ENV XDG_CACHE_HOME=/var/cache
 RUN --mount=type=cache,id=unum-debug,target=/src/.build,sharing=locked \
     --mount=type=cache,id=unum-test-packages,target=/var/cache/org.swift.swiftpm,sharing=locked \
-    .ci/run tests
+    .ci/run build tests
 
 FROM scratch
 # The program's own version; a test compares them.

@@ -154,11 +154,17 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "FuzzTests", dependencies: fuzzed, path: "Tests/Fuzz",
-      exclude: ["Corpus", "Program", "dictionary", "run"], sources: ["Targets", "Replay"],
-      swiftSettings: strict),
+      exclude: ["Corpus", "dictionary", "link", "run"], swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]
 )
+
+// The sanitizers watch pointers and threads. The core's tests and the simulation have neither, and would be a quarter of
+// each sanitizer's build.
+if Context.environment["UNUM_SANITIZE"] != nil {
+  package.products.removeAll { $0.name == "unum-sim" }
+  package.targets.removeAll { $0.name.hasPrefix("UnumSimulation") || ["UnumCoreTests", "operations"].contains($0.name) }
+}
 
 // `Tests/Fuzz/run` builds only the fuzzer. Its program has libFuzzer's `main`, which no other build could link.
 if Context.environment["UNUM_FUZZ"] != nil {

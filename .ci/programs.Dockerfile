@@ -9,7 +9,8 @@ RUN --mount=type=cache,id=unum-release,target=/src/.build,sharing=locked \
     cp .build/release/operations .build/release/unum-sim /
 
 FROM scratch AS programs
-COPY --from=counted /unum /unum-sim /operations /
+COPY --from=counted /image/usr/bin/unum /unum-sim /
+COPY --from=counted /unum /operations /symbols/
 COPY --from=counted /image /image
 
 # The package manager replaces libFuzzer's `main` with an empty one, unless it instruments all libraries too. So we link again.

@@ -1,6 +1,6 @@
-# Runs the steps of `.ci/run` in two parts. Containers publish ports on the machine, and a job inside of a container
-# does not see those. So the system tests run on the machine itself, with the program out of the image. All that needs
-# Swift runs in a container of Debian 12, because the limits of `counters` were measured with its C library.
+# Runs `.ci/run` for each change, and its two longer lists each night. The lists run in a container of Debian 12 with a
+# Docker engine of its own: Ubuntu has no package of Chromium, and the limits of `counters` were measured with Debian's
+# C library. Rejected: a job's `container`, which shares the machine's engine but cannot see its published ports.
 #
 # This file has not run on a hosted machine yet, so the first run may show that something is missing there.
 name: ci
@@ -21,48 +21,57 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  swift:
+  lists:
+    strategy:
+      fail-fast: false
+      matrix:
+        list: ${{ fromJSON(github.event_name == 'schedule' && '["release", "nightly"]' || '[""]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    container:
-      image: swift:6.3-bookworm
-      # For network namespaces.
-      options: --privileged
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
           # The step `api` needs the history and the tags.
           fetch-depth: 0
-      # In a container, the clone belongs to another user.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # The step `install` brings actionlint with it.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      # Ubuntu has no Chromium, so the system tests run here too, but for those with containers.
+      # The compiled libraries and the tests' tools. The nights build from nothing, to show what a cache hides.
       - if: github.event_name != 'schedule'
-        run: .ci/run install lint tests docs release trials counters system builds api
-      - if: github.event_name == 'schedule'
-        run: .ci/run install models histories mutants fuzz tsan asan
+        uses: actions/cache@v4
+        with:
+          path: |
+            .build
+            .build-system
+          key: debug-${{ hashFiles('Package.swift', 'Tests/System/requirements.txt', '.ci/run') }}-${{ github.sha }}
+          restore-keys: debug-${{ hashFiles('Package.swift', 'Tests/System/requirements.txt', '.ci/run') }}-
+      # In the container the clone must be root's, and afterwards the cache must be able to read it.
+      - run: sudo chown --recursive root .
+      - env:
+          LIST: ${{ matrix.list }}
+        run: >
+          docker run --rm --init --privileged --cgroupns host --volume /var/lib/docker --volume /var/lib/containerd
+          --volume /usr/local/bin/micromamba:/usr/local/bin/micromamba --volume "$PWD:/unum" --workdir /unum
+          swift:6.3-bookworm .ci/run ${LIST:+"$LIST"}
+      - run: sudo chown --recursive "$USER" .
 
+  # What the lists cannot show on these machines: arm64, and Kubernetes, because .ci/kubernetes does not know cgroup v2.
   containers:
+    if: github.event_name == 'schedule'
     strategy:
       fail-fast: false
       matrix:
         machine: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.machine }}
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
       # Without an engine the tests would skip themselves. Here they are what the job is for.
-      - run: sudo .ci/engine
-      - if: github.event_name != 'schedule'
-        run: sudo .ci/run install release system
-      - if: github.event_name == 'schedule'
-        run: sudo .ci/run install image
-      # These machines have cgroup v2, which .ci/kubernetes does not know. Kind starts last, because it would slow the
-      # other tests.
+      - run: sudo .ci/engine image
+      - run: sudo env UNUM_BIN=.build-shipped/unum .ci/run install dockerfile system alone
+      # Kind starts last, because it would slow the other tests.
       - uses: helm/kind-action@v1
         with:
           cluster_name: unum
@@ -70,7 +79,6 @@ jobs:
           docker build --tag unum:test .
           kind load docker-image unum:test --name unum
           kind get kubeconfig --name unum > "$RUNNER_TEMP/kubeconfig"
-      - env:
-          STEP: ${{ github.event_name == 'schedule' && 'kubernetes_nightly' || 'kubernetes' }}
-        run: >
-          sudo env PATH="$PATH" UNUM_TEST_KUBECONFIG="$RUNNER_TEMP/kubeconfig" UNUM_TEST_IMAGE=unum:test .ci/run "$STEP"
+      - run: >
+          sudo env PATH="$PATH" UNUM_TEST_KUBECONFIG="$RUNNER_TEMP/kubeconfig" UNUM_TEST_IMAGE=unum:test
+          .ci/run kubernetes kubernetes_nightly

@@ -1,5 +1,5 @@
 # Publishes a tag: the image, and the files of `deploy/package`, for x86-64 and arm64. `.ci/release` does the work, and
-# refuses a tag that is not the program's version.
+# refuses a tag that is not the program's version, and a program other than the one that the system tests have just run.
 #
 # This file has not run on a hosted machine yet. "Make a release" in CONTRIBUTING.md says what the tests cover.
 name: release
@@ -23,11 +23,15 @@ jobs:
           - {architecture: amd64, machine: ubuntu-24.04}
           - {architecture: arm64, machine: ubuntu-24.04-arm}
     runs-on: ${{ matrix.machine }}
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # Without an engine the tests would skip themselves.
+      - run: sudo .ci/engine image
+      # The libraries are resolved anew, so no earlier check has seen this program.
+      - run: sudo env UNUM_BIN=.build-shipped/unum .ci/run install dockerfile system alone
       - run: .ci/release build "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
       - uses: actions/upload-artifact@v4
         with:

@@ -126,16 +126,20 @@ def build(say):
     return tests, program
 
 
-def link(products, name, objects, output):
+def link(products, name, objects, output, is_fuzzer=False):
     """Links a product as the package manager has linked it, but with the core that is compiled in the folder `objects`."""
     listed = (products / f"{name}.product" / "Objects.LinkFileList").read_text().split("\n")
     others = [path for path in listed if path and "/UnumCore.build/" not in path]
     if not 0 < len(others) < len(listed) - 1:
         raise SystemExit(f"{name} is not linked from the core's objects and others")
+    if is_fuzzer:
+        # libFuzzer brings its own main function.
+        others = [path for path in others if f"/{name}.build/" not in path]
     files = objects / f"{name}.objects"
     write(files, "\n".join([*others, *(str(path) for path in sorted(objects.glob("*.o")))]))
     # A program's main function has another name in a debug build, so that tests can be linked with it.
     module = {"unum": "UnumCLI", "unum-sim": "UnumSimulationCLI"}.get(name)
     options = ["-Xlinker", f"--defsym=main={module}_main"] if module else []
+    options += ["-sanitize=fuzzer"] * is_fuzzer
     # The cryptography has files in C++.
     run(["swiftc", "-emit-executable", "-o", str(output), *options, f"@{files}", "-lstdc++"])

@@ -26,7 +26,7 @@ import sys
 
 import pytest
 
-from loopback import ENVIRONMENT, PROGRAM, ROOT, Nodes, parse_metrics, run, tool, until
+from loopback import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT, Nodes, parse_metrics, run, tool, until
 
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
 os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
@@ -234,9 +234,10 @@ def is_whole(nodes):
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     """Marks tests by their fixtures. One worker runs all that share the engine's ports, and one all that share the debug build."""
-    for fixture, markers in ("image", ["containers", "slow"]), ("patched", ["builds"]):
+    groups = {"image": ["containers", "slow", "release"], "program_image": ["containers", "slow"], "patched": ["builds", "nightly"]}
+    for fixture, markers in groups.items():
         for item in (item for item in items if fixture in item.fixturenames):
-            for marker in *markers, pytest.mark.xdist_group(fixture):
+            for marker in *markers, pytest.mark.xdist_group(markers[0]):
                 item.add_marker(marker)
 
 
@@ -246,7 +247,7 @@ def patched(tmp_path):
     tool("swift")
 
     def build(change):
-        run(["nice", ROOT / "Tests/Mutation/patched", change, tmp_path / "changed"], within=None)
+        run([ROOT / "Tests/Mutation/patched", change, tmp_path / "changed"], within=None)
         return tmp_path / "changed"
 
     return build
@@ -254,11 +255,26 @@ def patched(tmp_path):
 
 @pytest.fixture(scope="session")
 def image():
-    """Builds the image `unum`."""
+    """Builds the Dockerfile's image, and returns its name."""
     base = (ROOT / "Dockerfile").read_text().partition("\nFROM ")[2].split()[0]
     if subprocess.run([tool("docker"), "image", "inspect", base], capture_output=True).returncode != 0:
-        pytest.skip(f"there is no container engine that has {base}; .ci/engine brings one")
+        pytest.skip(f"there is no container engine that has {base}; `.ci/engine image` brings one")
     run("docker build --tag unum .", within=None)
+    return "unum"
+
+
+@pytest.fixture
+def program_image(request, tmp_path):
+    """The name of an image with the program under test. For a program that the Dockerfile has not built, this compiles nothing."""
+    if IMAGE_FILES.exists():
+        return request.getfixturevalue("image")
+    if subprocess.run([tool("docker"), "version"], capture_output=True).returncode != 0:
+        pytest.skip("there is no container engine; .ci/engine brings one")
+    (files := tmp_path / "image").mkdir()
+    run(f"""install -D {PROGRAM} usr/bin/unum; install -d -o 10001 data
+        ldd {PROGRAM} | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory .
+        tar -c . | docker import --change 'USER 10001' --change 'ENTRYPOINT ["unum"]' - unum:debug; rm -r ./*""", cwd=files)
+    return "unum:debug"
 
 
 @pytest.fixture

@@ -29,6 +29,8 @@ ROOT = pathlib.Path(__file__).parents[2]
 CHANGES = ROOT / "Tests/System/changes"
 PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or ROOT / ".build/debug/unum")
 SIMULATOR = os.path.join(os.path.dirname(PROGRAM), "unum-sim")
+# Where `.ci/run dockerfile` leaves the files of the image that the program comes from.
+IMAGE_FILES = pathlib.Path(PROGRAM).parent / "image"
 # Nodes must not inherit settings such as CLUSTER_ADDR.
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 ENVIRONMENT |= {name: os.environ[name] for name in ("ASAN_OPTIONS", "TSAN_OPTIONS") if name in os.environ}

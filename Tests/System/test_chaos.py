@@ -32,11 +32,11 @@ def test_the_program_sees_its_arguments_under_a_wrong_clock(tmp_path):
 
 
 @pytest.mark.alone
-def test_containers_with_disks_and_keys_hold(image, chaos):
+def test_containers_with_disks_and_keys_hold(program_image, chaos):
     # As a run that was killed leaves it behind. If such a network is there already, this fails, and that is as good.
     run("docker network create --internal --subnet 10.77.0.0/24 unum-in-the-way || true")
     try:
-        assert chaos("--data", "--encrypted").startswith("OK ")
+        assert chaos("--image", program_image, "--data", "--encrypted").startswith("OK ")
     finally:
         run("docker network rm unum-in-the-way || true")
 

@@ -16,7 +16,7 @@ def test_the_first_page_shows_lines_of_the_example():
 @pytest.mark.builds
 def test_the_example_and_the_program_see_each_others_writes(start, tmp_path):
     tool("swift")
-    run("nice swift build --package-path deploy/examples --scratch-path .build-example $UNUM_BUILD_FLAGS", within=None)
+    run("swift build --package-path deploy/examples --scratch-path .build-example $UNUM_BUILD_FLAGS", within=None)
     node, log = start("--cluster", "demo").writable(), tmp_path / "example.log"
     node.ask("POST /set/7")
     with log.open("w") as file:

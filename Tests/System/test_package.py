@@ -1,7 +1,6 @@
 """What `deploy/package` makes, and the life of the package on a clean system with a real systemd."""
 
 import os
-import pathlib
 import platform
 import re
 import shutil
@@ -9,13 +8,11 @@ import subprocess
 
 import pytest
 
-from loopback import PROGRAM, ROOT, run, tool, until
+from loopback import IMAGE_FILES, PROGRAM, ROOT, run, tool, until
 from systemd_machine import booted
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("package")]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("package")]
 
-# Where `.ci/run release` leaves the image's files.
-IMAGE = pathlib.Path(PROGRAM).parent / "image"
 # Two instances join the node of unum.service. The ports are for gossip and for HTTP.
 INSTANCES = {"b": (7947, 8081), "c": (7948, 8082)}
 UNITS = "unum unum@b unum@c"
@@ -29,9 +26,9 @@ def documented(page, start):
 
 @pytest.fixture(scope="module")
 def image_files():
-    if not IMAGE.exists():
-        pytest.skip(f"{IMAGE} does not have the image's files; `.ci/run engine release` takes them out")
-    return IMAGE
+    if not IMAGE_FILES.exists():
+        pytest.skip(f"{IMAGE_FILES} does not have the image's files; `.ci/run base_image dockerfile` takes them out")
+    return IMAGE_FILES
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +66,7 @@ def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_pa
     assert len(run("sha256sum --check SHA256SUMS", cwd=made).splitlines()) == len(list(made.iterdir())) - 1 == 3
     run(f"dpkg-deb --extract {made}/*.deb . && tar -xf {made}/*.tar.gz", cwd=tmp_path)
     for copy in "usr", "unum-*":
-        run(f"cmp {copy}/bin/unum {IMAGE}/usr/bin/unum && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path)
+        run(f"cmp {copy}/bin/unum {PROGRAM} && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path)
     depends = run(f"dpkg-deb --field {made}/*.deb Depends")
     assert re.fullmatch(r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g", depends)
 

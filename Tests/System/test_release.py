@@ -39,6 +39,12 @@ def test_a_build_with_a_missing_or_damaged_file_is_refused(harm, tmp_path):
     assert done.returncode == 1 and "amd64 are missing or damaged" in done.stdout
 
 
+def test_a_program_that_the_system_tests_have_not_run_is_not_packaged(image, tmp_path):
+    variables = os.environ | GITHUB | {"UNUM_BIN": "/bin/true"}
+    done = attempt(ROOT / ".ci/release", "build", run([PROGRAM, "--version"]), tmp_path, env=variables)
+    assert done.returncode == 1 and "is not /bin/true, which the system tests ran" in done.stdout and not list(tmp_path.iterdir())
+
+
 @pytest.fixture
 def registry(image, tmp_path):
     """Its address. The engine forgets the images of that name afterwards."""

@@ -8,7 +8,7 @@ import pytest
 from loopback import PROGRAM, ROOT, run, tool, until
 from systemd_machine import booted
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 UNIT = ROOT / "deploy/systemd/unum.service"
 TEMPLATE = ROOT / "deploy/systemd/unum@.service"

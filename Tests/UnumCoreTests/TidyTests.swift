@@ -67,6 +67,38 @@ import Testing
     }
   }
 
+  /// We can simulate the core because it can reach nothing.
+  @Test func `the core imports nothing`() {
+    Self.expectNone("Sources/UnumCore", "an import") { Self.imported(by: $0) != nil }
+  }
+
+  /// Their order differs in every process, so no run could be replayed.
+  @Test func `the core has no dictionary and no set`() {
+    let isUnordered = { (code: String) in
+      // The first conditions are quick, and the expressions are not.
+      ((code.contains("Set") || code.contains("Dictionary")) && code.contains(/(^|\W)(Dictionary|Set)(\W|$)/))
+        || (code.contains("[") && code.contains(":") && code.contains(/\[:\]|\[[A-Z][\w.<>]*\s*:\s*[A-Z\[(][^\]]*\]/))
+    }
+    #expect(["Set<Int>", "Dictionary(pairs)", "= [:]", "var a: [Int: [Int]]"].allSatisfy(isUnordered))
+    #expect(!isUnordered("VoterSet([Seat(holder: 1)])"))
+    Self.expectNone("Sources/UnumCore", "unordered", where: isUnordered)
+  }
+
+  /// The sanitizers leave out the tests of these two.
+  @Test(arguments: ["UnumCore", "UnumSimulation"])
+  func `the core and its simulation have no pointers`(target: String) {
+    Self.expectNone("Sources/\(target)", "a pointer") { $0.contains("unsafe") }
+  }
+
+  @Test func `the sources start no unstructured task`() {
+    let startsTask = { (code: String) in
+      code.contains("Task") && code.contains(/(^|[^\w.])Task\s*(<.*?>\s*)?(\.detached\s*)?(\([^)]*\)\s*)?\{|Task\.init/)
+    }
+    #expect(["Task { a() }", "_ = Task.detached(priority: .low) {", "Task<Int, Never> {"].allSatisfy(startsTask))
+    #expect(!startsTask("group.addTask {") && !startsTask("if Task.isCancelled {"))
+    Self.expectNone("Sources", "an unstructured task", where: startsTask)
+  }
+
   /// The module that a line of code imports, if any.
   static func imported(by code: String) -> Substring? {
     guard code.contains("import ") else { return nil }
@@ -124,7 +156,7 @@ import Testing
     let isForced = { (code: String) in
       // The first condition is quick, and the expression is not.
       (code.contains("!") && code.contains(/([\w\)\]]|\btry|\bas)!([.,\)\] ]|$)/))
-        || code.contains("@unchecked") || code.contains("nonisolated(unsafe)")
+        || code.contains("@unchecked") || code.contains("nonisolated(unsafe)") || code.contains("@preconcurrency")
     }
     #expect(isForced("let a = b!") && isForced("c()!.d") && isForced("try! e()") && isForced("i! != j"))
     #expect(!isForced("if !f, g != h {") && !isForced("k!=l"))

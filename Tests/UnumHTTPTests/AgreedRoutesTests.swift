@@ -165,7 +165,8 @@ private struct TestServer {
       let one = try await start()
       try await one.waitUntilAgreeing()
       try FileManager.default.removeItem(atPath: directory + "/value")
-      let first = try await one.ask("POST /add/1")
+      // The answer comes only at the timeout, because nobody can tell what became of the write.
+      let first = try await one.ask("POST /add/1?timeout=5s")
       #expect(try await one.ask("POST /add/1").has(503, "its disk failed"))
       try await one.stop()
       #expect(first.has(504, "may have taken effect") || first.has(503, "its disk failed"), "\(first)")

@@ -5,7 +5,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct EvidenceTests {
+@Suite(.long, .simulationThreads) struct EvidenceTests {
   /// An hour of a cluster in which every second the connections to some node are reset, and ports refuse for minutes.
   private static func alarms(of hosts: Int, loss: Double, minutes: Int, seed: UInt64) throws -> FalseAlarms {
     var conditions = Conditions.lan

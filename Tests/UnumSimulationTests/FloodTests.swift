@@ -5,7 +5,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct FloodTests {
+@Suite(.long, .simulationThreads) struct FloodTests {
   private static let floods =
     [.one, .some(10), .many, .neighbour(of: 5)].map { Flood($0, .short) }
     + [.one, .some(10), .some(1000), .many, .neighbour(of: 5), .impostor(of: 5), .anyHost].map {

@@ -15,7 +15,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct LifeguardTests {
+@Suite(.long, .simulationThreads) struct LifeguardTests {
   private struct Alarms {
     /// Failed probes of healthy members, and how often a node then suspected them and declared them dead.
     var accusations = 0

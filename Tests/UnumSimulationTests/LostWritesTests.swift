@@ -4,7 +4,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct LostWritesTests {
+@Suite(.long, .simulationThreads) struct LostWritesTests {
   /// Writes on both sides of a partition, and waits until it has healed.
   /// - Parameter before: how many writes there are before the partition.
   private static func part(

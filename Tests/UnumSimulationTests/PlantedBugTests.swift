@@ -23,7 +23,7 @@ private struct Finding: Sendable {
   }
 }
 
-@Suite(.simulationThreads) struct PlantedBugTests {
+@Suite(.long, .simulationThreads) struct PlantedBugTests {
   /// The first seeds of three searches, and how many seeds each may take.
   private static let starts: [UInt64] = [1, 1001, 2001]
   private static let cap = 60

@@ -8,7 +8,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct SettlingTests {
+@Suite(.long, .simulationThreads) struct SettlingTests {
   /// What there is to settle.
   enum Cause: String, CaseIterable, Sendable {
     /// Two sides that declared each other dead, each with its own write, meet again through their address books.

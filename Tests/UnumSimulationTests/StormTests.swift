@@ -10,7 +10,7 @@ import UnumSimulation
 
 private let size = ProcessInfo.processInfo.environment["STORM"].flatMap { Int($0) } ?? 200
 
-@Suite(.simulationThreads, .serialized) struct StormTests {
+@Suite(.long, .simulationThreads, .serialized) struct StormTests {
   private static let processor = Action.share(FaultID(1), CPUModel(cores: size / 100), among: Array(0..<size))
 
   private static func crowd() -> Cluster {

@@ -9,7 +9,7 @@ import Testing
 import UnumCore
 import UnumSimulation
 
-@Suite(.simulationThreads) struct TombstoneCheckTests {
+@Suite(.long, .simulationThreads) struct TombstoneCheckTests {
   /// Runs hosts with these others as seeds, until all know each other.
   private func cluster(seeds: [[Int]], seed: UInt64 = 1) -> Cluster {
     var cluster = Cluster(seed: seed)

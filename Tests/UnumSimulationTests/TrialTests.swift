@@ -1,4 +1,5 @@
-// Seeded runs. Every test run has many; `SEED=n` repeats one and prints it (with `DETAIL=1`, all of it).
+// Seeded runs. Every test run has a few, and `unum-sim trials` runs thousands. `SEED=n` repeats one and prints it (with
+// `DETAIL=1`, all of it).
 
 import Foundation
 import Testing
@@ -12,7 +13,7 @@ let replayed = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init)
 /// The seeds of the widest trials.
 let sweep: [UInt64] = {
   let bounds = ProcessInfo.processInfo.environment["SWEEP"]?.split(separator: "-").compactMap { UInt64($0) } ?? []
-  return bounds.count == 2 ? Array(bounds[0]...max(bounds[0], bounds[1])) : Array(1...20)
+  return bounds.count == 2 ? Array(bounds[0]...max(bounds[0], bounds[1])) : Array(1...5)
 }()
 
 /// Runs a trial, and prints everything about it if it fails or is the one to replay.
@@ -41,22 +42,6 @@ func expectHolds(_ trial: Trial, sourceLocation: SourceLocation = #_sourceLocati
   @Test(arguments: replayed.map { [$0] } ?? sweep)
   func `a cluster comes together after everything at once`(seed: UInt64) {
     expectHolds(TrialSweep.trial(seed))
-  }
-
-  /// The rest of a few hundred seeds, each shorter: a minute of one core in a debug build. Those that break run again
-  /// to be printed.
-  @Test func `two hundred more clusters come together after ten seconds of everything at once`() async {
-    let trials = (replayed.map { [$0] } ?? Array(100_001...100_200)).map { TrialSweep.trial($0, faults: .seconds(10)) }
-    let sweeps = await Parallel.map(trials) { trial in
-      var sweep = TrialSweep()
-      sweep.run(trial)
-      return sweep
-    }
-    for (trial, sweep) in zip(trials, sweeps) where !sweep.broken.isEmpty || replayed != nil { expectHolds(trial) }
-    var all = TrialSweep()
-    for sweep in sweeps { all.add(sweep) }
-    print("two hundred clusters settled: \(all.settling)")
-    #expect(all.slowness(after: .seconds(10)) == nil)
   }
 
   @Test func `leaving out one kind of fault keeps the schedule of the others`() {

@@ -1,13 +1,21 @@
 // The fuzzer's program. libFuzzer brings `main` and the inputs; the variable UNUM_FUZZ_TARGET names the target.
+//
+// This file is also part of `FuzzTests`, beside the targets, so that `Tests/Fuzz/link` finds it in the debug build.
 
-import FuzzTargets
-import Glibc
+#if canImport(FuzzTargets)
+  import FuzzTargets
+#endif
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
 
 extension FuzzTarget {
   /// Read only once, because every input needs it. A global of this file would be set by Swift's `main`, which never
   /// runs.
   fileprivate static let chosen: FuzzTarget = {
-    let name = unsafe getenv("UNUM_FUZZ_TARGET").map { unsafe String(cString: $0) } ?? ""
+    let name = ProcessInfo.processInfo.environment["UNUM_FUZZ_TARGET"] ?? ""
     guard let target = FuzzTarget(rawValue: name) else { fatalError("UNUM_FUZZ_TARGET=\(name) names no target") }
     return target
   }()
