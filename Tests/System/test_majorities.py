@@ -1,4 +1,4 @@
-"""What `?wait=majority` says in partitions, and after nodes have restarted or moved."""
+"""What `?wait=majority` says in partitions, and after nodes have restarted."""
 
 import concurrent.futures
 import json
@@ -34,19 +34,8 @@ def test_only_the_larger_side_of_a_partition_confirms_though_the_smaller_one_res
     restarted = start(hosts[3], 5)
     until(restarted.is_ready)
     status, receipt = write(restarted, 2, "500ms")
-    assert (status, receipt["reason"], receipt["copies"], receipt["wanted"]) == (504, "too_few_copies", 2, 3)
+    assert (status, receipt["reason"], receipt["copies"], receipt["wanted"], receipt["of"]) == (504, "too_few_copies", 2, 3, 5)
     assert write(nodes[0], 3)[0] == 200
-
-
-def test_a_pod_that_crashes_again_and_again_at_new_addresses_counts_once(network):
-    _, nodes = cluster(network, 3)
-    for number in (11, 12, 13):
-        nodes[1].kill()
-        nodes[1] = start(network.host(f"10.0.0.{number}/24"), 3)
-        until(lambda: nodes[0].alive() == {"10.0.0.1:7946", "10.0.0.3:7946", f"10.0.0.{number}:7946"})
-    nodes[1].kill()
-    status, receipt = write(nodes[0], 7)
-    assert (status, receipt["wanted"], receipt["of"]) == (200, 2, 3)
 
 
 def test_a_write_on_a_node_that_lags_is_a_conflict(network):

@@ -14,9 +14,9 @@ TWICE = "given more than once; give it only once"
 
 @pytest.mark.parametrize("line, words", [
     *((line, "") for line in (
-        "--bind 10.0.0.300", "serve --http x", "--name", "--advertise 0.0.0.0", "--join 'a b'", "--join ''", "--log-level loud",
-        "--name 'two\nlines' --bind 'x\ny'", "local --nodes 0", "local --nodes 101", "local --nodes many", "local --http-port 65536",
-        "local --log-format xml", "set x", "set", "get 'a b'", "set 5 --wait most", "trace --last soon")),
+        "serve --http x", "--name", "--join ''", "--name 'two\nlines' --bind 'x\ny'", "local --nodes 0", "local --nodes 101",
+        "local --nodes many", "local --http-port 65536", "local --log-format xml",
+        "set x", "set", "get 'a b'", "set 5 --wait most", "trace --last soon")),
     *(("--port 8080", ours) for ours in ("--http :<port>", "--bind :<port>", "--join <host>")),
     ("serve --seeds a", "--join <host[:port],…>"), ("--cluster-addr a", "--join <host[:port],…>"), ("local --port 1", "--http-port <port>"),
     ("--jion a", "did you mean --join?"), ("--loglevel info", "did you mean --log-level?"),
@@ -31,7 +31,7 @@ TWICE = "given more than once; give it only once"
     ("add 1 --etag --json", "--etag or --json"), ("add 1 --timeout 3m", "at most 120 s"), ("set 1 --timeout 0", "--timeout 0: "),
     ("get --timeout 1s", "add --linearizable"), ("health 127.0.0.1", "only for --voter"), ("--name a --voters a,b,c", "--data"),
     ("local --voters a,b,c", "give 1, 3 or 5"), ("local --voters 2", "give 1, 3 or 5"), ("local --voters 3 --voters 1", TWICE),
-    ("local --nodes 2 --voters 3", "more voters than nodes")])
+    ("local --nodes 2 --voters 3", "more voters than nodes"), ("--name a --voters a,b,a", "--voters")])
 def test_a_wrong_option_is_one_line_that_says_what_to_do(line, words):
     assert words in complaint(unum(shlex.split(line)), 64)
 

@@ -1,7 +1,7 @@
 """Timed writes and single bits on real processes, through HTTP and the commands.
 
 "Never early" is a lower bound, from before the write was sent until after its end was seen, so a busy machine cannot fail it.
-How late an end comes is measured by `Tests/Benchmarks/timers`.
+How late an end comes is measured by `Tests/Benchmarks/timers`. Cuts and crashes are in the simulation's `TimedWriteTests`.
 """
 
 import concurrent.futures
@@ -49,16 +49,11 @@ def await_end(nodes, stamp, earliest):
     until(lambda: all([has_ended(node) for node in nodes]))
 
 
-def joined(start):
-    first = start()
-    nodes = [first, start("--join", first.address), start("--join", first.address)]
-    until(lambda: all(is_ready(node) and list(node.statuses().values()) == ["alive"] * 3 for node in nodes))
-    return nodes
-
-
 @pytest.fixture(scope="module")
 def trio(start_shared):
-    nodes = joined(start_shared)
+    first = start_shared()
+    nodes = [first, start_shared("--join", first.address), start_shared("--join", first.address)]
+    until(lambda: all(is_ready(node) and list(node.statuses().values()) == ["alive"] * 3 for node in nodes))
     yield [node.writable() for node in nodes]
     for node in nodes:
         node.kill()
@@ -116,27 +111,6 @@ def test_a_notify_carries_the_timer_to_a_node_that_is_no_member(start):
     assert receiver.stamp() == stamp == "2.1.3600000.-7"
 
 
-def test_a_write_on_top_cancels_the_timer(nodes):
-    _, earliest = write_timed(nodes[0], 1, 1)
-    stamp = post(nodes[0], "/set/9?wait=all&timeout=15s").stamp
-    assert stamp.endswith(".9")
-
-    def outlasts():
-        assert {node.stamp() for node in nodes} == {stamp}
-        return time.monotonic() > earliest + 0.3
-
-    until(outlasts)
-
-
-def test_writing_again_prolongs_it_and_keeps_what_follows(node):
-    post(node, "/set/5")
-    first = post(node, "/set/1?for=1s").json["generation"]
-    earliest = time.monotonic() + 1.5
-    second = post(node, "/set/1?for=1500ms").json
-    assert (second["generation"], second["timer"]["then"]) == (first + 2, 5)
-    await_end([node], f"{first + 3}.5", earliest)
-
-
 def test_watchers_flags_hooks_the_history_and_the_log_see_the_end(node, spawn, tmp_path):
     post(node, "/set/1?for=1h&then=0")
     hook = spawn(f"watch {node.url} --file {tmp_path}/value --exec printenv UNUM_VALUE")
@@ -173,29 +147,6 @@ def test_bits_are_changed_and_printed_but_not_while_a_timer_runs(node):
     complaint(unum("set --bit 3 on", UNUM_ADDR=node.url), 4)
     assert node.stamp() == stamp
     post(node, "/set/5")
-
-
-def test_it_ends_after_the_writer_is_killed(start):
-    writer, *others = joined(start)
-    end = write_timed(writer.writable(), 1, 1, "&wait=all&timeout=15s")
-    writer.kill()
-    await_end(others, *end)
-
-
-def test_it_ends_on_a_node_that_is_cut_off_and_that_does_not_undo_a_write_on_top(network):
-    one, two = network.cluster(2)
-    until(lambda: one.write(5))
-    earliest = time.monotonic() + 2
-    generation = json.loads(one.ask("/set/1?for=2s&wait=all&timeout=15s&format=json", "POST").text)["generation"]
-    for node in one, two:
-        node.host.drop("iifname eth0")
-    # Its value is below the one that follows, so only its generation can win.
-    assert one.write(-1) == (generation + 2, -1)
-    until(lambda: two.stamp() == (generation + 1, 5))
-    assert time.monotonic() >= earliest
-    for node in one, two:
-        node.host.nft()
-    until(lambda: one.stamp() == two.stamp() == (generation + 2, -1))
 
 
 def test_it_ends_after_a_restart_from_disk(start, tmp_path):
@@ -251,16 +202,10 @@ def test_with_voters_concurrent_changes_of_bits_all_count(voters):
     assert command(voters["d"], "get --linearizable") == "-1"
 
 
-def test_with_voters_it_ends_without_the_proposer_but_not_without_a_quorum(start, tmp_path):
+def test_with_voters_an_end_that_waits_for_a_quorum_shows_no_time_left(start, tmp_path):
     cluster = Cluster(start, tmp_path, "abc").settle()
-    proposer = cluster.proposer()
-    kept, second = (name for name in cluster if name != proposer)
-    end = write_timed(cluster[proposer], 1, 1)
-    cluster.kill(proposer)
-    await_end([cluster[kept], cluster[second]], *end)
-
-    end = write_timed(cluster[kept], 2, 2, "&timeout=15s")
-    cluster.kill(second)
-    until(lambda: get(cluster[kept]).get("left_ms") == 0)
-    assert cluster[kept].ask("GET /get?linearizable&timeout=300ms").status == 503 and get(cluster[kept])["value"] == 2
-    await_end([cluster[kept], cluster.start(second)], *end)
+    end = write_timed(cluster["a"], 2, 2, "&timeout=15s")
+    cluster.kill("bc")
+    until(lambda: get(cluster["a"]).get("left_ms") == 0)
+    assert cluster["a"].ask("GET /get?linearizable&timeout=300ms").status == 503 and get(cluster["a"])["value"] == 2
+    await_end([cluster["a"], cluster.start("b")], *end)

@@ -132,6 +132,9 @@ def test_voters_with_slow_disks_are_replaced_each_as_soon_as_the_last_one_passes
         node = cluster.start(name, wrapper=[*strace(0.1), "-D"])
         until(lambda: is_ready(node) if check == "readyz" else unum("health", "--voter", name, node=cluster["d"])[0] == 0)
     assert succeeds(lambda: read(cluster["a"])).json["value"] == before
+    # The newest disk counts as a vote.
+    cluster.settle().kill("c")
+    assert cluster["a"].ask("POST /add/1?timeout=15s").stamp == "2.44"
 
 
 def test_the_check_of_a_seat_asks_the_voter_itself_and_says_why_it_fails(cluster, node):

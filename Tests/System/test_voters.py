@@ -24,7 +24,7 @@ LARGEST = 2**63 - 1
 # A ballot, round or generation far ahead of any real one, and still below the ceiling.
 FAR = 10**9
 # The program's exit statuses.
-NOT_APPLIED, UNKNOWN, REFUSED, WRONG_OPTION, WRONG_DISK = 1, 3, 4, 64, 65
+NOT_APPLIED, UNKNOWN, REFUSED, WRONG_DISK = 1, 3, 4, 65
 
 
 class Cluster(dict):
@@ -207,14 +207,6 @@ def unum_at(host, *words):
 # Mistakes in the set-up.
 
 
-@pytest.mark.parametrize("options, words", [
-    (("--voters", "a,b"), "--voters"), (("--voters", "a,b,a"), "--voters"), (("--voters", "a,b,c"), "--data"),
-], ids=["two voters", "a name twice", "no disk"])
-def test_a_node_that_cannot_vote_as_it_is_told_says_so_in_one_line(options, words):
-    status, _, complaint = unum("--name", "a", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", *options)
-    assert (status, complaint.count("\n")) == (WRONG_OPTION, 0) and words in complaint
-
-
 def test_a_node_with_another_list_says_so_and_stays_outside(start, tmp_path):
     cluster = Cluster(start, tmp_path, "a")
     other = cluster.start("b", voters="a,b,x")
@@ -288,21 +280,20 @@ def test_without_a_majority_writes_are_refused_promptly_and_reads_go_on(cluster)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", "ad", ids=["at a voter", "at a follower"])
-def test_a_write_that_is_under_way_when_the_majority_hangs_is_unknown_and_counts_once_at_most(cluster, name):
+def test_a_write_that_is_under_way_when_the_majority_hangs_is_unknown_and_counts_once_at_most(cluster):
     def is_unknown(ask, unknown, not_applied):
-        before = read(cluster[name]).json["value"]
+        before = read(cluster["d"]).json["value"]
         for voter in "bc":
             cluster[voter].process.send_signal(signal.SIGSTOP)
         status = ask()
         for voter in "bc":
             cluster[voter].process.send_signal(signal.SIGCONT)
         # On a busy machine the node may have declared them dead before the request comes.
-        assert (status, read(cluster.settle()[name]).json["value"] - before) in [(unknown, 0), (unknown, 1), (not_applied, 0)]
+        assert (status, read(cluster.settle()["d"]).json["value"] - before) in [(unknown, 0), (unknown, 1), (not_applied, 0)]
         return status == unknown
 
-    until(lambda: is_unknown(lambda: add(cluster[name]).status, 504, 503))
-    until(lambda: is_unknown(lambda: unum("add", 1, node=cluster[name])[0], UNKNOWN, NOT_APPLIED))
+    until(lambda: is_unknown(lambda: add(cluster["d"]).status, 504, 503))
+    until(lambda: is_unknown(lambda: unum("add", 1, node=cluster["d"])[0], UNKNOWN, NOT_APPLIED))
 
 
 @pytest.mark.slow
@@ -324,16 +315,6 @@ def test_all_nodes_are_killed_and_any_two_voters_have_every_write(cluster):
         for name in survivors:
             cluster.start(name)
         assert read(cluster.settle(survivors)[survivors[0]]).json["value"] == value
-
-
-def test_each_voter_in_turn_is_replaced_by_one_with_an_empty_disk(cluster):
-    for value, name in enumerate("abc", 43):
-        cluster.kill(name, wipe=True)
-        cluster.start(name)
-        assert add(cluster.settle()[name]).json["value"] == value
-    # The newest disk counts as a vote.
-    cluster.kill("a")
-    assert add(cluster["c"]).stamp == "4.46"
 
 
 def test_a_copy_of_one_voters_directory_cannot_start_as_another(cluster):

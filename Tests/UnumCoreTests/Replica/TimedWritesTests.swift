@@ -51,7 +51,7 @@ extension [Effect] {
       fixture.write(.setTimed(5, for: .seconds(2), then: nil))
       #expect(fixture.pass(.seconds(1.5)).published.isEmpty)
     }
-    #expect(fixture.pass(.seconds(0.5)).published.map(\.value) == [3])
+    #expect(fixture.pass(.seconds(0.5)).published == [Stamp(generation: 7, value: 3)])
   }
 
   @Test func `a write on top is greater than the end that a cut-off node makes`() throws {
