@@ -1,6 +1,6 @@
 """A cluster of real processes, one network namespace each, on one bridge.
 
-It runs inside a network and a mount namespace of its own (see `run`). The bridge is in that namespace and so is this
+It runs in namespaces of its own (see `prepare`). The bridge is in that network namespace and so is this
 script: its requests travel as if from another machine, and the bridge's ends of the cables count each node's traffic.
 Faults are between nodes, never between a node and this script.
 """
@@ -14,8 +14,14 @@ import secrets
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
+
+# At the end of the path, because both directories have a `faults.py`.
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../deploy/chaos.d"))
+
+import namespaces  # noqa: E402
 
 HTTP_PORT = 8080
 OBSERVER = "10.99.255.254"
@@ -31,34 +37,25 @@ def address(index):
 
 
 def prepare():
-    """Private places for `ip netns` and for the names of this namespace's devices."""
-    os.makedirs("/run/netns", exist_ok=True)
-    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run/netns"], check=True)
-    batch = ["link set lo up", "link add bridge type bridge forward_delay 0", "link set bridge up",
-             f"addr add {OBSERVER}/16 dev bridge"]
-    subprocess.run(["ip", "-batch", "-"], input="\n".join(batch), text=True, check=True)
+    """Restarts the script in its own namespaces, and makes the bridge there."""
+    namespaces.isolate()
+    namespaces.run(f"ip link add bridge up type bridge forward_delay 0; ip address add {OBSERVER}/16 dev bridge")
 
 
-class Host:
+class Host(namespaces.Host):
     """One host of the network, with its process."""
 
     def __init__(self, index):
+        super().__init__()
         self.index = index
         self.host = f"h{index}"
         self.name = f"n{index}"
         self.process = None
-
-    def plug_in(self):
-        outer = [f"netns add {self.host}", f"link add c{self.index} type veth peer name eth0 netns {self.host}",
-                 f"link set c{self.index} master bridge up"]
-        inner = ["link set lo up", f"addr add {address(self.index)}/16 dev eth0", "link set eth0 up"]
-        subprocess.run(["ip", "-batch", "-"], input="\n".join(outer), text=True, check=True)
-        subprocess.run(["ip", "-n", self.host, "-batch", "-"], input="\n".join(inner), text=True, check=True)
+        self.connect("eth0", [f"{address(index)}/16"], bridge="bridge", port=f"c{index}")
 
     def spawn(self, command, environment, output=subprocess.DEVNULL, log=subprocess.DEVNULL):
-        self.process = subprocess.Popen(["ip", "netns", "exec", self.host] + command, stdin=subprocess.DEVNULL,
-                                        env=dict(environment, PATH=os.environ["PATH"]), stdout=output, stderr=log,
-                                        text=True)
+        self.process = subprocess.Popen(self.enter + command, stdin=subprocess.DEVNULL, stdout=output, stderr=log, text=True,
+                                        env=dict(environment, PATH=os.environ["PATH"]))
 
     def kill(self):
         if self.process and self.process.poll() is None:
@@ -89,8 +86,7 @@ class Host:
         table = "" if rule is None else (
             "table inet faults {\nchain input {\ntype filter hook input priority 0;\n"
             f"iifname eth0 ip saddr != {OBSERVER} {rule} drop\n}}\n}}")
-        text = f"add table inet faults\ndelete table inet faults\n{table}\n"
-        subprocess.run(["ip", "netns", "exec", self.host, "nft", "-f", "-"], input=text, text=True, check=True)
+        self.run("nft -f -", f"add table inet faults\ndelete table inet faults\n{table}\n")
 
     def lose(self, percent):
         self.filter_input(f"numgen random mod 100 < {percent}" if percent else None)
@@ -234,8 +230,6 @@ class Cluster:
     def __init__(self, size, first_host=0, kind=Node):
         self.nodes = [kind(first_host + index) for index in range(size)]
         self.seeds = ",".join(address(node.index) for node in self.nodes[:2])
-        for node in self.nodes:
-            node.plug_in()
 
     def start(self):
         for node in self.nodes:

@@ -91,7 +91,7 @@ def idle(cluster):
 
 def load(node, path):
     """Requests that wrk gets answered in a second, in the node's own namespace. An answer other than 2xx fails."""
-    command = ["ip", "netns", "exec", node.host, "wrk", "-t1", "-c64", f"-d{LOAD_SECONDS}s",
+    command = [*node.enter, "wrk", "-t1", "-c64", f"-d{LOAD_SECONDS}s",
                *(["-H", node.authorization.strip()] if node.authorization else []), f"http://127.0.0.1:8080{path}"]
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     bad = re.search(r"Non-2xx or 3xx responses: (\d+)|Socket errors: (.*)", said)
@@ -188,7 +188,6 @@ def serf_figures(size, first_host):
 def one_node(first_host, kind=Node):
     """What one node serves alone, and how soon."""
     node = kind(first_host)
-    node.plug_in()
     try:
         times = []
         for _ in range(5):

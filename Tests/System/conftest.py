@@ -9,8 +9,7 @@
 
 The fixtures `start` and `node` need no root: their nodes run on loopback (`loopback.py`).
 
-A host is a pair of namespaces, for network and mounts, that a sleeping process holds. Rejected: `ip netns`, whose namespaces
-outlive a test that is killed. Here the kernel ends every process when pytest ends, and the namespaces go with them.
+Hosts come from `deploy/chaos.d/namespaces.py`. The kernel ends every process when pytest ends, and the namespaces go with them.
 """
 
 import collections
@@ -26,6 +25,7 @@ import sys
 
 import pytest
 
+import namespaces
 from loopback import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT, Nodes, parse_metrics, run, tool, until
 
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
@@ -50,27 +50,19 @@ def enter(namespace):
     assert LIBC.setns(namespace.fileno(), 0) == 0, os.strerror(ctypes.get_errno())
 
 
-class Host:
+class Host(namespaces.Host):
     """A machine with loopback, its own /etc/hosts, and no name server."""
 
     def __init__(self, network, name):
+        super().__init__(own_mounts=True, environment=ENVIRONMENT)
         self.network, self.name = network, name
-        self.holder = network.spawn(["unshare", "--net", "--mount", "sh", "-c", "echo; exec sleep infinity"], stdout=subprocess.PIPE)
-        with self.holder.stdout as output:
-            assert output.readline(), "cannot make namespaces"
-        self.enter = ["nsenter", "--target", str(self.holder.pid), "--net", "--mount"]
+        network.processes.append(self.holder)
         self.hosts, resolver = network.directory / f"{name}.hosts", network.directory / f"{name}.resolv"
         self.names({})
         resolver.write_text("nameserver 127.0.0.1\n")
-        self.run(f"ip link set lo up; mount --bind {self.hosts} /etc/hosts; mount --bind {resolver} /etc/resolv.conf")
+        self.run(f"mount --bind {self.hosts} /etc/hosts; mount --bind {resolver} /etc/resolv.conf")
         # Addresses are usable at once, unless a test asks for the check for duplicates.
         self.run("echo 0 > /proc/sys/net/ipv6/conf/default/accept_dad")
-
-    def run(self, script, text=None):
-        """Runs shell commands here, and returns what they print. All must succeed."""
-        done = subprocess.run([*self.enter, "sh", "-ec", script], input=text, env=ENVIRONMENT, capture_output=True, text=True)
-        assert done.returncode == 0, f"{script}: {done.stderr}"
-        return done.stdout
 
     def nft(self, rules=""):
         """Replaces all rules of the firewall."""
@@ -88,11 +80,8 @@ class Host:
 
     def plug(self, *addresses, interface="eth0", bridge="br0"):
         """Adds an interface with these addresses, such as `10.0.0.1/24`, and a cable to a bridge of the switch."""
-        port = f"{self.name}-{interface}"
-        self.network.switch.run(f"""
-            ip link show {bridge} || ip link add {bridge} up type bridge mcast_snooping 0
-            ip link add {port} up master {bridge} type veth peer name {interface} netns {self.holder.pid}""")
-        self.run(f"ip link set {interface} up" + "".join(f"; ip address add {address} dev {interface}" for address in addresses))
+        self.network.switch.run(f"ip link show {bridge} || ip link add {bridge} up type bridge mcast_snooping 0")
+        self.connect(interface, addresses, bridge, f"{self.name}-{interface}", self.network.switch)
         until(lambda: "state UP" in self.run(f"ip link show {interface}"))
 
     def start(self, *options, wait=True, port=8080, program=(PROGRAM,), **variables):

@@ -1,29 +1,15 @@
 """Nodes as plain processes in network namespaces, for machines without an engine.
 
-The script restarts itself in its own namespace, where it is the first process. So when it ends, for whatever reason, the
-kernel ends all nodes and removes all networks, and nothing outside is ever touched. With user namespaces this needs no
-root.
+The script must have called `namespaces.isolate`, so that nothing outside is ever touched, and no root is needed.
 """
 
 import os
 import signal
 import subprocess
-import sys
 
 import clock
+import namespaces
 from engine import HTTP_PORT, STOP_SECONDS, Engine, EngineError, command
-
-INSIDE = "UNUM_CHAOS_INSIDE"
-
-
-def enter(arguments):
-    """Restarts this program in its own namespaces, unless it already runs there."""
-    if os.environ.get(INSIDE):
-        return
-    user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-    os.environ[INSIDE] = "1"
-    words = ["unshare", *user, "--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc", sys.executable]
-    os.execvp(words[0], words + arguments)
 
 
 class NetnsEngine(Engine):
@@ -36,35 +22,23 @@ class NetnsEngine(Engine):
     def up(self):
         if not os.access(self.binary, os.X_OK):
             raise EngineError(f"{self.binary}: no such program; build it, or name it by --binary")
-        # The bridges are in the namespace of this script, which has an address only in the client network.
-        command("ip", "-batch", "-", stdin="""
-            link set lo up
-            link add gossip type bridge forward_delay 0
-            link set gossip up
-            link add client type bridge forward_delay 0
-            link set client up
-            addr add 10.78.0.1/24 dev client
-        """)
-        for node in range(self.count):
-            self._make_host(node)
+        try:
+            self._make_hosts()
+        except (OSError, subprocess.SubprocessError) as error:
+            raise EngineError(str(error)) from error
         for node in range(self.count):
             self.start(node)
 
-    def _make_host(self, node):
-        # The namespace lives as long as this process, whatever the node does.
-        host = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.hosts.append(host)
-        if not host.stdout.readline():
-            raise EngineError("a network namespace cannot be made")
-        for network in ("gossip", "client"):
-            command(*f"ip link add {network}{node} up master {network} type veth peer name {network} netns {host.pid}".split())
-        command(*self.inside(node), "ip", "-batch", "-", stdin=f"""
-            link set lo up
-            addr add {self.gossip_address(node)}/24 dev gossip
-            link set gossip up
-            addr add {self.client_address(node)[0]}/24 dev client
-            link set client up
-        """)
+    def _make_hosts(self):
+        # The bridges are in the namespace of this script, which has an address only in the client network.
+        namespaces.run("""
+            ip link add gossip up type bridge forward_delay 0
+            ip link add client up type bridge forward_delay 0
+            ip address add 10.78.0.1/24 dev client""")
+        self.hosts = [namespaces.Host() for _ in range(self.count)]
+        for node, host in enumerate(self.hosts):
+            host.connect("gossip", [f"{self.gossip_address(node)}/24"], bridge="gossip", port=f"gossip{node}")
+            host.connect("client", [f"{self.client_address(node)[0]}/24"], bridge="client", port=f"client{node}")
 
     def down(self):
         """The kernel removes everything when this script ends."""
@@ -131,4 +105,4 @@ class NetnsEngine(Engine):
         return self.path(node, "keys")
 
     def inside(self, node):
-        return ["nsenter", "--target", str(self.hosts[node].pid), "--net"]
+        return self.hosts[node].enter
