@@ -30,9 +30,9 @@ each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(
 # The commands that do not run here, and who runs them, or their like. Every other command runs here.
 ELSEWHERE = {
     r"swift (build|test)|\.ci/run|\.build-system/bin/pytest": "CI",
-    r"Tests/(Fuzz|Mutation)/run|docker build --target test": "CI, each night",
+    r"Tests/(Fuzz|Mutation)/run|docker build --target test": "`.ci/run nightly`",
     r"pip install openfeature|deploy/examples/python-rollout|curl localhost:8000": "test_flags.py",
-    r"Tests/Benchmarks/": "people, on a quiet machine; CI runs `counters`",
+    r"Tests/Benchmarks/": "people, on a quiet machine; `.ci/run release` runs `counters`",
     r"docker (build|network|run|compose)": "test_containers.py",
     r"kubectl|.* deploy/kubernetes-encrypted/keys|\.ci/kubernetes": "test_kubernetes.py, and the step of CI that runs it",
     r"apt-get install nginx|cp deploy/nginx|nginx -t|systemctl reload nginx": "test_proxy.py",
