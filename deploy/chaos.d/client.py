@@ -42,9 +42,9 @@ def ask(address, path, method="GET", timeout=TIMEOUT, most=1 << 20, fields=None)
 
 
 def tag(headers):
-    """The stamp in an answer's ETag, as (generation, value); None without one."""
-    found = re.fullmatch(r'"(\d+)\.(-?\d+)"', headers.get("ETag", ""))
-    return found and (int(found[1]), int(found[2]))
+    """The stamp in an answer's ETag, as (generation, value) or (generation, value, milliseconds, then); None without one."""
+    found = re.fullmatch(r'"(\d+)\.(-?\d+)(?:\.(\d+)\.(-?\d+))?"', headers.get("ETag", ""))
+    return found and tuple(int(part) for part in found.groups() if part)
 
 
 def _read(address, path, parse, **how):
@@ -60,10 +60,10 @@ def _read(address, path, parse, **how):
 
 def stamp(address):
     """The stamp that a node holds."""
-    generation, value, text = _read(address, "/get", lambda headers, text: (*tag(headers), text))
-    if text.strip() != str(value):
-        raise Contradiction(f"/get answered {generation}.{value} in its ETag, and {text[:80]!r}")
-    return generation, value
+    held, text = _read(address, "/get", lambda headers, text: (tuple(tag(headers)), text))
+    if text.strip() != str(held[1]):
+        raise Contradiction(f"/get answered {'.'.join(map(str, held))} in its ETag, and {text[:80]!r}")
+    return held
 
 
 def members(address):

@@ -1,7 +1,7 @@
 """The judge of a run with voters: what clients asked of one counter, what they were told, and whether that can be true.
 
-Every write raises the counter by one, so each answer names its place in the order of all writes, and one pass over the
-answers checks that order. A general search for a linearization is too slow for long runs;
+The counter is the generation. Every write raises it by one, so each answer names its place in the order of all writes, and one
+pass over the answers checks that order. A general search for a linearization is too slow for long runs;
 `Tests/Histories` does one for short ones.
 """
 
@@ -11,28 +11,35 @@ import json
 import operator
 from dataclasses import asdict, dataclass
 
-# What a client asks. `SWAP` sets the counter to one more than it expects, if it still has that number. `PLAIN_READ` is a plain
-# /get, which may be behind.
+# What a client asks. `SWAP` sets the value to one more, if the stamp is still the expected one. `PLAIN_READ` is a plain /get, which
+# may be behind.
 ADD, SWAP, READ, PLAIN_READ = "add", "compare-and-set", "linearizable read", "plain read"
-# What comes of it.
+# `TIMED` is a `SWAP` with a timer. No client asks for the `END` of that timer.
+BIT, TIMED, END = "write of a bit", "timed write", "end of a timer"
+# What comes of it. `MISMATCH` is a failed condition, or the refusal of an add or a bit while a timer runs.
 DONE, MISMATCH, NOT_APPLIED, UNKNOWN = "done", "mismatch", "not applied", "unknown"
 
 
 @dataclass(frozen=True)
 class Entry:
-    """One request. `number` is the counter in its answer, if there is one."""
+    """One request. `stamp` is from its answer, if there is one. `argument` is (bit, is on), or the new stamp without its generation."""
 
     kind: str
     outcome: str
     begun: float
     ended: float
-    number: int | None = None
-    expected: int | None = None
+    stamp: tuple | None = None
+    expected: tuple | None = None
+    argument: tuple | None = None
     node: int = 0
 
     @property
+    def number(self):
+        return self.stamp and self.stamp[0]
+
+    @property
     def is_write(self):
-        return self.kind in (ADD, SWAP)
+        return self.kind not in (READ, PLAIN_READ)
 
     @property
     def has_written(self):
@@ -47,22 +54,38 @@ def dump(entries, file):
 
 
 def load(file):
-    return [Entry(**json.loads(line)) for line in file]
+    return [Entry(**{key: tuple(it) if isinstance(it, list) else it for key, it in json.loads(line).items()}) for line in file]
 
 
 def writes(entries, outcome):
     return [entry for entry in entries if entry.is_write and entry.outcome == outcome]
 
 
+def has_timer(stamp):
+    return len(stamp) > 2
+
+
+def timer_ends(entries):
+    """The end of a timer is a write with an unknown outcome. It begins after the whole duration, and expects the timed stamp."""
+    for entry in entries:
+        if entry.kind == TIMED and entry.outcome in (DONE, UNKNOWN):
+            _, milliseconds, then = entry.argument
+            due = entry.begun + milliseconds / 1000
+            yield Entry(END, UNKNOWN, due, due, expected=(entry.expected[0] + 1, *entry.argument), argument=(then,))
+
+
 def violations(entries, final):
     """The kind and the words of each broken promise. `final` is the counter after all requests have ended."""
     done, unknown = writes(entries, DONE), writes(entries, UNKNOWN)
+    taken = {entry.number for entry in done}
+    unknown += [end for end in timer_ends(entries) if end.expected[0] + 1 not in taken]
     answered = sorted((entry for entry in entries if entry.number is not None), key=operator.attrgetter("ended"))
     if final < len(done):
         yield "lost", f"the counter is {final}, but {len(done)} writes were acknowledged"
     if final > len(done) + len(unknown):
         yield "invented", f"the counter is {final}, but only {len(done)} writes were acknowledged, and {len(unknown)} are unknown"
     yield from _repeated(done)
+    yield from _two_stamps(answered)
     yield from _wrong_conditions(answered)
     yield from _stale(answered)
     yield from _unexplained(answered, done, unknown)
@@ -77,11 +100,18 @@ def _repeated(done):
             yield "repeated", f"{first} got {number}, and so did {others[0]}"
 
 
+def _two_stamps(answered):
+    by_number = {}
+    for entry in answered:
+        if (first := by_number.setdefault(entry.number, entry)).stamp != entry.stamp:
+            yield "invented", f"{first} got {first.stamp}, but {entry} got {entry.stamp}"
+
+
 def _wrong_conditions(answered):
-    for entry in (entry for entry in answered if entry.kind == SWAP):
+    for entry in (entry for entry in answered if entry.expected):
         found = entry.number - entry.has_written
-        if (found == entry.expected) != entry.has_written:
-            yield "invented", f"{entry} expected {entry.expected}, and was told: {entry.outcome}, {entry.number}"
+        if (found == entry.expected[0]) != entry.has_written:
+            yield "invented", f"{entry} expected {entry.expected}, and was told: {entry.outcome}, {entry.stamp}"
 
 
 def _stale(answered):

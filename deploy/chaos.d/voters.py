@@ -15,7 +15,7 @@ import ledger
 import plan
 from faults import Faults
 from judge import FIRST
-from ledger import ADD, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, UNKNOWN, Entry
+from ledger import ADD, BIT, DONE, MISMATCH, NOT_APPLIED, PLAIN_READ, READ, SWAP, TIMED, UNKNOWN, Entry, has_timer
 from plan import Step
 from run import Run
 
@@ -34,10 +34,19 @@ CLIENTS_EACH = 2
 THINK_TIME = 0.04
 # A client waits this long after a failure. Each unknown write makes the upper bound of the counter one weaker.
 BACKOFF = 0.2
-# A quorum read succeeds only while no write is under way. Phases are about as long as faults, so most faults meet both kinds.
+# A quorum read succeeds only while no write is under way, and a timer ends only if nobody writes on top of it. So phases of writes,
+# of timers and of reads take turns. They are about as long as faults, so most faults meet more than one.
 PHASE_SECONDS = 2.0
 # The share of writes in a read phase: a few a second, because no read can be stale while nothing changes.
 RARE_WRITES = 0.01
+# A timer phase spares one timer in so many, and writes on top of the others at once. More leave less time for timers to end.
+SPARED_ONE_IN = 5
+# The share of writes on top of a spared timer: about one in two seconds, so that a few race with its end, and most timers end.
+RARE_CANCELLATIONS = 0.002
+# The shortest duration that a node takes, for the most ends in a run.
+TIMER_MILLISECONDS = 1000
+# Adds never reach these bits. Two can overwrite each other, and more make the search for a linearization longer.
+BITS = (40, 41)
 # A run must see each kind of answer this often in a second. The rarest, a condition that holds, comes ten times as often.
 LEAST_EACH = 0.2
 # One violation causes hundreds more, so only the first few of each kind are reported.
@@ -92,7 +101,7 @@ class Clients:
         self.engine, self.report, self.entries = engine, report, []
         # For each node, when its last acknowledged write began.
         self.written = [0.0] * engine.count
-        self.has_read_phases = False
+        self.has_phases = False
         self.ends = threading.Event()
         self.threads = [
             report.thread(f"of client {number}", self._work, number % engine.count, random.Random(f"{seed} client {number}"))
@@ -108,35 +117,43 @@ class Clients:
             thread.join()
 
     def _work(self, node, rng):
-        known, pause = 0, 0
+        known, pause = FIRST, 0
         while not self.ends.wait(pause):
-            entry = self.ask(node, self._next_kind(rng), known)
-            # The counter moves quickly, so only a client that tries again at once has a chance.
-            if entry.outcome == MISMATCH:
-                entry = self.ask(node, SWAP, entry.number)
-            known, pause = (known, BACKOFF) if entry.number is None else (entry.number, rng.uniform(0, THINK_TIME))
+            kind = self._next_kind(rng, known)
+            entry = self.ask(node, kind, *_arguments(rng, kind, known))
+            # The counter moves quickly, so only a client that tries again at once has a chance. A timer stops the counter.
+            if entry.outcome == MISMATCH and not has_timer(entry.stamp):
+                entry = self.ask(node, kind, *_arguments(rng, kind, entry.stamp))
+            known, pause = (entry.stamp, rng.uniform(0, THINK_TIME)) if entry.stamp else (known, BACKOFF)
 
-    def _next_kind(self, rng):
-        if self.has_read_phases and (time.monotonic() - self.report.begun) // PHASE_SECONDS % 2:
+    def _next_kind(self, rng, known):
+        usual = [ADD, ADD, SWAP, READ, PLAIN_READ]
+        if not self.has_phases:
+            return rng.choice(usual)
+        phase = ("writes", "timers", "reads")[int((time.monotonic() - self.report.begun) / PHASE_SECONDS) % 3]
+        if phase == "writes":
+            return rng.choice([*usual, BIT, TIMED])
+        if phase == "reads":
             return ADD if rng.random() < RARE_WRITES else READ
-        return rng.choice([ADD, ADD, SWAP, READ, PLAIN_READ])
+        if not has_timer(known):
+            return TIMED
+        # What follows a timer is random, and the same for all clients.
+        is_spared = known[3] % SPARED_ONE_IN == 0 and rng.random() > RARE_CANCELLATIONS
+        return rng.choice([ADD, BIT, READ, PLAIN_READ] if is_spared else [SWAP, TIMED])
 
-    def ask(self, node, kind, expected=None):
+    def ask(self, node, kind, expected=None, argument=None):
         begun = time.monotonic()
-        outcome, number = self._exchange(node, kind, expected)
-        entry = Entry(kind, outcome, begun - self.report.begun, time.monotonic() - self.report.begun, number, expected, node)
+        outcome, stamp = self._exchange(node, kind, expected, argument)
+        entry = Entry(kind, outcome, begun - self.report.begun, time.monotonic() - self.report.begun, stamp, expected, argument, node)
         self.entries.append(entry)
         if entry.has_written:
             self.written[node] = begun
         return entry
 
-    def _exchange(self, node, kind, expected):
-        """The outcome, and the counter if the answer has it."""
-        if kind == SWAP:
-            request = f"/set/{FIRST[1] + expected + 1}", "POST", {"If-Match": f'"{expected}.{FIRST[1] + expected}"'}
-        else:
-            request = {ADD: ("/add/1", "POST", {}), READ: ("/get?linearizable", "GET", {}), PLAIN_READ: ("/get", "GET", {})}[kind]
-        path, method, fields = request
+    def _exchange(self, node, kind, expected, argument):
+        """The outcome, and the stamp if the answer has it."""
+        path, method = _path(kind, argument), "GET" if kind in (READ, PLAIN_READ) else "POST"
+        fields = expected and {"If-Match": f'"{".".join(map(str, expected))}"'}
         try:
             status, headers, text = client.ask(self.engine.client_address(node), path, method, client.WRITE_TIMEOUT, fields=fields)
         except client.Unanswered as error:
@@ -145,13 +162,27 @@ class Clients:
             return NOT_APPLIED if status == 503 else UNKNOWN, None
         tag = client.tag(headers)
         said = f"n{node + 1} answered {method} {path} with {status}, {headers.get('ETag')}, {text[:80]!r}"
-        if not tag or status not in (200, 412 if kind == SWAP else 200):
+        if not tag or status not in (200, 412 if expected else 409 if kind in (ADD, BIT) and has_timer(tag) else 200):
             self.report.violation("refused", said)
             return UNKNOWN, None
-        # Each write raises both the generation and the value by one.
-        if tag[1] - tag[0] != FIRST[1]:
+        # An add or a swap raises both the generation and the value by one. `Tests/Histories` checks the values of other writes.
+        if not self.has_phases and tag != (tag[0], FIRST[1] + tag[0]):
             self.report.violation("invented", said)
-        return DONE if status == 200 else MISMATCH, tag[0]
+        return DONE if status == 200 else MISMATCH, tag
+
+
+def _arguments(rng, kind, known):
+    """The condition and the argument of a request. What follows a timer is random, so that no other write looks like its end."""
+    if kind in (SWAP, TIMED):
+        return known, (known[1] + 1, *((TIMER_MILLISECONDS, rng.getrandbits(32)) if kind == TIMED else ()))
+    return None, (rng.choice(BITS), rng.random() < 0.5) if kind == BIT else None
+
+
+def _path(kind, argument):
+    if kind == BIT:
+        return f"/set/bit-{argument[0]}/{'on' if argument[1] else 'off'}"
+    paths = {ADD: "/add/1", SWAP: "/set/{}", TIMED: "/set/{}?for={}ms&then={}", READ: "/get?linearizable", PLAIN_READ: "/get"}
+    return paths[kind].format(*argument or ())
 
 
 class VotersRun(Run):
