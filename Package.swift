@@ -163,7 +163,8 @@ let package = Package(
 // each sanitizer's build.
 if Context.environment["UNUM_SANITIZE"] != nil {
   package.products.removeAll { $0.name == "unum-sim" }
-  package.targets.removeAll { $0.name.hasPrefix("UnumSimulation") || ["UnumCoreTests", "operations"].contains($0.name) }
+  let unwatched = ["UnumSimulation", "UnumCoreTests", "operations"]
+  package.targets.removeAll { unwatched.contains(where: $0.name.hasPrefix) }
 }
 
 // `Tests/Fuzz/run` builds only the fuzzer. Its program has libFuzzer's `main`, which no other build could link.
