@@ -55,7 +55,8 @@ jobs:
           docker run --rm --init --privileged --cgroupns host --volume /var/lib/docker --volume /var/lib/containerd
           --volume /usr/local/bin/micromamba:/usr/local/bin/micromamba --volume "$PWD:/unum" --workdir /unum
           swift:6.3-bookworm .ci/run ${LIST:+"$LIST"}
-      - run: sudo chown --recursive "$USER" .
+      - if: always()
+        run: sudo chown --recursive "$USER" .
 
   # What the lists cannot show on these machines: arm64, and Kubernetes, because .ci/kubernetes does not know cgroup v2.
   containers:

@@ -223,10 +223,13 @@ def is_whole(nodes):
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     """Marks tests by their fixtures. One worker runs all that share the engine's ports, and one all that share the debug build."""
-    groups = {"image": ["containers", "slow", "release"], "program_image": ["containers", "slow"], "patched": ["builds", "nightly"]}
-    for fixture, markers in groups.items():
+    for fixture, group, markers in (
+        ("image", "engine", ["containers", "slow", "release"]),
+        ("program_image", "engine", ["containers", "slow"]),
+        ("patched", "build", ["builds", "nightly"]),
+    ):
         for item in (item for item in items if fixture in item.fixturenames):
-            for marker in *markers, pytest.mark.xdist_group(markers[0]):
+            for marker in *markers, pytest.mark.xdist_group(group):
                 item.add_marker(marker)
 
 
