@@ -23,13 +23,34 @@ struct ServeCommand: AsyncParsableCommand {
       value on disk is damaged or belongs to another cluster, and 130 or 143 after a second signal.
       """)
 
-  @OptionGroup var options: ServeOptions
+  // Rejected: one group around these. A debug build of ArgumentParser checks each level of groups four times over, and
+  // a node would take four times as long to start in tests.
+  @OptionGroup(title: "Network") private var network: GroupOptions<Network>
+  @OptionGroup(title: "Cluster") private var cluster: GroupOptions<Cluster>
+  @OptionGroup(title: "Security") private var security: GroupOptions<Security>
+  @OptionGroup(title: "TLS") private var tls: GroupOptions<TLS>
+  @OptionGroup(title: "Clients") private var clients: GroupOptions<Clients>
+  @OptionGroup(title: "Log and trace") private var diagnostics: GroupOptions<Diagnostics>
+
+  /// The flags that were given, by name.
+  private var flags: [String: String] {
+    [network.flags, cluster.flags, security.flags, tls.flags, clients.flags, diagnostics.flags].reduce([:]) {
+      $0.merging($1) { first, _ in first }
+    }
+  }
+
+  private enum Network: SettingGroup { static let settings = Setting.network }
+  private enum Cluster: SettingGroup { static let settings = Setting.cluster }
+  private enum Security: SettingGroup { static let settings = Setting.security }
+  private enum TLS: SettingGroup { static let settings = Setting.tls }
+  private enum Clients: SettingGroup { static let settings = Setting.clients }
+  private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
 
   func run() async throws {
-    var configuration = try GivenOptions.ofProcess(options.flags).resolve()
+    var configuration = try GivenOptions.ofProcess(flags).resolve()
     configuration.server.openFiles = try OpenFiles.raiseForNode()
     let logger = makeLogger(configuration.log)
-    UnknownVariables.warn(logger, for: ServeCommand.self, node: .ofProcess(options.flags))
+    UnknownVariables.warn(logger, for: ServeCommand.self, node: .ofProcess(flags))
     let secrets = try NodeSecrets(loadingInto: &configuration)
     if let directory = configuration.secrets.directory, directory.has(.certificate),
       configuration.server.secureAddress == nil

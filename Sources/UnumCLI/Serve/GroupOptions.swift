@@ -6,37 +6,13 @@
 
 import ArgumentParser
 
-/// The options of a node, under the titles that they have in the help.
-struct ServeOptions: ParsableArguments {
-  @OptionGroup(title: "Network") private var network: GroupOptions<Network>
-  @OptionGroup(title: "Cluster") private var cluster: GroupOptions<Cluster>
-  @OptionGroup(title: "Security") private var security: GroupOptions<Security>
-  @OptionGroup(title: "TLS") private var tls: GroupOptions<TLS>
-  @OptionGroup(title: "Clients") private var clients: GroupOptions<Clients>
-  @OptionGroup(title: "Log and trace") private var diagnostics: GroupOptions<Diagnostics>
-
-  /// The flags that were given, by name.
-  var flags: [String: String] {
-    [network.flags, cluster.flags, security.flags, tls.flags, clients.flags, diagnostics.flags].reduce([:]) {
-      $0.merging($1) { first, _ in first }
-    }
-  }
-
-  private enum Network: SettingGroup { static let settings = Setting.network }
-  private enum Cluster: SettingGroup { static let settings = Setting.cluster }
-  private enum Security: SettingGroup { static let settings = Setting.security }
-  private enum TLS: SettingGroup { static let settings = Setting.tls }
-  private enum Clients: SettingGroup { static let settings = Setting.clients }
-  private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
-}
-
 /// Some settings as a type, because ArgumentParser tells groups apart by their types.
-private protocol SettingGroup: SendableMetatype {
+protocol SettingGroup: SendableMetatype {
   static var settings: [Setting] { get }
 }
 
 /// The options of one group.
-private struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomReflectable {
+struct GroupOptions<Group: SettingGroup>: ParsableArguments, CustomReflectable {
   /// The flags that were given, by name.
   private(set) var flags: [String: String] = [:]
 
