@@ -1,14 +1,16 @@
-"""`.ci/run` itself: it must not pass when a step fails, and no step may be in none of its lists."""
+"""The checks themselves: `.ci/run` must not pass when a step fails or is left out, and tests must not leave hosts behind."""
 
+import os
 import re
 import subprocess
+import sys
 
 import pytest
 
-from loopback import ROOT
+from loopback import ROOT, run, until
 
-# The last command succeeds, as it may in a real step whose first one has failed.
-STEPS = "step_good() { echo it ran; }; step_bad() { false; true; }"
+# As in real steps, the command that fails is neither the last one of its pipeline nor of its step.
+STEPS = "step_good() { echo it ran; }; step_bad() { false | cat; true; }"
 
 
 def run_list(body):
@@ -24,9 +26,25 @@ def test_a_failed_step_fails_its_list_but_the_next_step_still_runs(body):
     assert bad.returncode == 1 and "FAILED: bad " in bad.stderr and "it ran" in bad.stdout and "Passed" not in bad.stdout, bad
 
 
-def test_every_step_is_in_a_list_and_in_the_table_of_the_steps():
+def test_a_list_ends_when_its_tools_cannot_be_installed():
+    done = run_list("step_install() { false; }; start install; await; run good")
+    assert done.returncode == 1 and "it ran" not in done.stdout, done
+
+
+def test_each_list_waits_for_all_the_steps_that_its_table_names_and_every_step_is_in_a_list():
     script, page = (ROOT / ".ci/run").read_text(), (ROOT / ".github/CONTRIBUTING.md").read_text()
-    steps = set(re.findall(r"(?m)^step_(\w+)\(", script))
-    lists = "".join(re.findall(r"(?ms)^list_\w+\(\) \{(.*?)^\}", script))
-    assert steps == set(" ".join(re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", lists)).split())
-    assert steps == set(re.findall(r"`(\w+)`", " ".join(re.findall(r"(?m)^\| (?:\w+ )?\| (`.*?) \|", page))))
+    rows = re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \| ((?:default|release|nightly)[\w, ]*) \|", page)
+    listed = set()
+    for name, body in re.findall(r"(?ms)^list_(\w+)\(\) \{(.*?)^\}", script):
+        steps = set(" ".join(re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", body)).split())
+        assert steps == {step for names, lists in rows if name in lists for step in re.findall(r"\w+", names)}, name
+        assert "start" not in body.rpartition("await")[2], name
+        listed |= steps
+    assert listed == set(re.findall(r"(?m)^step_(\w+)\(", script))
+
+
+def test_a_host_ends_with_the_script_that_made_it():
+    if os.geteuid() != 0:
+        pytest.skip("network namespaces need root")
+    holder = run([sys.executable, "-Bc", "import namespaces; print(namespaces.Host().holder.pid)"], cwd=ROOT / "deploy/chaos.d", within=20)
+    until(lambda: not os.path.exists(f"/proc/{holder}/ns/net"))

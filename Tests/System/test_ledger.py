@@ -2,6 +2,7 @@
 
 import collections
 import random
+from dataclasses import replace
 
 import pytest
 
@@ -26,6 +27,8 @@ HISTORIES = {
     "a condition that holds, and one that fails": ([done(SWAP, 0, 1, 1, 0), Entry(SWAP, MISMATCH, 2, 3, (1, 0), (0, 0))], 1, ""),
     "a timer that ended": ([TIMER, done(READ, 1, 2, 2)], 2, ""),
     "a timer that ended early": ([TIMER, done(READ, 0.2, 0.9, 2)], 2, "invented"),
+    "the end of an unknown timed write": ([replace(TIMER, outcome=UNKNOWN, stamp=None), done(READ, 1, 2, 2)], 2, ""),
+    "the end of a refused timed write": ([replace(TIMER, outcome=NOT_APPLIED, stamp=None)], 1, "invented"),
     "a timer that ended after it was cancelled": ([TIMER, done(SWAP, 0.2, 0.3, 2, 1)], 3, "invented"),
     "two values in one generation": ([FIRST_ADD, Entry(PLAIN_READ, DONE, 2, 3, (1, 7))], 1, "invented"),
     "a write that is gone at the end": ([FIRST_ADD], 0, "lost"),

@@ -43,7 +43,8 @@ import Testing
   /// The sources and the code of each of their lines. It takes a second to find, so the rules share it.
   static let sources = files(in: "Sources").map { file in (file: file, code: file.lines.map(code)) }
 
-  /// Expects that no line of code in these sources meets the condition.
+  /// Expects that no line of code in these sources meets the condition. A line that interpolates code into a string is
+  /// read whole.
   static func expectNone(
     _ folder: String, _ what: String, except exempt: String? = nil, at location: SourceLocation = #_sourceLocation,
     where isWrong: (String) -> Bool
@@ -51,7 +52,9 @@ import Testing
     let sources = sources.filter { $0.file.path.hasPrefix("\(folder)/") && $0.file.path != exempt }
     #expect(sources.count > 0, "no files in \(folder)")
     for (file, code) in sources {
-      for (number, line) in code.enumerated() where isWrong(line) {
+      for (number, line) in code.enumerated() {
+        let interpolates = line.contains("\"") && file.lines[number].contains("\\(")
+        guard isWrong(interpolates ? String(file.lines[number]) : line) else { continue }
         Issue.record("\(what): \(file.path):\(number + 1): \(file.lines[number])", sourceLocation: location)
       }
     }
@@ -92,9 +95,11 @@ import Testing
 
   @Test func `the sources start no unstructured task`() {
     let startsTask = { (code: String) in
-      code.contains("Task") && code.contains(/(^|[^\w.])Task\s*(<.*?>\s*)?(\.detached\s*)?(\([^)]*\)\s*)?\{|Task\.init/)
+      code.contains("Task") && code.contains(/(^|[^\w.])Task\s*(<.*?>\s*)?([({]|\.detached|\.immediate|\.init)/)
     }
-    #expect(["Task { a() }", "_ = Task.detached(priority: .low) {", "Task<Int, Never> {"].allSatisfy(startsTask))
+    #expect(
+      ["Task { a() }", "_ = Task.detached(priority: .low) {", "Task<Int, Never> {", "Task(operation: b)"].allSatisfy(
+        startsTask))
     #expect(!startsTask("group.addTask {") && !startsTask("if Task.isCancelled {"))
     Self.expectNone("Sources", "an unstructured task", where: startsTask)
   }

@@ -4,8 +4,8 @@ import Foundation
 import Testing
 
 extension Trait where Self == ConditionTrait {
-  /// For a suite that computes for ten seconds or more. It comes first in `@Suite(…)`, where the step `trials` of
-  /// `.ci/run` looks for it, and so the suite still runs for every change.
+  /// For a suite that computes for ten seconds or more. The step `trials` of `.ci/run` runs the files that use it, so
+  /// the suite still runs for every change.
   static var long: Self {
     .enabled(if: ProcessInfo.processInfo.environment["LONG"] != nil, "It takes long; LONG=1 runs it.")
   }

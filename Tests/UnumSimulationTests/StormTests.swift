@@ -1,7 +1,7 @@
 // Hundreds of nodes that share two cores: whatever happens, nobody is buried, and the cluster calms down.
 //
-// The rules `loadIsBounded` and `stormsEnd` judge each run. `STORM=2000` plays the same at other sizes, with a core for
-// every hundred nodes.
+// The rules `loadIsBounded` and `stormsEnd` judge each run. `LONG=1 STORM=2000` plays the same at other sizes, with a
+// core for every hundred nodes.
 
 import Foundation
 import Testing
