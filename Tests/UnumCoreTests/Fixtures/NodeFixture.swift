@@ -76,8 +76,8 @@ struct NodeFixture {
   var syncsAtOnce = true
   /// The node was busy without end, so the test asks nothing more of it, or each millisecond would take as long again.
   private var isStuck = false
-  /// An existential makes the compiler pass this struct by address. Otherwise it copies a node's hundreds of fields one
-  /// by one in every test, and takes twice as long to compile the tests.
+  /// An existential makes the compiler pass this struct by address. Otherwise each test that gets a fixture from a
+  /// function copies a node's hundreds of fields one by one, which is slow to compile: 40 KB of code for each test.
   private let inMemory: any Sendable = ()
   private var pending: [(at: Int64, message: Message, from: Address)] = []
 
