@@ -39,7 +39,6 @@ let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio"
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
 let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
-let subprocess: Target.Dependency = .product(name: "Subprocess", package: "swift-subprocess")
 let system: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
 
 let package = Package(
@@ -65,7 +64,6 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
-    .package(url: "https://github.com/swiftlang/swift-subprocess", from: "1.0.2", traits: []),
     .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
   ],
@@ -97,13 +95,13 @@ let package = Package(
       swiftSettings: strict),
     .target(
       name: "UnumClient",
-      dependencies: ["UnumCore", httpClient, lifecycle, locks, nio, nioHTTP, nioPosix, nioSSL, system],
+      dependencies: ["UnumCore", "UnumFiles", httpClient, lifecycle, locks, nio, nioHTTP, nioPosix, nioSSL, system],
       swiftSettings: strict),
     .executableTarget(
       name: "UnumCLI",
       dependencies: [
         "Unum", "UnumClient", "UnumFiles", "UnumHTTP", "UnumText", arguments, httpClient, lifecycle, locks,
-        logging, nio, nioPosix, signals, subprocess, system,
+        logging, nio, nioPosix, signals, system,
       ],
       // The program sees what any application sees, so the public API has to be complete.
       packageAccess: false,

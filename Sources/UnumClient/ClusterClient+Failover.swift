@@ -30,7 +30,8 @@ extension ClusterClient {
     // A node that is cut off may have old tokens, so its refusal counts only if no other node answers.
     var refused: StoreError?
     var fallback: (node: Endpoint, state: NodeState, result: Result)?
-    for node in await inTurn() where !Task.isCancelled {
+    var asked: [String] = []
+    while let node = await nextNode(after: &asked) {
       do {
         let (result, state) = try await attempt(node)
         if state == .ready { return result }
@@ -54,29 +55,36 @@ extension ClusterClient {
   func bestAfterProbing<Result>(
     _ attempt: (Endpoint) async throws(NodeFailure) -> (Result, NodeState), verdict: (NodeFailure) -> StoreError?
   ) async throws(StoreError) -> Result {
-    let nodes = await inTurn()
     var failures: [NodeFailure] = []
-    var turns: [(node: Endpoint, state: NodeState?)] = nodes.map {
-      ($0, nodes.count == 1 || isFresh($0) ? .ready : nil)
-    }
-    while !turns.isEmpty, !Task.isCancelled {
-      let (node, known) = turns.removeFirst()
-      do throws(NodeFailure) {
-        guard let known else {
-          let state = try await probe(node)
-          // A node that is not ready may only have started, and still take a write.
-          let place = turns.firstIndex { state == .ready || state.rank < $0.state?.rank ?? 0 }
-          turns.insert((node, state), at: place ?? turns.count)
+    var asked: [String] = []
+    var lastResorts: [(node: Endpoint, state: NodeState)] = []
+    while !Task.isCancelled {
+      let node: Endpoint
+      if let next = await nextNode(after: &asked) {
+        node = next
+        do throws(NodeFailure) {
+          let state = finder.nodes.count == 1 || isFresh(node) ? .ready : try await probe(node)
+          guard state == .ready else {
+            // A node that is not ready may only have started, and still take a write.
+            lastResorts.insert((node, state), at: lastResorts.count { $0.state.rank <= state.rank })
+            continue
+          }
+        } catch {
+          failures.append(error)
           continue
         }
+      } else {
         // A good node that refuses for now is a reason to try again, and not to write to a cut-off node, where the
         // write may be lost when the partition heals.
-        guard known == .ready || !failures.contains(where: { $0.state == .ready }) else { break }
+        guard !lastResorts.isEmpty, !failures.contains(where: { $0.state == .ready }) else { break }
+        node = lastResorts.removeFirst().node
+      }
+      do throws(NodeFailure) {
         let (result, state) = try await attempt(node)
         if state == .alone { onCutOff(node.name) }
         return result
       } catch {
-        if known != nil, let verdict = verdict(error) { throw verdict }
+        if let verdict = verdict(error) { throw verdict }
         failures.append(error)
       }
     }
@@ -106,6 +114,11 @@ extension ClusterClient {
   }
 
   /// Remembers what a node has said about itself.
+  func note(_ head: NodeHeaders, of node: Endpoint) {
+    note(cluster: head.cluster, of: node)
+    note(head.state, of: node)
+  }
+
   func note(_ state: NodeState, of node: Endpoint) {
     preferred.withLockedValue { preferred in
       if state == .ready {
@@ -120,17 +133,29 @@ extension ClusterClient {
     preferred.withLockedValue { $0.map { $0.name == node.name && .now - $0.since < Self.freshness } ?? false }
   }
 
-  /// Every node behind the addresses.
-  func nodes() async -> [Endpoint] {
-    if let known = finder.knownNodes { return known }
-    return (try? await finder.nodes().get()) ?? finder.given
-  }
-
   /// The nodes in the order in which to ask them, so that a dead address costs time only once.
-  private func inTurn() async -> [Endpoint] {
-    let nodes = await nodes()
+  func inTurn(_ nodes: [Endpoint]) -> [Endpoint] {
     let name = preferred.withLockedValue { $0?.name }
     let first = nodes.firstIndex { $0.name == name } ?? 0
     return Array(nodes[first...] + nodes[..<first])
+  }
+
+  /// The next node that a call has not asked yet; nil if there is none, or if the task is cancelled.
+  ///
+  /// A name without an address keeps its place in the order for a moment. Beyond that, a call waits for a look-up only
+  /// when it has nobody left to ask.
+  private func nextNode(after asked: inout [String]) async -> Endpoint? {
+    finder.refresh(afterTrouble: !asked.isEmpty)
+    let untried = { [asked] (nodes: [Endpoint]) in self.inTurn(nodes).filter { !asked.contains($0.name) } }
+    await finder.wait { nodes in
+      let untried = untried(nodes)
+      guard let first = untried.first else { return !self.finder.expectsNews }
+      return first.lookup != .pending || !self.finder.keepsOrder && untried.contains { $0.lookup != .pending }
+    }
+    guard !Task.isCancelled, let node = untried(finder.nodes).first(where: { $0.lookup != .pending }) else {
+      return nil
+    }
+    asked.append(node.name)
+    return node
   }
 }

@@ -142,8 +142,9 @@ extension ClusterClient {
       return true
     }
     if isDue {
-      finder.nodes().whenSuccess { nodes in
-        for node in nodes { self.probe(node) { status.withLockedValue { $0.hasBetter = true } } }
+      finder.refresh(afterTrouble: true)
+      for node in finder.nodes where node.lookup == nil {
+        probe(node) { status.withLockedValue { $0.hasBetter = true } }
       }
     }
     return status.withLockedValue { $0.hasBetter && $0.state != .ready }

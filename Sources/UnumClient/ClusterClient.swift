@@ -50,6 +50,11 @@ public final class ClusterClient: ValueStore {
   /// What this client has seen; nil before its first value. Each read and write sends it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
+  /// The cluster that it keeps to: the one that it was given, or else that of the first node that has named its own.
+  public var cluster: String? { names.withLockedValue { $0.ours } }
+  /// An address at which a node of another cluster has answered, if there was one.
+  public var addressInOtherCluster: String? { names.withLockedValue { $0.addressOfOther } }
+
   let finder: EndpointResolver
   let timeout: Duration
   let onCutOff: @Sendable (String) -> Void
@@ -58,17 +63,17 @@ public final class ClusterClient: ValueStore {
   public let loop: any EventLoop
   private let connections: ConnectionPool
   private let credentials: NIOLockedValueBox<(token: String?, tls: TLSConfiguration?)>
-  private let statedCluster: String?
+  private let names: NIOLockedValueBox<(ours: String?, addressOfOther: String?)>
   private let seen: NIOLockedValueBox<ClusterSession?>
 
   /// Makes a client. It opens no connection yet.
   /// - Parameters:
   ///   - addresses: `host` (port 8080), `host:port`, or an `http` or `https` URL, whose path is where the routes are
-  ///     mounted. A name with several IP addresses stands for all of them, and is looked up again after 5 s.
+  ///     mounted. A name stands for all of its IP addresses, and is looked up again in the background.
   ///   - token: sent with each request, for nodes that want one.
   ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
   ///     of the system's. A node's certificate must have the host of its address in any case.
-  ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first value decides.
+  ///   - cluster: the cluster's name; nodes of other clusters then refuse. Without it, the first answer decides.
   ///   - session: what an earlier client has seen.
   ///   - timeout: how long one node may take to answer; two fifths of it, or 2 s, to take the connection. A node
   ///     holds back a write for up to 4 s after its start. The timeout of a call is added to this.
@@ -90,7 +95,7 @@ public final class ClusterClient: ValueStore {
       throw .invalid("the session is from the cluster '\(session.cluster)', not from '\(cluster)'")
     }
     let given = try addresses.map(Endpoint.init)
-    statedCluster = cluster
+    names = NIOLockedValueBox((cluster ?? session?.cluster, nil))
     self.timeout = timeout
     self.onCutOff = onCutOff
     loop = eventLoopGroup.any()
@@ -102,9 +107,9 @@ public final class ClusterClient: ValueStore {
     try replaceAuthorities(with: authorities)
   }
 
-  /// A client of one node. It shares another's token, authorities and connections, but not its session or warnings.
+  /// A client of one node. It shares another's cluster, credentials and connections, but not its session or warnings.
   init(of node: Endpoint, like other: ClusterClient) {
-    statedCluster = other.statedCluster
+    names = other.names
     timeout = other.timeout
     onCutOff = { _ in }
     loop = other.loop
@@ -120,7 +125,9 @@ public final class ClusterClient: ValueStore {
   }
 
   /// A client for each node behind the addresses, to ask them one by one.
-  public func clientsOfEachNode() async -> [ClusterClient] { await nodes().map { ClusterClient(of: $0, like: self) } }
+  public func clientsOfEachNode() async -> [ClusterClient] {
+    await finder.settledNodes().map { ClusterClient(of: $0, like: self) }
+  }
 
   /// Sends this token from now on, also when a watch reconnects.
   /// - Throws: `invalid`; the old one then stays.
@@ -213,7 +220,14 @@ public final class ClusterClient: ValueStore {
 
   // MARK: The session
 
-  var cluster: String? { statedCluster ?? session?.cluster }
+  /// Takes the first name that a node gives for the cluster's, and notes a node that has another.
+  func note(cluster name: String?, of node: Endpoint) {
+    guard let name else { return }
+    names.withLockedValue { names in
+      names.ours = names.ours ?? name
+      if names.ours != name { names.addressOfOther = node.name }
+    }
+  }
 
   private var sessionQuery: [String: String] {
     session.map { ["seen": $0.stamp.text, "cluster": $0.cluster] } ?? [:]
@@ -222,6 +236,7 @@ public final class ClusterClient: ValueStore {
   /// Keeps the greater stamp; or this one in any case, if the cluster has started over.
   func keep(_ session: ClusterSession?, isReset: Bool = false) {
     guard let session else { return }
+    names.withLockedValue { $0.ours = $0.ours ?? session.cluster }
     seen.withLockedValue { held in
       if held.map({ $0.cluster == session.cluster && (isReset || $0.stamp < session.stamp) }) ?? true { held = session }
     }
@@ -248,8 +263,11 @@ public final class ClusterClient: ValueStore {
     let outcome = await outcomes.next(isolation: #isolation)
     if outcome == nil { cancel() }
     let (head, lines) = collected.withLockedValue { $0 }
-    if let head { note(head.state, of: node) }
-    if let failure = outcome ?? nil { throw failure }
+    if let head { note(head, of: node) }
+    if let failure = outcome ?? nil {
+      note(cluster: failure.refusal?.head.cluster, of: node)
+      throw failure
+    }
     guard outcome != nil, let head else { throw NodeFailure(node, CancellationError()) }
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
   }
@@ -263,7 +281,7 @@ public final class ClusterClient: ValueStore {
     sink.onTermination = { if case .cancelled = $0 { cancel() } }
     do {
       for try await case .head(let head) in parts {
-        note(head.state, of: node)
+        note(head, of: node)
         return (head, parts)
       }
       throw CancellationError()
@@ -278,11 +296,18 @@ public final class ClusterClient: ValueStore {
     take: @escaping @Sendable (Exchange.Part) throws -> Void,
     end: @escaping @Sendable (NodeFailure?) -> Void
   ) -> @Sendable () -> Void {
+    if let failure = node.lookupFailure {
+      end(failure)
+      return {}
+    }
     var request = request
     request.query["cluster"] = request.query["cluster"] ?? cluster
     let (token, tls) = credentials.withLockedValue { $0 }
-    let exchange = Exchange(
-      node, request, connectTime: Self.connectTime(within: timeout), time: time, take: take, end: end)
+    let exchange = Exchange(node, request, connectTime: Self.connectTime(within: timeout), time: time, take: take) {
+      [names] failure in
+      if failure?.isInOtherCluster == true { names.withLockedValue { $0.addressOfOther = node.name } }
+      end(failure)
+    }
     return exchange.start(token: token, tls: tls, with: node.pin?.connections ?? connections, on: loop)
   }
 }

@@ -1,75 +1,149 @@
-// Resolves a client's addresses to the nodes behind them. A name may stand for many, as that of a headless
-// service does, and the HTTP client alone would always take the first that accepts a connection.
+// Resolves a client's addresses to the nodes behind them. A name may stand for many, as that of a headless service does.
+//
+// Look-ups run in the background, and requests go to the IP addresses that are known. Rejected: leaving a name to the
+// HTTP client. That looks it up for each new connection and within the connection's time, so a dead name server would
+// make every node look dead.
 
+import Dispatch
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOPosix
+import UnumFiles
 
 /// Looks up the names among a client's addresses.
 final class EndpointResolver: Sendable {
-  /// How long an answer is used. Kubernetes' name server allows the same.
-  private static let lifetime: TimeAmount = .seconds(5)
-  /// How long to wait for the name server. After that, the previous answer is used.
-  private static let lookupTimeout: TimeAmount = .seconds(2)
+  /// One of the client's addresses.
+  private struct Entry {
+    /// Until a name has an address, this is one endpoint that says why.
+    var nodes: [Endpoint]
+    var isLookingUp = false
+    /// When the present look-up began, or the last one ended.
+    var since: ContinuousClock.Instant?
+  }
+
+  /// How long an address keeps its precedence over later ones while it does not answer. So the choice of a cluster does
+  /// not depend on which node is quicker.
+  static let precedence: Duration = .seconds(2)
+  /// How long an answer is used while all goes well. Kubernetes' name server allows the same.
+  private static let lifetime: Duration = .seconds(5)
+  /// The least time between two look-ups of a name. A working name server answers well within it.
+  private static let spacing: Duration = .seconds(1)
+  /// The time for a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
+  private static let firstLookupTimeout: Duration = .seconds(30)
 
   let given: [Endpoint]
   private let connections: ConnectionPool
   private let loop: any EventLoop
-  /// The last look-up of all addresses, with the nodes of each, and its result once that has come.
-  private let last = NIOLockedValueBox<(nodes: EventLoopFuture<[[Endpoint]]>, began: NIODeadline)?>(nil)
-  private let result = NIOLockedValueBox<(nodes: [Endpoint], until: NIODeadline)?>(nil)
+  private let entries: NIOLockedValueBox<[Entry]>
+  private let observers = NIOLockedValueBox<[ObjectIdentifier: @Sendable () -> Void]>([:])
 
   init(_ given: [Endpoint], connections: ConnectionPool, on loop: any EventLoop) {
     self.given = given
     self.connections = connections
     self.loop = loop
+    entries = NIOLockedValueBox(
+      given.map { address in
+        var node = address
+        if node.hostToResolve.map(connections.resolves) == true { node.lookup = node.lookup ?? .pending }
+        return Entry(nodes: [node])
+      })
   }
 
-  /// The same as ``nodes()``, without a turn of the event loop; nil if names have to be looked up first.
-  var knownNodes: [Endpoint]? { result.withLockedValue { $0.flatMap { .now() < $0.until ? $0.nodes : nil } } }
+  /// Every node that is known now, in the order of the addresses.
+  var nodes: [Endpoint] { entries.withLockedValue { $0.flatMap(\.nodes) } }
+  /// Whether a look-up has just begun, and is worth waiting for if no known node answers.
+  var expectsNews: Bool { hasLookup(youngerThan: Self.spacing) }
+  /// Whether names without an address still have their precedence.
+  var keepsOrder: Bool { hasLookup(youngerThan: Self.precedence) }
 
-  /// Every node, in the order of the addresses. It never fails: a name that does not resolve stays as it is.
-  func nodes() -> EventLoopFuture<[Endpoint]> {
-    let (lookup, began) = last.withLockedValue { last in
-      if let last, .now() < last.began + Self.lifetime { return last }
-      let nodes = (last?.nodes ?? loop.makeSucceededFuture(given.map { [$0] })).flatMap { [self] known in
-        EventLoopFuture.whenAllSucceed(zip(given, known).map(nodes(at:known:)), on: loop)
+  private func hasLookup(youngerThan age: Duration) -> Bool {
+    entries.withLockedValue { $0.contains { $0.isLookingUp && $0.since.map { .now - $0 < age } == true } }
+  }
+
+  /// Begins the look-ups that are due, and does not wait for them.
+  /// - Parameter afterTrouble: whether a request is slow or has failed, which makes them due sooner.
+  func refresh(afterTrouble: Bool) {
+    for (index, address) in given.enumerated() {
+      guard let host = address.hostToResolve, address.lookup == nil, connections.resolves(host) else { continue }
+      let age = afterTrouble ? Self.spacing : Self.lifetime
+      let isDue = entries.withLockedValue { entries in
+        guard !entries[index].isLookingUp, entries[index].since.map({ .now - $0 >= age }) ?? true else { return false }
+        entries[index].isLookingUp = true
+        entries[index].since = .now
+        return true
       }
-      last = (nodes, .now())
-      return (nodes, .now())
-    }
-    return lookup.map { [result] groups in
-      let nodes = Array(groups.joined())
-      result.withLockedValue { $0 = (nodes, began + Self.lifetime) }
-      return nodes
+      if isDue { lookUp(host, at: index) }
     }
   }
 
-  private func nodes(at address: Endpoint, known: [Endpoint]) -> EventLoopFuture<[Endpoint]> {
-    guard let host = address.hostToResolve, connections.resolves(host) else { return loop.makeSucceededFuture(known) }
-    return lookUp(host).map { self.nodes(at: address, host: host, ips: $0, known: known) }.recover { _ in known }
-  }
-
-  private func nodes(at address: Endpoint, host: String, ips: [String], known: [Endpoint]) -> [Endpoint] {
-    // One address of each family is one machine, such as localhost.
-    let countOfIPv6 = ips.count { $0.contains(":") }
-    guard countOfIPv6 > 1 || ips.count - countOfIPv6 > 1 else { return [address] }
-    return ips.map { ip in
-      known.first { $0.pin?.ip == ip } ?? address.pinned(to: ip, with: connections.pinning(host, to: ip))
+  private func lookUp(_ host: String, at index: Int) {
+    let timeout = LookupFailure("no answer from the name servers within \(Self.firstLookupTimeout)")
+    let timers = [
+      loop.scheduleTask(in: TimeAmount(Self.spacing)) { self.notifyObservers() },
+      loop.scheduleTask(in: TimeAmount(Self.precedence)) { self.notifyObservers() },
+      loop.scheduleTask(in: TimeAmount(Self.firstLookupTimeout)) { self.take(.failure(timeout), of: host, at: index) },
+    ]
+    // A queue of its own has a thread of its own. The global queue's threads are those of Swift's tasks.
+    DispatchQueue(label: "lookup").async { [self] in
+      let result = Result { () throws(LookupFailure) in try NameLookup.addresses(of: host) }
+      for timer in timers { timer.cancel() }
+      take(result, of: host, at: index, isLast: true)
     }
   }
 
-  /// All addresses of a host, in random order, so that clients spread over the nodes.
-  private func lookUp(_ host: String) -> EventLoopFuture<[String]> {
-    let resolver = NIORandomizedDNSResolver(loop: loop)
-    let result = loop.makePromise(of: [String].self)
-    let timer = loop.scheduleTask(in: Self.lookupTimeout) {
-      result.fail(ChannelError.connectTimeout(Self.lookupTimeout))
+  /// A look-up that fails changes nothing if the name has addresses.
+  private func take(_ result: Result<[String], LookupFailure>, of host: String, at index: Int, isLast: Bool = false) {
+    entries.withLockedValue { entries in
+      let known = entries[index].nodes
+      switch result {
+      case .success(let addresses):
+        // The random order spreads clients over the nodes. Nodes listen on IPv4 by default.
+        let inOrder = addresses.shuffled().sorted { !$0.contains(":") && $1.contains(":") }
+        entries[index].nodes = inOrder.map { ip in
+          known.first { $0.pin?.ip == ip } ?? given[index].pinned(to: ip, with: connections.pinning(host, to: ip))
+        }
+      case .failure(let failure):
+        if known.first?.lookup != nil { entries[index].nodes[0].lookup = .failed(failure.reason) }
+      }
+      if isLast { entries[index] = Entry(nodes: entries[index].nodes, since: .now) }
     }
-    resolver.initiateAQuery(host: host, port: 0).and(resolver.initiateAAAAQuery(host: host, port: 0))
-      .map { ipv4, ipv6 in (ipv4 + ipv6).compactMap(\.ipAddress) }
-      .always { _ in timer.cancel() }
-      .cascade(to: result)
-    return result.futureResult
+    notifyObservers()
+  }
+
+  // MARK: Waiting
+
+  /// Calls back, on any thread, whenever the nodes, ``expectsNews`` or ``keepsOrder`` may have changed.
+  func addObserver(_ owner: AnyObject, _ callback: @escaping @Sendable () -> Void) {
+    observers.withLockedValue { $0[ObjectIdentifier(owner)] = callback }
+  }
+
+  func removeObserver(_ owner: AnyObject) { observers.withLockedValue { $0[ObjectIdentifier(owner)] = nil } }
+
+  private func notifyObservers() {
+    for callback in observers.withLockedValue({ $0.values }) { callback() }
+  }
+
+  /// Returns once a node is known, or all first look-ups have failed.
+  func waitForFirstNode() async {
+    await wait { nodes in nodes.contains { $0.lookup == nil } || !nodes.contains { $0.lookup == .pending } }
+  }
+
+  /// The nodes, without those of names whose first look-up takes longer than ``precedence`` while others are known.
+  func settledNodes() async -> [Endpoint] {
+    await waitForFirstNode()
+    await wait { nodes in !keepsOrder || !nodes.contains { $0.lookup == .pending } }
+    return nodes.filter { $0.lookup != .pending }
+  }
+
+  /// Begins the look-ups that are due, and returns once the nodes meet the condition, or the task is cancelled.
+  func wait(until condition: ([Endpoint]) -> Bool) async {
+    final class Waiter {}
+    refresh(afterTrouble: false)
+    guard !condition(nodes) else { return }
+    let (changes, changed) = AsyncStream.makeStream(of: Void.self)
+    let waiter = Waiter()
+    addObserver(waiter) { changed.yield() }
+    defer { removeObserver(waiter) }
+    changed.yield()
+    for await _ in changes where condition(nodes) { return }
   }
 }

@@ -19,12 +19,20 @@ import UnumCore
 
 /// Where a node's routes are.
 struct Endpoint: Sendable {
+  /// Why a name has no address.
+  enum Lookup: Equatable {
+    case pending
+    case failed(String)
+  }
+
   /// For messages.
   private(set) var name: String
   /// The name of the address that the client was given. It differs if that stands for several nodes.
   let given: String
   /// The host, unless it is an IP literal or has been resolved.
   private(set) var hostToResolve: String?
+  /// Set if this stands in for the nodes of a name that has no address yet.
+  var lookup: Lookup?
   /// Which of the host's addresses this is, and the connections to it.
   private(set) var pin: (ip: String, connections: ConnectionPool)?
   private let base: URLComponents
@@ -57,8 +65,17 @@ struct Endpoint: Sendable {
     var node = self
     node.name = "\(given) (\(ip))"
     node.hostToResolve = nil
+    node.lookup = nil
     node.pin = (ip, connections)
     return node
+  }
+
+  /// The failure of any request to it, if its name could not be looked up.
+  var lookupFailure: NodeFailure? {
+    guard case .failed(let reason) = lookup else { return nil }
+    var failure = NodeFailure(self, .unresolved(reason))
+    failure.wasSent = false
+    return failure
   }
 
   var isSecure: Bool { base.scheme == "https" }
@@ -112,7 +129,7 @@ extension NodeState {
 }
 
 /// The response headers that only a node sends.
-struct NodeHeaders: Sendable {
+struct NodeHeaders: Equatable, Sendable {
   var state: NodeState
   var cluster: String?
   var tag: Stamp?

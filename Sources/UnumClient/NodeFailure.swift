@@ -46,7 +46,7 @@ extension StoreError {
 
   /// Every address has failed. If every one belongs to another cluster, trying again will not help either.
   init(afterAll failures: [NodeFailure]) {
-    let foreign = failures.allSatisfy { $0.refusal?.reason == "other_cluster" } ? failures.first : nil
+    let foreign = failures.allSatisfy(\.isInOtherCluster) ? failures.first : nil
     self = foreign.map { .refused($0) } ?? .unavailable(failures)
   }
 }
@@ -63,8 +63,8 @@ public struct NodeProblem: Equatable, Sendable {
   public let body: String
   /// The stamp in the ETag: that of a write that the node took in spite of the error, or the current one that made it
   /// fail.
-  let tagged: ClusterSession?
-  let state: NodeState
+  var tagged: ClusterSession? { head.tag.flatMap(head.session) }
+  let head: NodeHeaders
 
   /// Whether nothing was done, for a reason that the next node may not have.
   var isRetryableElsewhere: Bool { [408, 429, 503].contains(status) || reason == "other_cluster" }
@@ -81,8 +81,7 @@ public struct NodeProblem: Equatable, Sendable {
     self.body = body
     reason = details?.reason
     detail = details?.detail ?? String(body.prefix { !$0.isNewline })
-    tagged = head.tag.flatMap(head.session)
-    state = head.state
+    self.head = head
   }
 }
 
@@ -90,6 +89,8 @@ public struct NodeProblem: Equatable, Sendable {
 public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Cause: Equatable, Sendable {
+    /// The name could not be looked up, for this reason.
+    case unresolved(String)
     /// The connection was refused.
     case nobodyListens
     /// Nothing came for this long.
@@ -104,8 +105,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     case broken(String)
   }
 
-  /// One of ``ClusterClient/addresses``. If that is a name for several nodes, this node's IP address follows in
-  /// parentheses.
+  /// One of ``ClusterClient/addresses``. If that is a name, this node's IP address follows in parentheses.
   public let address: String
   /// What happened.
   public let cause: Cause
@@ -125,7 +125,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     switch error {
     case let error as NodeFailure: self = error
     case let error as NIOConnectionError:
-      self = error.connectionErrors.first.map { Self(node, $0.error) } ?? Self(node, .broken("its name is not known"))
+      self = error.connectionErrors.first.map { Self(node, $0.error) } ?? Self(node, .unresolved("\(error)"))
     case let error as IOError:
       let code = Errno(rawValue: error.errnoCode)
       self.init(node, code == .connectionRefused ? .nobodyListens : .broken(code.description))
@@ -143,7 +143,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
     case .broken: if cause == Self.cut, !node.isSecure { hint = "if that port speaks TLS, use https://" }
-    case .notANode, .unready, .refused: break
+    case .unresolved, .notANode, .unready, .refused: break
     }
   }
 
@@ -157,7 +157,8 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
   /// The node's own error, if that is the cause.
   public var refusal: NodeProblem? { if case .refused(let refusal) = cause { refusal } else { nil } }
   /// What a node of our cluster said about itself when it refused.
-  var state: NodeState? { refusal?.reason == "other_cluster" ? nil : refusal?.state }
+  var state: NodeState? { isInOtherCluster ? nil : refusal?.head.state }
+  var isInOtherCluster: Bool { refusal?.reason == "other_cluster" }
   /// Whether a node answered at this address, though not as wanted.
   public var isFromNode: Bool { refusal != nil || cause == .unready }
 
@@ -166,6 +167,7 @@ public struct NodeFailure: Error, Equatable, CustomStringConvertible {
 
   private var words: String {
     switch cause {
+    case .unresolved(let reason): "cannot look up the name of \(address): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
     case .silence(let time): "no answer from \(address) within \(time)"
     case .notANode(let status): "\(address): status \(status), but not from a Unum node"

@@ -130,7 +130,9 @@ private final class WatchConnections: Sendable {
       client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
     ]
     state.withLockedValue { $0.timers = timers }
-    findNodes()
+    client.finder.addObserver(self) { self.followNewNodes() }
+    client.finder.refresh(afterTrouble: false)
+    followNewNodes()
   }
 
   func close() {
@@ -141,6 +143,7 @@ private final class WatchConnections: Sendable {
       }
       return (state.timers, state.cancels ?? [:])
     }
+    client.finder.removeObserver(self)
     for timer in timers { timer.cancel() }
     for cancel in cancels.values { cancel() }
   }
@@ -157,16 +160,18 @@ private final class WatchConnections: Sendable {
   }
 
   /// Follows the nodes that the addresses stand for now.
-  private func findNodes() {
-    client.finder.nodes().whenSuccess { nodes in
-      for node in self.state.withLockedValue({ $0.view.update(nodes, at: .now) }) { self.follow(node) }
+  private func followNewNodes() {
+    client.loop.execute { [self] in
+      guard isOpen else { return }
+      for node in state.withLockedValue({ $0.view.update(client.finder.nodes, at: .now) }) { follow(node) }
+      wake.yield()
     }
   }
 
   /// A name may have new addresses, and an address may be that of a load balancer with other nodes behind it.
   private func seekBetterNodes() {
     let (lacksNodes, lastResorts) = state.withLockedValue { ($0.view.lacksNodes, $0.view.lastResorts) }
-    if lacksNodes { findNodes() }
+    if lacksNodes { client.finder.refresh(afterTrouble: true) }
     for node in lastResorts {
       client.probe(node) {
         let cancel = self.state.withLockedValue { $0.view.foundBetter(at: node) ? $0.cancels?[node.name] : nil }

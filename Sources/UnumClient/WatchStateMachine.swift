@@ -22,8 +22,6 @@ struct WatchStateMachine {
   static let warningDelay: Duration = .seconds(2)
   /// Long enough for a restarted node to hear of the value from any member that it can reach.
   static let resetDelay: Duration = .seconds(5)
-  /// How long the choice of a cluster waits for earlier addresses, so that it does not depend on who is quicker.
-  static let selectionTimeout: Duration = .seconds(1)
   /// How long all nodes may refuse the token. They may get a new one first, and Kubernetes takes up to two minutes to
   /// update a mounted secret.
   static let tokenGracePeriod: Duration = .seconds(180)
@@ -54,13 +52,17 @@ struct WatchStateMachine {
   /// Takes the nodes that the addresses stand for now, and returns the new ones. One that is no longer among them stays
   /// for as long as its stream is open.
   mutating func update(_ nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
-    if sources.isEmpty { began = now }
+    if sources.allSatisfy({ $0.node.lookup != nil }) { began = now }
     sources.removeAll { source in
-      source.head == nil && source.failure != nil && !nodes.contains { $0.name == source.node.name }
+      let isGone = source.head == nil && source.failure != nil && !nodes.contains { $0.name == source.node.name }
+      return isGone || source.node.lookup != nil
     }
-    let count = sources.count
-    for node in nodes where place(of: node) == nil { sources.append(Source(node: node)) }
-    return sources[count...].map(\.node)
+    let new = nodes.filter { place(of: $0) == nil }
+    let all = sources + new.map { Source(node: $0, failure: $0.lookupFailure) }
+    // The order of the addresses decides the cluster, whichever name was looked up first.
+    let order = nodes.map(\.given)
+    sources = all.sorted { order.firstIndex(of: $0.node.given) ?? 0 < order.firstIndex(of: $1.node.given) ?? 0 }
+    return new.filter { $0.lookup == nil }
   }
 
   func has(_ node: Endpoint) -> Bool { place(of: node) != nil }
@@ -124,7 +126,7 @@ struct WatchStateMachine {
   mutating func nextEvent(at now: ContinuousClock.Instant) throws(StoreError) -> ValueWatch.Event? {
     try throwIfUnrecoverable(at: now)
     if cluster == nil {
-      let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < Self.selectionTimeout) }
+      let first = sources.first { $0.head != nil || ($0.failure == nil && now - began < EndpointResolver.precedence) }
       cluster = first?.head?.cluster
     }
     let ours = sources.filter { $0.head != nil && $0.head?.cluster == cluster }
@@ -151,7 +153,7 @@ struct WatchStateMachine {
   private func initialStamp(among stamps: [Stamp], at now: ContinuousClock.Instant) -> Stamp? {
     if hasReported, let last, stamps.contains(last) { return nil }
     let isChoosing = sources.first { $0.stamp != nil || $0.failure == nil }?.stamp == nil
-    return isChoosing && now - began < Self.selectionTimeout ? nil : stamps.first
+    return isChoosing && now - began < EndpointResolver.precedence ? nil : stamps.first
   }
 
   /// The stamps of the nodes that are connected to their cluster; without any such node, of those that are cut off.
@@ -174,7 +176,7 @@ struct WatchStateMachine {
   /// The most serious current problem.
   private func warning(ours: [Source], best: Stamp?) -> ValueWatch.Warning? {
     let foreign = sources.first { source in
-      source.head.map { $0.cluster != cluster } ?? (source.failure?.refusal?.reason == "other_cluster")
+      source.head.map { $0.cluster != cluster } ?? (source.failure?.isInOtherCluster == true)
     }
     if ours.isEmpty {
       guard wasAnswered else { return nil }

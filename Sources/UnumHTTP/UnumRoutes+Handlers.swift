@@ -21,7 +21,7 @@ extension UnumRoutes {
       .task { [self] () async throws(HTTPProblem) in .ready(flags(request)) }
     case .flags: .ready(flags(request))
     case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
-    case .readyz: .ready(try readiness(request.format))
+    case .readyz: .ready(readiness(request))
     case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
     case .members: report { [self] in memberList($0.sortedByName, request.format) }
     case .metrics: report { [self] in metrics($0) }
@@ -47,9 +47,11 @@ extension UnumRoutes {
   }
 
   private func memberList(_ status: StatusSnapshot, _ format: Format) -> RouteResponse {
-    RouteResponse(
+    var response = RouteResponse(
       format, text: node.configuration.renameSettings(MembersText.text(status)),
       json: JSON.Members(status, warning: warning(status)))
+    response.fields.add(clusterField)
+    return response
   }
 
   private func metrics(_ status: StatusSnapshot) -> RouteResponse {
@@ -70,14 +72,17 @@ extension UnumRoutes {
     return RouteResponse(format, text: HistoryEntry.table(history.entries), json: history)
   }
 
-  private func readiness(_ format: Format) throws(HTTPProblem) -> RouteResponse {
-    let state = node.readiness
-    if state.isReady {
-      return RouteResponse(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords))
-    }
-    throw HTTPProblem(
-      .serviceUnavailable, "not_ready", format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords)."
-    )
+  /// Anybody may ask, but only a reader learns the cluster's name. Clients choose their cluster by it.
+  private func readiness(_ request: RouteRequest) -> RouteResponse {
+    let (state, format) = (node.readiness, request.format)
+    let problem = node.configuration.renameSettings(
+      format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords).")
+    var response =
+      state.isReady
+      ? RouteResponse(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords))
+      : RouteResponse(HTTPProblem(.serviceUnavailable, "not_ready", problem), format)
+    if allows(.read, in: request) { response.fields.add(clusterField) }
+    return response
   }
 
   /// Submits an operation to the node, and continues with its result. An application's services start together, so a

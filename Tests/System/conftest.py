@@ -57,10 +57,10 @@ class Host(namespaces.Host):
         super().__init__(own_mounts=True, environment=ENVIRONMENT)
         self.network, self.name = network, name
         network.processes.append(self.holder)
-        self.hosts, resolver = network.directory / f"{name}.hosts", network.directory / f"{name}.resolv"
+        self.hosts, self.resolver = network.directory / f"{name}.hosts", network.directory / f"{name}.resolv"
         self.names({})
-        resolver.write_text("nameserver 127.0.0.1\n")
-        self.run(f"mount --bind {self.hosts} /etc/hosts; mount --bind {resolver} /etc/resolv.conf")
+        self.resolver.write_text("nameserver 127.0.0.1\n")
+        self.run(f"mount --bind {self.hosts} /etc/hosts; mount --bind {self.resolver} /etc/resolv.conf")
         # Addresses are usable at once, unless a test asks for the check for duplicates.
         self.run("echo 0 > /proc/sys/net/ipv6/conf/default/accept_dad")
 
@@ -77,6 +77,20 @@ class Host(namespaces.Host):
         """Replaces the names that resolve here: {"seeds": ["10.0.0.1", "10.0.0.2"]}."""
         lines = [f"{address} {name}\n" for name, some in addresses.items() for address in some]
         self.hosts.write_text("127.0.0.1 localhost\n" + "".join(lines))
+
+    def serve_names(self, addresses):
+        """Runs a name server with these names, as for `names`. Returns a function that replaces them."""
+        (file := self.network.directory / f"{self.name}.zone").touch()
+        server = self.network.spawn([*self.enter, tool("dnsmasq"), "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
+                                     "--local=/#/", f"--addn-hosts={file}"], stderr=subprocess.DEVNULL)
+        until(lambda: ":53 " in self.run("ss -uln"))
+
+        def replace(addresses):
+            file.write_text("".join(f"{address} {name}\n" for name, some in addresses.items() for address in some))
+            server.send_signal(signal.SIGHUP)
+
+        replace(addresses)
+        return replace
 
     def plug(self, *addresses, interface="eth0", bridge="br0"):
         """Adds an interface with these addresses, such as `10.0.0.1/24`, and a cable to a bridge of the switch."""

@@ -300,7 +300,6 @@ def test_a_mistake_is_one_line(watch, options, complaint):
 
 @pytest.mark.parametrize("name, text, mode, complaint", [
     ("./job", "#!/bin/sh", 0o644, "(it is not executable); allow that with chmod +x ./job"),
-    ("./job", "true", 0o755, "nor a script); begin it with a line such as #!/bin/sh"),
     ("./job", "#!/bin/sh\r\n", 0o755, "(the interpreter that it names is missing)"),
     ("job", "#!/bin/sh", 0o755, "(it is not in PATH); write ./job"), ("./other", "", 0o755, "(there is no such program)")])
 def test_a_script_that_cannot_start_is_told_why(watch, tmp_path, name, text, mode, complaint):

@@ -5,8 +5,10 @@ import socket
 import subprocess
 import threading
 
+import pytest
+
 from conftest import is_whole, until
-from loopback import ENVIRONMENT, PATIENCE, PROGRAM, run
+from loopback import ENVIRONMENT, PATIENCE, PROGRAM, run, unum
 from test_tls import ROOT, Certificate, files
 
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -33,7 +35,7 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
     client = network.host("10.0.0.9/24")
     client.names({"peers": ADDRESSES, "moving": ADDRESSES[:1]})
 
-    def unum(*arguments):
+    def ask(*arguments):
         done = subprocess.run([*client.enter, PROGRAM, *arguments], env=ENVIRONMENT, capture_output=True, text=True, timeout=PATIENCE)
         assert done.returncode == 0, done.stderr
         return done.stdout.strip(), done.stderr
@@ -47,10 +49,10 @@ def test_commands_use_a_node_that_is_cut_off_only_if_there_is_no_other(network, 
 
     # Names come in random order, so one try would prove little.
     for addresses in [ADDRESSES] + [["peers"], ["--ca-file", tmp_path / "root.pem", "https://peers:8443"]] * 4:
-        assert unum("get", *addresses) == unum("set", "6", *addresses) == ("6", "")
-    assert alone.value() == "5" and "Value 6" in unum("members", *ADDRESSES)[0]
+        assert ask("get", *addresses) == ask("set", "6", *addresses) == ("6", "")
+    assert alone.value() == "5" and "Value 6" in ask("members", *ADDRESSES)[0]
     for command in ["get"], ["members"], ["set", "5"]:
-        assert "10.0.0.1:8080 is cut off" in unum(*command, "10.0.0.1", "10.0.0.9")[1]
+        assert "10.0.0.1:8080 is cut off" in ask(*command, "10.0.0.1", "10.0.0.9")[1]
     until(lambda: watched().endswith("6\n") and "cut off" in moved() and "h1 10.0.0.1:7946 dead" in members())
     assert "cut off" not in watched()
     client.names({"moving": ADDRESSES})
@@ -88,11 +90,10 @@ def test_a_watch_leaves_a_node_that_is_cut_off_behind_a_load_balancer(network, t
 def test_a_command_that_keeps_running_follows_a_name_to_other_addresses(network, tmp_path):
     old, _ = (network.host(f"{address}/24").start() for address in ADDRESSES[:2])
     client = network.host("10.0.0.9/24")
-    # The client keeps addresses only if a name has several. Nobody listens at the second.
-    client.names({"moving": ["10.0.0.1", "10.0.0.9"]})
+    client.names({"moving": ["10.0.0.1"]})
     members = spawn(client, tmp_path / "members", "members", "--watch", "moving")
     until(lambda: "h1 10.0.0.1:7946" in members())
-    client.names({"moving": ["10.0.0.2", "10.0.0.9"]})
+    client.names({"moving": ["10.0.0.2"]})
     old.process.kill()
     until(lambda: "h2 10.0.0.2:7946" in members())
 
@@ -101,3 +102,25 @@ def test_a_read_goes_on_to_the_next_node_if_one_takes_the_request_and_stays_sile
     with socket.create_server(("127.0.0.1", 0)) as silent:
         value = run([PROGRAM, "get", f"127.0.0.1:{silent.getsockname()[1]}", node.url], within=PATIENCE, env=ENVIRONMENT)
     assert value == node.ask("GET /get").text
+
+
+def test_a_dead_name_server_makes_a_command_slow_unless_it_has_an_address_and_is_named_as_the_cause(network):
+    node = network.host("10.0.0.1/24").start()
+    node.host.serve_names({name: ["10.0.0.1"] for name in ("one", "two")})
+    client = network.host("10.0.0.9/24")
+    network.host("10.0.0.53/24").drop("udp dport 53")
+
+    def get(*addresses):
+        done = unum(["get", *addresses], before=["timeout", str(PATIENCE), *client.enter])
+        return done.stdout + done.stderr
+
+    client.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.1\noptions timeout:3\n")
+    assert get("10.0.0.9", "one:1", "two") == "42\n" and "cannot look up the name of three:8080" in get("three")
+    client.resolver.write_text("nameserver 10.0.0.53\noptions timeout:30\n")
+    assert get("10.0.0.1", "one") == get("one", "10.0.0.1") == "42\n"
+
+
+@pytest.mark.parametrize("command", ["get", "set 5", "add 1", "watch", "members", "history", "top", "trace", "keys", "health --voter a"])
+def test_each_command_keeps_to_the_cluster_that_it_is_given(node, command):
+    before, done = node.stamp(), unum(f"{command} --cluster other {node.url}")
+    assert done.returncode == 1 and "does not belong to the cluster" in done.stderr and node.stamp() == before

@@ -91,7 +91,7 @@ def blocks(path):
         elif token.info == "console":
             yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
         elif token.type in ("fence", "code_block"):
-            assert token.info in ("text", "swift", "yaml", "ini", "promql"), f"this block needs a known language: {token.content}"
+            assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab"), f"its language is unknown: {token.content}"
 
 
 def spans(path, kind):

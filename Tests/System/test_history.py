@@ -146,3 +146,19 @@ def test_with_voters_each_write_is_logged_with_its_client(start):
     for machine in 5, 6, 7:
         follower.ask("POST /add/1", machine=machine)
         until(lambda: f"client=127.0.0.{machine}" in follower.log())
+
+
+def test_repetitions_of_a_timed_write_are_one_entry_for_each_writer_and_are_logged_at_debug_level(start):
+    one = start("--log-level", "debug", tokens=TOKENS).writable(ADMIN)
+    two = start("--join", one.address, tokens=TOKENS)
+    until(lambda: len(one.statuses()) == 2)
+    writes = [(one, ALICE, "1h")] * 3 + [(two, ALICE, "1h")] * 2 + [(one, ADMIN, "1h")] * 2 + [(one, ADMIN, "2h")]
+    for node, token, time in writes:
+        assert node.ask(f"POST /set/1?for={time}&then=0&wait=2&timeout=15s", token).status == 200
+    tokens = one.directory / "tokens"
+    entries = json.loads(unum("history", "--json", "--token-file", tokens, one.url).stdout)["entries"][2:]
+    assert [(entry["stamp"]["generation"], entry["token"], entry.get("repeated_until", {}).get("generation")) for entry in entries] == [
+        (2, "alice@ops", 14), (12, "root", 14), (16, "root", None)]
+    assert "as alice@ops  repeated until 2" in unum("history", "--token-file", tokens, one.url).stdout
+    until(lambda: "NewVal: 1 Gen: 16" in one.log())
+    assert re.findall(r"(?i)(debug|info).* NewVal: 1 ", one.log()) == ["info", *["debug"] * 4, "info", "debug", "info"]

@@ -5,6 +5,7 @@ Lost and late answers are in LeaseTests.swift, where a fake decides what becomes
 
 import contextlib
 import itertools
+import json
 import os
 import pathlib
 import pty
@@ -14,6 +15,7 @@ import shlex
 import signal
 import socket
 import subprocess
+import sys
 import time
 
 import pytest
@@ -24,6 +26,21 @@ USAGE, UNAVAILABLE, NOT_ACQUIRED, LOST, NOT_STARTED = 64, 69, 75, 76, 127
 RECIPE = ROOT / "deploy/examples/single-active-service"
 # It prints the number of a child that only SIGKILL ends, and a line for each SIGTERM.
 STUBBORN = "trap '' TERM; sleep 100 & trap 'echo notice' TERM; echo $!; while :; do wait; done"
+
+# It prints all that it can see of its process, but for its family, Unum's variables, and the signals that may be reset.
+PROBE = r"""
+import json, os, pathlib, re, sys
+own = pathlib.Path("/proc/self")
+status = dict(re.findall(r"(\w+):(.*)", (own / "status").read_text()))
+print(json.dumps({
+    "descriptors": {file.name: re.sub(r"\d", "", os.readlink(file)) for file in list((own / "fd").iterdir()) if file.exists()},
+    "arguments": sys.argv, "directory": os.getcwd(), "limits": (own / "limits").read_text(),
+    "variables": sorted(item for item in os.environ.items() if not re.match("UNUM_(FENCING_TOKEN|VALUE|GENERATION|PREVIOUS)$", item[0])),
+    "priority": [os.nice(0), os.sched_getscheduler(0), os.popen("ionice").read(), (own / "oom_score_adj").read_text()],
+    "ignores SIGHUP and those of glibc": int(status["SigIgn"], 16) & 0x180000001,
+    "status": [status[key] for key in ("Umask", "Uid", "Gid", "Groups", "CapEff", "NoNewPrivs", "Cpus_allowed")]}), flush=True)
+os._exit(3)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -43,9 +60,9 @@ def lock(voter):
     """Starts a script under the lock, with pipes for all three streams."""
     started = []
 
-    def start(script, *options, before=()):
+    def start(script, *options, before=(), shell="sh"):
         started.append(subprocess.Popen(
-            [PROGRAM, "lock", *options, voter.url, "--", *before, "sh", "-c", script], env=ENVIRONMENT, text=True,
+            [PROGRAM, "lock", *options, voter.url, "--", *before, shell, "-c", script], env=ENVIRONMENT, text=True,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE))
         return started[-1]
 
@@ -61,33 +78,99 @@ def runs(process):
     return False
 
 
+def kill_with_children(process):
+    """As circus does it. The process is stopped first, so that it cannot notice the end of a child."""
+    os.kill(process, signal.SIGSTOP)
+    for victim in [*" ".join(file.read_text() for file in pathlib.Path(f"/proc/{process}/task").glob("*/children")).split(), process]:
+        os.kill(int(victim), signal.SIGKILL)
+
+
 def state(voter):
     return voter.ask("GET /get?linearizable", JSON).json
 
 
 def test_the_command_gets_input_and_a_rising_token_and_its_status_is_passed_on(lock, voter):
     tokens = []
-    for end, status in ("exit 0", 0), ("exit 7", 7), ("kill -9 $$", 137):
+    for end, status in ("exit 0", 0), ("exit 7", 7), ("exit 130", 130), ("kill -9 $$", 137):
         process = lock(f"read word; echo $word $UNUM_FENCING_TOKEN; {end}")
         output, errors = process.communicate("hello\n", PATIENCE)
         assert (process.returncode, output.split()[0], errors, state(voter)["value"]) == (status, "hello", "", 0)
         tokens.append(int(output.split()[1]))
     assert tokens == sorted(set(tokens))
+    assert unum(["lock", voter.url, "--", "sh", "-c", "echo $# $UNUM_FENCING_TOKEN", *"x" * 50_001], UNUM_FENCING_TOKEN="0").stdout == \
+        f"50000 {tokens[-1] + 2}\n"
     assert unum(f"lock {voter.url} -- echo -- --help --for --for").stdout == "-- --help --for --for\n"
 
 
 def test_each_reason_not_to_run_has_its_status(voter, node):
-    for line in "", "true", "--for 500ms -- true", "--no-wait --timeout 1s -- true":
+    for line in "", "true", "--for 500ms -- true", "--no-wait --timeout 1s -- true", "--at-least 0 -- true":
         complaint(unum(f"lock {voter.url} {line}"), USAGE)
     assert "needs voters" in complaint(unum(f"lock {node.url} -- echo ran"), UNAVAILABLE)
     assert "nobody listens" in complaint(unum("lock 127.0.0.1:1 -- echo ran"), UNAVAILABLE)
-    assert "no such program" in complaint(unum(f"lock {voter.url} -- missing"), NOT_STARTED)
+    assert "no such program" in complaint(unum(f"lock --at-least 1h {voter.url} -- missing"), NOT_STARTED)
     assert state(voter)["value"] == 0
     for write, words in ("5", "has no timer"), ("5?for=1h&then=6", "ends in 6"), ("5?for=1h&then=0", "holds the lock"):
         voter.ask(f"POST /set/{write}")
-        for option in "--no-wait", "--timeout 1s":
+        for option in "--no-wait", "--timeout 1s", "--no-wait --quiet", "--timeout 1s --quiet":
             done = unum(f"lock {option} {voter.url} -- echo ran")
-            assert (done.returncode, done.stdout) == (NOT_ACQUIRED, "") and words in done.stderr
+            assert (done.returncode, done.stdout) == (NOT_ACQUIRED, "")
+            assert done.stderr == "" if "quiet" in option and "holds" in words else words in done.stderr
+
+
+@pytest.mark.parametrize("caller", [
+    'exec "$@"',
+    'ulimit -Sn 12; umask 077; exec nice -n 7 ionice -c3 taskset 1 "$@"',
+    """exec 3< /dev/zero 5> /dev/null 200< /; ulimit -Sn 100 -Ss 4000; exec env $'WORD=\\xe9' $'\\xff.x=' "$@" $'\\xe9' '' """,
+    'exec 2>&-; exec chrt --batch 0 env --ignore-signal=HUP,CHLD,PIPE --block-signal=TERM "$@"',
+], ids=["plain", "priorities", "descriptors and bytes", "signals"])
+def test_a_command_sees_what_it_would_under_flock(voter, tmp_path, caller):
+    (tmp_path / "probe.py").write_text(PROBE)
+    # It has no first line for an interpreter, which `execvp` forgives.
+    (tmp_path / "script").write_text(f'exec {sys.executable} probe.py "$@"')
+    (tmp_path / "script").chmod(0o755)
+
+    def seen(*wrapper):
+        with subprocess.Popen(["bash", "-c", caller, "bash", *wrapper], env=ENVIRONMENT, cwd=tmp_path, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+            view = json.loads(process.stdout.readline())
+            if "watch" in wrapper:
+                process.terminate()
+            assert process.wait(PATIENCE) == 3 or "lock" not in wrapper
+        return view
+
+    for command in [sys.executable, "probe.py"], ["./script"]:
+        expected = seen("flock", "--close", "script", *command)
+        assert seen(PROGRAM, "lock", voter.url, "--", *command) == expected
+        assert seen(PROGRAM, "watch", voter.url, "--exec", *command) == expected
+
+
+@pytest.mark.parametrize("name", ["INT", "QUIT", "TERM", "HUP", "USR1", "USR2"])
+def test_a_signal_goes_where_it_would_without_the_lock(lock, name):
+    # A process takes lower numbers first. So the worker reports SIGWINCH only after any signal that has reached it before.
+    holder = lock(f"""import os, signal
+wanted = {{signal.SIG{name}, signal.SIGWINCH}}
+signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
+worker = os.fork()
+worker and print(flush=True)
+print(signal.sigwait(wanted).name, flush=True)
+worker and (os.kill(worker, signal.SIGWINCH), os.wait())""", shell=sys.executable)
+    holder.stdout.readline()
+    holder.send_signal(signal.Signals[f"SIG{name}"])
+    assert holder.communicate(timeout=PATIENCE)[0].split() == [f"SIG{name}", f"SIG{name}" if name in ("INT", "QUIT") else "SIGWINCH"]
+
+
+@pytest.mark.parametrize("second", [None, signal.SIGTERM, signal.SIGINT])
+def test_after_sigterm_the_lock_is_kept_until_the_group_is_empty_or_another_signal_kills_it(lock, voter, second):
+    holder = lock("exec 3<&0; (trap '' INT; trap 'echo stopping' TERM; echo; until read end <&3; do :; done; echo clean) & wait")
+    holder.stdout.readline()
+    holder.terminate()
+    assert holder.stdout.readline() == "stopping\n" and "setsid" not in holder.stderr.readline()
+    assert "another SIGTERM" in holder.stderr.readline() and state(voter)["value"] != 0
+    if second:
+        holder.send_signal(second)
+        holder.wait(PATIENCE)
+    assert holder.communicate("\n", PATIENCE)[0] == ("" if second else "clean\n")
+    assert (holder.returncode, state(voter)["value"]) == (143, 0)
 
 
 def test_a_signal_ends_a_wait_and_reaches_a_command_and_the_next_waiter_follows(lock):
@@ -107,6 +190,22 @@ def test_a_killed_supervisor_takes_the_whole_group_along(lock, before):
     child = int(holder.stdout.readline())
     holder.terminate()
     assert holder.stdout.readline() == "notice\n" and runs(child)
+    kill_with_children(holder.pid)
+    until(lambda: not runs(child))
+
+
+def test_a_watchdog_that_was_killed_during_the_wait_is_replaced(lock, voter):
+    voter.ask("POST /set/5")
+    holder = lock(STUBBORN)
+    holder.stderr.readline()
+    pipes = {os.readlink(file) for file in pathlib.Path(f"/proc/{holder.pid}/fd").iterdir()}
+    for file in pathlib.Path("/proc").glob("[0-9]*/fd/3"):
+        with contextlib.suppress(OSError):
+            if os.readlink(file) in pipes and (file.parents[1] / "comm").read_text() == "sh\n":
+                os.kill(watchdog := int(file.parts[2]), signal.SIGKILL)
+    until(lambda: not runs(watchdog))
+    voter.ask("POST /set/0")
+    child = int(holder.stdout.readline())
     holder.kill()
     until(lambda: not runs(child))
 
@@ -148,12 +247,28 @@ def test_a_lock_that_is_broken_just_before_the_command_ends_counts_as_lost(lock,
     assert "has become 0" in holder.communicate("\n", PATIENCE)[1] and holder.returncode == LOST
 
 
-def test_a_silent_node_costs_no_time_and_is_named_as_the_cause_if_it_is_the_only_one(voter):
+def test_a_silent_node_is_passed_over_and_is_named_as_the_cause_if_it_is_the_only_one(voter):
     with socket.create_server(("127.0.0.1", 0)) as server:
         silent = f"127.0.0.1:{server.getsockname()[1]}"
-        assert unum(f"lock --timeout 4s {silent} {voter.url} -- echo ran").stdout == "ran\n"
-        done = unum(f"lock --timeout 200ms {silent} -- echo ran")
+        for options in "", "--cluster unum --for 1h":
+            assert unum(f"lock --no-wait {options} {silent} {voter.url} -- echo ran").stdout == "ran\n"
+        done = unum(f"lock --quiet --timeout 200ms {silent} -- echo ran")
         assert done.returncode == NOT_ACQUIRED and "have not answered" in done.stderr
+
+
+def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
+    other = start("--cluster", "other", "--voters", "a", "--initial", "0", name="a", disk=True)
+    until(lambda: other.ask("GET /get?linearizable").status == 200)
+    assert "with --cluster" in complaint(unum(f"lock {other.url} {voter.url} -- echo ran"), UNAVAILABLE)
+    assert unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran").stdout == "ran\n" and other.stamp() == "0.0"
+
+
+def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp_path):
+    node = network.host("10.0.0.1/24").start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=str(tmp_path / "old"))
+    waiter = network.spawn([*node.host.enter, PROGRAM, "lock", "--", "true"], stderr=subprocess.PIPE, text=True)
+    until(lambda: "waiting" in waiter.stderr.readline())
+    node.start(INITIAL_VALUE="0", DATA_DIR=str(tmp_path / "new"))
+    assert waiter.wait(15) == 0
 
 
 @contextlib.contextmanager
@@ -182,10 +297,11 @@ def at_a_terminal(script):
         os.close(its)
 
 
-@pytest.mark.parametrize("redirection", ["", "< /dev/null"])
-def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, redirection):
+@pytest.mark.parametrize("before, wrapper", [
+    ("", ""), ("< /dev/null", ""), ("", "timeout --foreground 100"), ("set -m;", "timeout 100"), ("set -m;", "env --ignore-signal=TTIN")])
+def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, before, wrapper):
     asking = "echo first?; read a < /dev/tty; echo got $a; read a < /dev/tty; echo got $a"
-    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- sh -c '{asking}' {redirection}; read a; echo got $a") as (_, expect):
+    with at_a_terminal(f"{before} {PROGRAM} lock {voter.url} -- {wrapper} sh -c '{asking}'; read a; echo got $a") as (_, expect):
         expect(b"first?", b"one\n")
         # This answer begins with Ctrl-Z.
         expect(b"got one", b"\x1atwo\n")
@@ -193,9 +309,11 @@ def test_the_command_can_ask_at_the_terminal_and_gives_it_back(voter, redirectio
         expect(b"got three")
 
 
-def test_the_rest_of_a_pipeline_keeps_the_terminal(voter):
-    with at_a_terminal(f"{PROGRAM} lock {voter.url} -- yes | (read y; read a < /dev/tty; echo got $a)") as (_, expect):
-        expect(b"", b"one\n")
+@pytest.mark.parametrize("script, first", [("", "true"), ("set -m;", "read a")], ids=["keeps", "gets back"])
+def test_the_rest_of_a_pipeline_has_the_terminal(voter, script, first):
+    line = f"{script} {PROGRAM} lock {voter.url} -- sh -c '{first}; yes' | (read y; read a < /dev/tty; echo got $a)"
+    with at_a_terminal(line) as (_, expect):
+        expect(b"", b"one\none\n")
         expect(b"got one")
 
 
@@ -212,45 +330,95 @@ def cut(host):
 
 
 @pytest.mark.slow
-def test_five_contenders_never_overlap_through_kills_and_partitions(network, tmp_path):
-    nodes = network.cluster(3, "--voters", "h1,h2,h3", "--initial", "0", disks=True)
+def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_when_it_must_be(network, tmp_path):
+    lease = 5
+    run(["cc", "-shared", "-fPIC", "-o", tmp_path / "disk.so", "-xc", "-"], input=f"""#include <unistd.h>
+        int fsync(int file) {{ if (!access("{tmp_path}/slow", F_OK)) usleep({lease * 140_000}); return 0; }}
+        int fdatasync(int file) {{ return fsync(file); }}""")
+    addresses, servers = ["10.0.0.1", "10.0.0.2", "10.0.0.3"], [network.host(f"10.0.0.{number}/24") for number in (53, 54)]
+    zones = [server.serve_names({"nodes": addresses}) for server in servers]
+    nodes = [network.host(f"{address}/24") for address in addresses]
+    for host in nodes:
+        host.resolver.write_text("nameserver 10.0.0.54\n")
+    nodes = [host.start("--join", "nodes", "--voters", "h3,h4,h5", "--initial", "0", "--data", tmp_path / host.name,
+                        LD_PRELOAD=str(tmp_path / "disk.so")) for host in nodes]
     hosts = [network.host(f"10.0.0.{number}/24") for number in range(11, 16)]
     (file := tmp_path / "turns").touch()
     # A child writes, and ignores SIGTERM. It goes on until the test asks for a clean end.
     append = f"echo $UNUM_FENCING_TOKEN $0 $PPID >> {file}"
     script = f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait"
     for index, host in enumerate(hosts):
-        line = shlex.join([PROGRAM, "lock", "--for", "2s", "10.0.0.1,10.0.0.2,10.0.0.3", "--", "sh", "-c", script, str(index)])
+        host.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.54\n")
+        line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", "sh", "-c", script, str(index)])
         network.spawn([*host.enter, "sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
 
     def lines():
         return [tuple(map(int, line.split())) for line in file.read_text().split("\n")[:-1]]
 
-    def holder(after=0):
+    def holder(after=0, within=PATIENCE):
         """The token, the host and the supervisor in a new line with a greater token than this."""
         count = len(lines())
-        return until(lambda: next((line for line in lines()[count:][-1:] if line[0] > after), None))
+        return until(lambda: next((line for line in lines()[count:][-1:] if line[0] > after), None), within)
 
-    for node in nodes:
-        token, _, supervisor = holder()
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(supervisor, signal.SIGKILL)
-        token, index, _ = holder(token)
-        node.kill()
-        cut(hosts[index])
-        token, _, _ = holder(token)
-        hosts[index].drop()
+    def await_renewals(count):
+        def generation():
+            return max((node.stamp() or (0,))[0] for node in nodes)
+
+        last = generation() + count
+        until(lambda: generation() >= last)
+
+    def restart(node):
         node.start()
         until(lambda: node.ask("/get?linearizable").status == 200)
+
+    # A holder keeps its lock through a silent name server, nodes at new addresses, and slow disks.
+    first = holder()
+    servers[0].drop("udp dport 53")
+    await_renewals(8)
+    for index, node in enumerate(nodes):
+        addresses[index] = f"10.0.0.{index + 21}"
+        node.kill()
+        node.host.run(f"ip address flush dev eth0; ip address add {addresses[index]}/24 dev eth0")
+        for replace in zones:
+            replace({"nodes": addresses})
+        restart(node)
+        await_renewals(4)
+    (tmp_path / "slow").touch()
+    await_renewals(5)
+    (tmp_path / "slow").unlink()
+    assert holder() == first
+
+    # A free lock is taken within 15 s, after a killed supervisor, a holder that is cut off, and a clean end.
+    for node, kill in zip(nodes, [lambda process: os.kill(process, signal.SIGKILL), kill_with_children]):
+        token, _, supervisor = holder()
+        kill(supervisor)
+        token, index, _ = holder(token, within=lease + 15)
+        node.kill()
+        cut(hosts[index])
+        token, _, _ = holder(token, within=lease + 15)
+        hosts[index].drop()
+        restart(node)
         cut(node.host)
         (tmp_path / "end").touch()
-        holder(token)
+        holder(token, within=15)
         node.host.drop()
 
     # The lines of two commands at once would alternate.
     turns = [turn for turn, _ in itertools.groupby(lines())]
     tokens = [token for token, _, _ in turns]
-    assert tokens == sorted(set(tokens)) and len(tokens) >= 10
+    assert tokens == sorted(set(tokens)) and len(tokens) >= 7
+
+
+def test_the_guides_crontab_line_runs_a_job_once_on_three_hosts_and_mails_nothing(network, tmp_path):
+    line = re.search(r"^(?:[\d*/]+ ){5}unum (lock .*) -- ", (ROOT / "Sources/Unum/Unum.docc/Locks.md").read_text(), re.M)[1]
+    nodes = network.cluster(3, "--cluster", re.search(r"--cluster (\S+)", line)[1], "--voters", "h1,h2,h3", "--initial", "0", disks=True)
+    until(lambda: all(node.ask("/get?linearizable").status == 200 for node in nodes))
+    jobs = []
+    for node in nodes:
+        node.host.names({f"app{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
+        script = f"sleep {len(jobs)}; {PROGRAM} {line} -- echo ran 2>&1"
+        jobs.append(network.spawn([*node.host.enter, "sh", "-c", script], stdout=subprocess.PIPE, text=True))
+    assert sorted((job.communicate(timeout=PATIENCE)[0], job.returncode) for job in jobs) == [("", 75), ("", 75), ("ran\n", 0)]
 
 
 def test_the_recipes_unit_is_valid(tmp_path):

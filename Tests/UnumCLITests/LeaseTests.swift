@@ -5,7 +5,7 @@ import UnumClient
 @testable import UnumCLI
 
 /// Voters whose next writes go wrong as a test says, and a clock that moves only then.
-private final class FakeVoters: ValueStore {
+private final class FakeVoters: ValueStore, LeaseStore {
   enum Fault {
     /// The write is applied, and after this time its outcome is reported as unknown.
     case answerLost(after: Duration)
@@ -23,12 +23,12 @@ private final class FakeVoters: ValueStore {
     var faults: [Fault] = []
     var late: Write?
     var time = ContinuousClock.now
-    var reports: [String] = []
+    /// The round and the timeout of the last copy.
+    var timing: [Duration?] = []
   }
 
   let state: NIOLockedValueBox<State>
-  let changes = AsyncStream.makeStream(of: Stamp.self)
-  /// Has an element for each report, and for each write that hangs.
+  /// Has an element for each write that hangs.
   let events = AsyncStream.makeStream(of: Void.self)
 
   init(_ stamp: Stamp = Stamp(generation: 1, value: 0)) { state = NIOLockedValueBox(State(stamp: stamp)) }
@@ -36,10 +36,7 @@ private final class FakeVoters: ValueStore {
   var stamp: Stamp { state.withLockedValue { $0.stamp } }
 
   func lease() -> Lease {
-    Lease(for: .seconds(100), in: self, nodes: { [self] }, now: { self.state.withLockedValue { $0.time } }) { text in
-      self.state.withLockedValue { $0.reports.append(text) }
-      self.events.continuation.yield()
-    }
+    Lease(for: .seconds(100), in: self, now: { self.state.withLockedValue { $0.time } }, report: { _ in })
   }
 
   func fail(_ faults: Fault...) { state.withLockedValue { $0.faults = faults } }
@@ -48,14 +45,27 @@ private final class FakeVoters: ValueStore {
 
   func replace(with value: Int64) {
     state.withLockedValue { $0.stamp = Stamp(generation: $0.stamp.generation + 1, value: value) }
-    changes.continuation.yield(stamp)
   }
 
   func read() -> Stamp { stamp }
   func readLinearizable(timeout: Duration?) -> Stamp { stamp }
-  func watch() -> StampSequence { StampSequence(changes.stream) }
+  func watch() -> StampSequence { StampSequence(AsyncStream { nil }) }
+
+  func hedge<Value: Sendable>(
+    every interval: Duration, _ attempt: @escaping @Sendable (any ValueStore) async throws(StoreError) -> Value,
+    onFailure: (StoreError, Bool) throws -> Void
+  ) async throws -> Value {
+    while true {
+      try Task.checkCancellation()
+      state.withLockedValue { $0.timing = [interval] }
+      do { return try await attempt(self) } catch {
+        try onFailure(error.code == .unknown ? StoreError(.unavailable, "no node answered") : error, true)
+      }
+    }
+  }
 
   func write(_ write: Write) async throws(StoreError) -> WriteResult {
+    state.withLockedValue { $0.timing.append(write.timeout) }
     if let late = state.withLockedValue({ $0.late.take() }) { _ = try? apply(late) }
     switch state.withLockedValue({ $0.faults.isEmpty ? nil : $0.faults.removeFirst() }) {
     case nil: return try apply(write)
@@ -93,16 +103,17 @@ private final class FakeVoters: ValueStore {
 
   private func held() async throws -> Lease {
     let lease = voters.lease()
-    _ = try #require(try await lease.acquire(waits: false, within: nil))
+    try #require(try await lease.take(on: voters.stamp).isOurs)
     return lease
   }
 
   @Test func `each holder writes a timer that ends in 0, and gets a greater token`() async throws {
     for token: UInt64 in [2, 4] {
       let lease = voters.lease()
-      #expect(try await lease.acquire(waits: false, within: nil) == token)
+      let free = voters.stamp
+      #expect(try await lease.take(on: free).stamp.generation == token)
       #expect(voters.stamp.value != 0 && voters.stamp.timer == Stamp.Timer(duration: .seconds(100), then: 0))
-      #expect(try await voters.lease().acquire(waits: false, within: nil) == nil)
+      #expect(try await voters.lease().take(on: free) == (voters.stamp, false))
       await lease.release()
       #expect(voters.stamp == Stamp(generation: token + 1, value: 0))
     }
@@ -127,13 +138,14 @@ private final class FakeVoters: ValueStore {
     #expect(lease.standing() == .mustBeKilled)
   }
 
-  @Test func `after a failure the next node gets the write`() async throws {
-    let nodes = [voters, FakeVoters()]
-    for node in nodes { node.fail(.refused(.unavailable)) }
-    let lease = Lease(for: .seconds(3600), in: voters, nodes: { nodes }, report: { _ in })
-    #expect(try await lease.acquire(waits: false, within: nil) == 2)
-    let unusedFaults = nodes.flatMap { node in node.state.withLockedValue { $0.faults } }
-    #expect(unusedFaults.isEmpty)
+  @Test func `a copy of a renewal may take all the time that is left, and nodes are asked again after a tenth`()
+    async throws
+  {
+    let lease = try await held()
+    voters.advance(.seconds(20))
+    voters.fail(.answerLost(after: .seconds(7)))
+    try await lease.renew()
+    #expect(voters.state.withLockedValue { $0.timing } == [.seconds(10), .seconds(33)])
   }
 
   @Test func `a renewal that is found applied counts from its first copy`() async throws {
@@ -164,19 +176,28 @@ private final class FakeVoters: ValueStore {
     #expect(lease.standing() == .mayRun && voters.stamp.generation == 3)
   }
 
-  @Test func `a lock that is confirmed after the wait has run out is given back`() async throws {
-    voters.fail(.slow(.seconds(31)))
-    let lease = voters.lease()
-    #expect(try await lease.acquire(waits: true, within: .seconds(30)) == nil)
-    await lease.release()
-    #expect(voters.stamp == Stamp(generation: 3, value: 0))
+  @Test func `a refusal ends an attempt`() async throws {
+    voters.fail(.refused(.refused))
+    await #expect(throws: StoreError.self) { try await voters.lease().take(on: voters.stamp) }
+  }
+
+  @Test(arguments: [(10_000, 20_000), (29_900, 1000), (30_000, nil)] as [(Int, Int?)])
+  func `a release keeps the lock for the rest of the least time, and for a second at least`(ran: Int, rest: Int?)
+    async throws
+  {
+    let lease = try await held()
+    let value = voters.stamp.value
+    voters.advance(.milliseconds(ran))
+    await lease.release(after: .seconds(30))
+    let timer = rest.flatMap { Stamp.Timer(duration: .milliseconds($0), then: 0) }
+    #expect(voters.stamp == Stamp(generation: 3, value: rest == nil ? 0 : value, timer: timer))
   }
 
   @Test(arguments: [true, false])
   func `an attempt that is open when the wait is cancelled leaves no lock`(applied: Bool) async throws {
     voters.fail(.hangs(applied: applied))
     let lease = voters.lease()
-    let waiting = Task { try await lease.acquire(waits: true, within: nil) }
+    let waiting = Task { try await lease.take(on: voters.stamp) }
     await voters.nextEvent()
     waiting.cancel()
     _ = await waiting.result
@@ -201,16 +222,5 @@ private final class FakeVoters: ValueStore {
     voters.fail(.answerLost(after: .zero))
     #expect(await lease.release() == nil)
     #expect(voters.stamp == Stamp(generation: 3, value: 0))
-  }
-
-  @Test(arguments: [(nil, "has no timer"), (5, "ends in 5"), (0, "holds the lock")] as [(Int64?, String)])
-  func `a waiter says what it waits for, and takes the lock when it sees 0`(then: Int64?, words: String) async throws {
-    let timer = then.flatMap { Stamp.Timer(duration: .seconds(5), then: $0) }
-    let voters = FakeVoters(Stamp(generation: 1, value: 42, timer: timer))
-    async let token = voters.lease().acquire(waits: true, within: nil)
-    await voters.nextEvent()
-    voters.replace(with: 0)
-    #expect(try await token == 3)
-    #expect(voters.state.withLockedValue { $0.reports }.map { $0.contains(words) } == [true])
   }
 }

@@ -7,6 +7,7 @@ import NIOConcurrencyHelpers
 package import NIOCore
 package import NIOPosix
 package import UnumCore
+import UnumFiles
 
 /// Looks up the configured seeds when the node asks for them.
 package final class NameResolver: Sendable {
@@ -112,6 +113,8 @@ package final class NameResolver: Sendable {
     -> EventLoopFuture<[Address]>
   {
     if let numeric = Address(ip: host.host, port: host.port) { return loop.makeSucceededFuture([numeric]) }
-    return threads.runIfActive(eventLoop: loop) { try NameLookup.addresses(of: host.host, port: host.port) }
+    return threads.runIfActive(eventLoop: loop) {
+      try NameLookup.addresses(of: host.host).compactMap { Address(ip: $0, port: host.port) }
+    }
   }
 }

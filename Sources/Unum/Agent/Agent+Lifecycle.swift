@@ -107,7 +107,8 @@ extension Agent {
     settings.reach = datagramAddress.reach
     settings.hasDisk = disk != nil
     let first = disk?.written ?? StampWithLineage(configuration.given.initial)
-    history.withLockedValue { $0.add(first.stamp, from: disk?.written == nil ? .initial : .disk, at: Now.timeOfDay) }
+    let source: History.Source = disk?.written == nil ? .initial : .disk
+    history.withLockedValue { _ = $0.add(first.stamp, from: source, at: Now.timeOfDay) }
     var system = SystemRandomNumberGenerator()
     let node = Node(
       identity: identity, settings: settings, seed: system.next(),

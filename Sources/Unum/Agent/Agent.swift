@@ -169,8 +169,8 @@ extension Agent {
     guard let client else { return }
     let result = answer.result(of: client.request, voters: agreement)
     if let writer = client.writer, case .success(let written) = result {
-      history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
-      log.write(accepted: written.stamp, from: writer)
+      let isRepetition = history.withLockedValue { $0.add(written.stamp, from: writer, at: Now.timeOfDay) }
+      log.write(accepted: written.stamp, from: writer, isRepetition: isRepetition)
       if written.stamp.timer != nil { timedWrites.withLockedValue { $0 += 1 } }
     }
     client.completion(result)
@@ -227,7 +227,9 @@ extension Agent {
   }
 
   private func note(_ report: Report, via sender: History.Client?) {
-    history.withLockedValue { $0.add(report, via: sender, at: Now.timeOfDay) }
+    if history.withLockedValue({ $0.add(report, via: sender, at: Now.timeOfDay) }) {
+      return log.write(repetition: .report(report, via: sender.map(LogRateLimiter.Writer.init)))
+    }
     log.write(report, via: sender, unresolved: workers?.resolver.unresolved ?? [:])
   }
 

@@ -56,10 +56,20 @@ final class NodeLog: Sendable {
   }
 
   /// Logs a write that this node accepted, now or within a second.
-  func write(accepted stamp: Stamp, from source: History.Source) {
+  func write(accepted stamp: Stamp, from source: History.Source, isRepetition: Bool) {
     let writer: LogRateLimiter.Writer? =
       if case .client(let client) = source { LogRateLimiter.Writer(client) } else { nil }
+    guard !isRepetition else { return write(repetition: .written(stamp, by: writer)) }
     limit(.written(stamp, by: writer), .valueWritten)
+  }
+
+  /// Logs at debug level a write that only repeats a running timed write. A lock's holder makes 43,000 of those a day.
+  func write(repetition entry: LogRateLimiter.Entry) {
+    guard logger.logLevel <= .debug else { return }
+    for var line in text.lines(for: entry) {
+      line.level = .debug
+      write(line, isNews: false, by: entry.writer)
+    }
   }
 
   /// Logs all pending entries. Once a node has ended, there is no reason to hold them back.

@@ -31,6 +31,14 @@ public struct HistoryEntry: Codable, Sendable {
     case unknown
   }
 
+  /// A write that had the value and the timer of a running timed write, and its writer as far as that is known.
+  public struct Repetition: Codable, Sendable {
+    /// The generation that it got.
+    public let generation: UInt64
+    /// When the node got it, by its own clock (RFC 3339).
+    public let time: String
+  }
+
   /// The value and its generation.
   public let stamp: Stamp
   /// When the node got it, by its own clock (RFC 3339).
@@ -49,8 +57,14 @@ public struct HistoryEntry: Codable, Sendable {
   public internal(set) var outcome: WriteStatus?
   /// The write that overwrote it, if that is known.
   public internal(set) var overwrittenBy: Stamp?
+  /// The last repetition of a timed write, such as the last renewal of a lock. Repetitions have no entries of their own.
+  public private(set) var repeatedUntil: Repetition?
 
-  init(_ stamp: Stamp, from source: History.Source, at time: UInt64, on node: String) {
+  init(
+    _ stamp: Stamp, from source: History.Source, at time: UInt64, on node: String,
+    lastRepetition: (generation: UInt64, time: UInt64)?
+  ) {
+    repeatedUntil = lastRepetition.map { Repetition(generation: $0, time: Timestamp.text(microseconds: $1)) }
     self.stamp = stamp
     self.time = Timestamp.text(microseconds: time)
     self.node = node
@@ -75,6 +89,31 @@ public struct HistoryEntry: Codable, Sendable {
   /// Whether its node accepted it as a write.
   public var isWrite: Bool { origin == .client || origin == .application }
 
+  private var latest: Repetition { repeatedUntil ?? Repetition(generation: stamp.generation, time: time) }
+
+  /// Whether this stamp is the entry's own, or one of its repetitions.
+  func includes(_ other: Stamp) -> Bool {
+    other == stamp || other.repeats(stamp) && (stamp.generation...latest.generation).contains(other.generation)
+  }
+
+  /// The entries of several nodes as one list: every write, and for each other stamp the first node that held it.
+  ///
+  /// The order is that of the stamps, which decides who wins, and not that of the clocks, which may differ.
+  public static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
+    let order = { (entry: HistoryEntry) in (entry.stamp, entry.isWrite ? 0 : 1, entry.time, entry.node) }
+    return entries.sorted { order($0) < order($1) }.reduce(into: []) { list, entry in
+      guard let last = list.last, entry.continues(last) else { return list.append(entry) }
+      if entry.latest.generation > last.latest.generation { list[list.count - 1].repeatedUntil = entry.latest }
+    }
+  }
+
+  /// Whether it adds nothing to the entry before it, except perhaps later repetitions.
+  private func continues(_ earlier: HistoryEntry) -> Bool {
+    guard isWrite else { return stamp == earlier.stamp || stamp.repeats(earlier.stamp) }
+    let hasSameWriter = (origin, from, token) == (earlier.origin, earlier.from, earlier.token)
+    return stamp.repeats(earlier.stamp) && hasSameWriter && outcome == nil
+  }
+
   /// A table for people, as `/history` shows it. Names in it are escaped, because they are untrusted.
   public static func table(_ entries: [HistoryEntry]) -> String {
     let rows = entries.map { entry in
@@ -82,10 +121,18 @@ public struct HistoryEntry: Codable, Sendable {
         UntrustedText.visible(entry.time), String(entry.stamp.generation), entry.stamp.valueInWords,
         UntrustedText.name(entry.node),
         entry.originInWords + (entry.token.map { " as \(UntrustedText.name($0))" } ?? ""),
-        entry.overwrittenBy.map { "overwritten by \($0.text)" } ?? entry.outcome?.rawValue ?? "-",
+        entry.outcomeInWords,
       ]
     }
     return Table.aligned([["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"]] + rows)
+  }
+
+  private var outcomeInWords: String {
+    let parts = [
+      repeatedUntil.map { "repeated until \(UntrustedText.visible($0.time))" },
+      overwrittenBy.map { "overwritten by \($0.text)" } ?? outcome?.rawValue,
+    ].compactMap { $0 }
+    return parts.isEmpty ? "-" : parts.joined(separator: ", ")
   }
 
   private var originInWords: String {

@@ -37,6 +37,10 @@ struct ClientOptions: ParsableArguments {
   /// Runs a command with a client that continues the session. If the file cannot be used, no node is asked.
   func withClient(_ addresses: [String], _ command: (ClusterClient) async throws -> Void) async throws {
     let session = try sessionFile?.merge(nil)
+    if let file = sessionFile, let session, session.cluster != trust.cluster ?? session.cluster {
+      Terminal.printError("\(file.belongs(to: session.cluster))")
+      throw ExitCode(1)
+    }
     try await ClusterClient.run(addresses, trust: trust, session: session, json: json) { client in
       do {
         try await command(client)
@@ -70,7 +74,8 @@ extension ClusterClient {
     do {
       try trust.checkIsUsed(for: addresses)
       let client = try ClusterClient(
-        addresses: addresses, session: session, eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
+        addresses: addresses, cluster: trust.cluster, session: session,
+        eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
         onCutOff: warnOfCutOff)
       let files = try trust.load(into: client, of: addresses)
       try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -136,6 +141,7 @@ extension StoreError {
     }
     guard status == 2 else { return description }
     let remedies: KeyValuePairs = [
+      "cannot look up": "check the name, and this machine's name servers",
       "not trusted": "name its authority's certificate with --ca-file",
       "for another name": "use a host from its subjectAltName, or give the node a certificate that has this one",
     ]
@@ -154,12 +160,13 @@ extension Quantity {
     return time
   }
 
-  /// The `--for` of a timed write.
-  static func timeOfTimer(_ text: String) throws(ConfigurationError) -> Duration {
+  /// The duration of a timed write.
+  static func timeOfTimer(_ flag: String, _ text: String) throws(ConfigurationError) -> Duration {
     let range = Stamp.Timer.durations
-    guard let time = try? time("--for", text, atMost: range.upperBound), range.contains(time) else {
+    guard let time = try? time(flag, text, atMost: range.upperBound), range.contains(time) else {
       throw ConfigurationError(
-        given: "--for \(text)", problem: "not a time from 1 s to 30 days", remedy: "give one such as 10s, 30m, 2h or 7d"
+        given: "\(flag) \(text)", problem: "not a time from 1 s to 30 days",
+        remedy: "give one such as 10s, 30m, 2h or 7d"
       )
     }
     return time

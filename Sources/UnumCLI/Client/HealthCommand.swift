@@ -62,7 +62,7 @@ struct HealthCommand: AsyncParsableCommand {
     try trust.checkIsUsed(for: ["\(target)"])
     do {
       let client = try ClusterClient(
-        addresses: ["\(target)"], timeout: HealthCommand.timeLimit,
+        addresses: ["\(target)"], cluster: trust.cluster, timeout: HealthCommand.timeLimit,
         eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
       )
       try trust.loadTypedToken(into: client)

@@ -49,7 +49,7 @@ struct HistoryCommand: AsyncParsableCommand {
         let why = error.map { "\($0)" } ?? "add its address to the command"
         Terminal.printError("the list lacks what \(UntrustedText.name(member.name)) knows: \(why)")
       }
-      let entries = HistoryCommand.merged(answers.histories.values.flatMap(\.entries))
+      let entries = HistoryEntry.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
     }
   }
@@ -90,14 +90,6 @@ struct HistoryCommand: AsyncParsableCommand {
     } catch {
       return .failure(error)
     }
-  }
-
-  /// Every write, and for each other stamp the first node that held it. The order is that of the stamps, which decides
-  /// who wins, and not that of the clocks, which may differ.
-  private static func merged(_ entries: [HistoryEntry]) -> [HistoryEntry] {
-    let inOrder = entries.sorted { ($0.stamp, $0.time, $0.node) < ($1.stamp, $1.time, $1.node) }
-    var shown = Set(entries.filter(\.isWrite).map(\.stamp))
-    return inOrder.filter { $0.isWrite || shown.insert($0.stamp).inserted }
   }
 }
 

@@ -1,4 +1,4 @@
-// The credentials of a client command: its token, and the CA certificates for https.
+// Whom a client command trusts, and its own credentials: the cluster's name, the CA certificates for https, and a token.
 
 import ArgumentParser
 import UnumClient
@@ -6,6 +6,8 @@ import UnumHTTP
 
 /// The options of every command that takes addresses.
 struct TrustOptions: ParsableArguments {
+  @Option(help: ArgumentHelp("Use only nodes of the cluster with this name.", valueName: "name"), completion: .nothing)
+  var cluster: String?
   @Option(
     help: ArgumentHelp(
       "Use the tokens in this directory, and for https its ca.crt, or else its tls.crt.", valueName: "dir"),

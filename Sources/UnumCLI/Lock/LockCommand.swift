@@ -1,4 +1,4 @@
-// `unum lock`: runs a command on one machine at a time. This file has the options, the wait and the exit statuses.
+// `unum lock`: runs a command on one machine at a time. This file has the options, the order of the steps and the exit statuses.
 
 import ArgumentParser
 import NIOCore
@@ -20,18 +20,21 @@ struct LockCommand: AsyncParsableCommand {
       64 if an option is wrong.
       """)
 
-  /// `EX_UNAVAILABLE`, `EX_TEMPFAIL` and `EX_PROTOCOL` of sysexits, which few commands use, and two rules of shells.
+  /// `EX_UNAVAILABLE`, `EX_TEMPFAIL` and `EX_PROTOCOL` of sysexits, which few commands use, and a rule of shells.
   enum Status {
     static let unavailable: Int32 = 69
     static let notAcquired: Int32 = 75
     static let lost: Int32 = 76
     static let notStarted: Int32 = 127
-    static func signal(_ number: Int32) -> Int32 { 128 + number }
   }
 
-  // ArgumentParser allows only one list of arguments, and drops the `--` from it.
+  /// A signal has ended the wait.
+  private struct Interruption: Error {
+    let signal: UnixSignal
+  }
+
   @Argument(help: ArgumentHelp("Nodes to ask, and after -- the command.", valueName: "address"), completion: .nothing)
-  var words: [String] = []
+  var addresses: [String] = []
   @Option(
     name: .customLong("for"),
     help: ArgumentHelp("How long the lock lasts after its last renewal, from 1s to 1h.", valueName: "time"))
@@ -39,6 +42,11 @@ struct LockCommand: AsyncParsableCommand {
   @Flag(help: "Give up at once if the lock is not free.") var noWait = false
   @Option(help: ArgumentHelp("Give up if the lock is not free within this time.", valueName: "time"))
   var timeout: String?
+  @Option(
+    help: ArgumentHelp(
+      "Keep the lock for this long after it was taken, even if the command ends sooner.", valueName: "time"))
+  var atLeast: String?
+  @Flag(help: "Say nothing if another command holds the lock.") var quiet = false
   @OptionGroup var trust: TrustOptions
 
   /// A holder that dies blocks all others for the whole duration, so more than this is a mistake.
@@ -46,23 +54,24 @@ struct LockCommand: AsyncParsableCommand {
   /// How long `--no-wait` tries to get an answer: enough to get past a silent node.
   private static let answerLimit: Duration = .seconds(15)
 
+  /// Whether the words after this one belong to the user's command.
+  static func beginsCommand(_ word: String) -> Bool { word == "--" }
+
   func run() async throws {
-    let command = CommandLine.arguments.drop { $0 != "--" }.dropFirst()
-    guard let program = command.first, !program.isEmpty else {
+    guard let command = Command.after(Self.beginsCommand) else {
       throw ConfigurationError(given: "lock", problem: "names no command", remedy: "give one after --")
     }
-    let duration = try leaseDuration()
-    let limit = try waitLimit()
-    try await ClusterClient.run(words.dropLast(command.count), trust: trust) { client in
-      let lease = Lease(
-        for: duration, in: client, nodes: { await client.clientsOfEachNode() }, report: { Terminal.printError($0) })
-      let status = try await Watchdog.run { watchdog in
-        let holder = LockHolder(program, Array(command.dropFirst()), lease: lease, watchdog: watchdog, on: client.loop)
-        return await takeTurn(as: holder, of: lease, within: limit)
-      }
+    let (duration, limit) = (try leaseDuration(), try waitLimit())
+    let least = try atLeast.map { try Quantity.timeOfTimer("--at-least", $0) } ?? .zero
+    try await ClusterClient.run(addresses, trust: trust) { client in
+      let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
+      let outcome = await takeTurn(running: command, under: lease, with: client, within: limit, atLeast: least)
       // A shell goes on with its script after Ctrl-C, unless the program that it waits for dies of the signal.
-      if status == Status.signal(UnixSignal.sigint.rawValue) { JobControl.endByInterrupt() }
-      if status != 0 { throw ExitCode(status) }
+      if outcome.isInterrupted { JobControl.endByInterrupt() }
+      switch outcome {
+      case .ended(let termination): if termination.status != 0 { throw ExitCode(termination.status) }
+      case .failed(let status): throw ExitCode(status)
+      }
     }
   }
 
@@ -88,61 +97,87 @@ struct LockCommand: AsyncParsableCommand {
     return time
   }
 
-  /// Waits, runs the command, and releases the lock. Returns the exit status.
-  private func takeTurn(as holder: LockHolder, of lease: Lease, within limit: Duration?) async -> Int32 {
+  /// Waits, runs the command, and releases the lock.
+  private func takeTurn(
+    running command: Command, under lease: Lease, with client: ClusterClient, within limit: Duration?,
+    atLeast least: Duration
+  ) async -> LockHolder.Outcome {
+    await withSignals { forWait, forCommand in
+      let outcome: LockHolder.Outcome
+      do {
+        // The watchdog starts before the wait, which keeps the hand-over short.
+        var watchdog = try await startWatchdog()
+        let waiter = LockWaiter(for: lease, with: client, waits: !noWait, isQuiet: quiet)
+        let token = try await acquire(with: waiter, within: limit, until: forWait)
+        if !watchdog.isAlive { watchdog = try await startWatchdog() }
+        let holder = LockHolder(command, lease: lease, watchdog: watchdog, on: client.loop)
+        outcome = await holder.run(token: token, forwarding: forCommand)
+      } catch {
+        let outcome = self.outcome(afterWait: error)
+        await lease.release()
+        return outcome
+      }
+      guard case .ended = outcome else {
+        await lease.release()
+        return outcome
+      }
+      guard let other = await lease.release(after: least) else { return outcome }
+      Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
+      return .failed(status: Status.lost)
+    }
+  }
+
+  /// Traps the signals. Both streams get each one, so that none is lost between the wait and the command's start.
+  private func withSignals(_ body: (AsyncStream<UnixSignal>, AsyncStream<UnixSignal>) async -> LockHolder.Outcome) async
+    -> LockHolder.Outcome
+  {
     let hangUp: [UnixSignal] = CurrentProcess.ignoresHangUps ? [] : [.sighup]
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit, .sigusr1, .sigusr2] + hangUp)
-    // Both get each signal, so that none is lost between the end of the wait and the command's start.
-    let forWait = AsyncStream.makeStream(of: Int32.self)
-    let forCommand = AsyncStream.makeStream(of: Int32.self)
+    let (first, second) = (AsyncStream.makeStream(of: UnixSignal.self), AsyncStream.makeStream(of: UnixSignal.self))
     return await withDiscardingTaskGroup { tasks in
       tasks.addTask {
         for await signal in signals {
-          forWait.continuation.yield(signal.rawValue)
-          forCommand.continuation.yield(signal.rawValue)
+          first.continuation.yield(signal)
+          second.continuation.yield(signal)
         }
       }
       defer { tasks.cancelAll() }
-      do {
-        let token = try await wait(for: lease, within: limit, until: forWait.stream)
-        let status = await holder.run(token: token, forwarding: forCommand.stream)
-        guard let other = await lease.release(), ![Status.lost, Status.notAcquired].contains(status) else {
-          return status
-        }
-        Terminal.printError("lost the lock before the command ended: the value has become \(other.value)")
-        return Status.lost
-      } catch {
-        let status = self.status(afterWait: error)
-        await lease.release()
-        return status
-      }
+      return await body(first.stream, second.stream)
+    }
+  }
+
+  private func startWatchdog() async throws -> Watchdog {
+    do { return try await Watchdog() } catch {
+      Terminal.printError("cannot run /bin/sh, which ends the command if this process is killed (\(error)); install it")
+      throw ExitCode(Status.notStarted)
     }
   }
 
   /// Returns the fencing token.
-  private func wait(for lease: Lease, within limit: Duration?, until signals: AsyncStream<Int32>) async throws -> UInt64
+  private func acquire(with waiter: LockWaiter, within limit: Duration?, until signals: AsyncStream<UnixSignal>)
+    async throws -> UInt64
   {
-    try await withThrowingTaskGroup(of: UInt64?.self) { [noWait] tasks in
-      tasks.addTask { try await lease.acquire(waits: !noWait, within: limit) }
+    try await withThrowingTaskGroup(of: UInt64?.self) { tasks in
+      tasks.addTask { try await waiter.acquire(within: limit) }
       tasks.addTask {
-        for await number in signals { throw ExitCode(Status.signal(number)) }
+        for await signal in signals { throw Interruption(signal: signal) }
         return nil
       }
       defer { tasks.cancelAll() }
-      if let token = try await tasks.next() ?? nil { return token }
-      Terminal.printError("did not get the lock\(timeout.map { " within \($0)" } ?? ""), so the command has not run")
-      throw ExitCode(Status.notAcquired)
+      guard let token = try await tasks.next() ?? nil else { throw ExitCode(Status.notAcquired) }
+      return token
     }
   }
 
-  private func status(afterWait error: any Error) -> Int32 {
+  private func outcome(afterWait error: any Error) -> LockHolder.Outcome {
     switch error {
-    case let code as ExitCode: return code.rawValue
+    case let interruption as Interruption: return .ended(.signaled(interruption.signal.rawValue))
+    case let code as ExitCode: return .failed(status: code.rawValue)
     case let error as StoreError where error.code == .noVoters:
       Terminal.printError("a lock needs voters, and this cluster has none; start its nodes with --voters")
     case let error as StoreError: error.report(asJSON: false, trust: trust)
     default: Terminal.printError("\(error)")
     }
-    return Status.unavailable
+    return .failed(status: Status.unavailable)
   }
 }

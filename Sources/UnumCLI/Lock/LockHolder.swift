@@ -6,45 +6,49 @@
 
 import NIOConcurrencyHelpers
 import NIOCore
-import Subprocess
+import SystemPackage
+import UnixSignals
 
-/// Runs a program for as long as a lease allows.
+/// Runs a command for as long as a lease allows.
 final class LockHolder: Sendable {
-  private let program: String
-  private let arguments: [String]
+  enum Outcome {
+    /// The command has run to its end under the lock, as far as the holder knows.
+    case ended(Launcher.Termination)
+    /// The command has not started, or was ended because the lock was lost. The reason is printed.
+    case failed(status: Int32)
+  }
+
+  private let command: Command
   private let lease: Lease
   private let watchdog: Watchdog
   private let loop: any EventLoop
   private let supervisor: Supervisor
   private let isLost = NIOLockedValueBox(false)
 
-  init(_ program: String, _ arguments: [String], lease: Lease, watchdog: Watchdog, on loop: any EventLoop) {
-    self.program = program
-    self.arguments = arguments
+  init(_ command: Command, lease: Lease, watchdog: Watchdog, on loop: any EventLoop) {
+    self.command = command
     self.lease = lease
     self.watchdog = watchdog
     self.loop = loop
     supervisor = Supervisor(on: loop, watchdog: watchdog)
   }
 
-  /// A small part of the tenth that the lease leaves for the kill, and too short for a person at a prompt to notice.
+  /// A small part of the tenth that the lease leaves for the kill.
   private var checkInterval: TimeAmount { TimeAmount(min(lease.duration / 50, .milliseconds(100))) }
 
-  /// Returns the exit status, once nothing of the command is left.
-  func run(token: UInt64, forwarding signals: AsyncStream<Int32>) async -> Int32 {
+  /// Returns once nothing of the command is left.
+  func run(token: UInt64, forwarding signals: AsyncStream<UnixSignal>) async -> Outcome {
     guard lease.standing() == .mayRun else {
-      Terminal.printError("lost the lock before \(program) could start: \(lease.causeOfLoss)")
-      return LockCommand.Status.notAcquired
+      Terminal.printError("lost the lock before \(command.name) could start: \(lease.causeOfLoss)")
+      return .failed(status: LockCommand.Status.notAcquired)
     }
-    let terminal = JobControl()
-    let timer = loop.scheduleRepeatedTask(initialDelay: checkInterval, delay: checkInterval) { [self] _ in
-      enforceLease()
-      terminal.lendIfNeeded(to: watchdog.group)
-      supervisor.reapOrphans()
+    let terminal = JobControl(lendingTo: watchdog.groupID)
+    let timer = loop.scheduleRepeatedTask(initialDelay: checkInterval, delay: checkInterval) { _ in self.enforceLease()
     }
-    let status = await withDiscardingTaskGroup { tasks in
+    let outcome = await withDiscardingTaskGroup { tasks in
       tasks.addTask { try? await self.lease.keep() }
       tasks.addTask { try? await self.forward(signals) }
+      tasks.addTask { try? await terminal?.lendWhenNeeded { self.watchdog.group } }
       defer { tasks.cancelAll() }
       return await runCommand(token: token)
     }
@@ -53,45 +57,49 @@ final class LockHolder: Sendable {
     let stopped = loop.makePromise(of: Void.self)
     timer.cancel(promise: stopped)
     try? await stopped.futureResult.get()
-    terminal.takeBack(from: watchdog.group, status: status)
+    terminal?.takeBack(from: watchdog.group, isInterrupted: outcome.isInterrupted)
     // This ends the watchdog, and any process that was forked while the supervisor looked for the last ones.
-    watchdog.group.send(.kill)
-    guard isLost.withLockedValue({ $0 }) else { return status }
-    Terminal.printError("lost the lock, and ended \(program): \(lease.causeOfLoss)")
-    return LockCommand.Status.lost
+    watchdog.group.killAll()
+    guard case .ended = outcome, isLost.withLockedValue({ $0 }) else { return outcome }
+    Terminal.printError("lost the lock, and ended \(command.name): \(lease.causeOfLoss)")
+    return .failed(status: LockCommand.Status.lost)
   }
 
-  private func runCommand(token: UInt64) async -> Int32 {
-    let environment = Environment.inherit.updating(["UNUM_FENCING_TOKEN": "\(token)"])
+  private func runCommand(token: UInt64) async -> Outcome {
     do {
-      return switch try await supervisor.run(program, arguments, in: environment, timeout: nil) {
-      case .exited(let status): status
-      case .signaled(let number): LockCommand.Status.signal(number)
-      case nil: LockCommand.Status.lost
-      }
+      return .ended(try await supervisor.run(command, adding: ["UNUM_FENCING_TOKEN": "\(token)"]).termination)
     } catch {
-      let (cause, remedy) = ExecRunner.explanation(of: (error as? SubprocessError)?.underlyingError, starting: program)
-      Terminal.printError("\(program) cannot be started (\(cause)); \(remedy)")
-      return LockCommand.Status.notStarted
+      let (cause, remedy) = command.explanation(of: error)
+      Terminal.printError("\(command.name) cannot be started (\(cause)); \(remedy)")
+      return .failed(status: LockCommand.Status.notStarted)
     }
   }
 
   private func enforceLease() {
     let standing = lease.standing()
     guard standing != .mayRun else { return }
-    let hadNotice = isLost.withLockedValue { isLost in
-      defer { isLost = true }
-      return isLost
-    }
-    if !hadNotice { watchdog.group.send(.terminate) }
-    if standing == .mustBeKilled { watchdog.group.send(.kill) }
+    if !isLost.exchange(true) { watchdog.group.terminate() }
+    if standing == .mustBeKilled { watchdog.group.killAll() }
   }
 
-  /// The command decides what a signal means, and keeps the lock for as long as it takes to stop.
-  private func forward(_ signals: AsyncStream<Int32>) async throws {
-    for await number in signals {
-      while !watchdog.hasCommand { try await Task.sleep(for: .milliseconds(1)) }
-      watchdog.group.send(Signal(rawValue: number))
+  /// Sends each signal to where it would go without the lock: those of a terminal's keys to the group, and the others
+  /// to the command, which decides what they mean for its workers.
+  private func forward(_ signals: AsyncStream<UnixSignal>) async throws {
+    for await signal in signals {
+      while supervisor.phase == .notStarted { try await Task.sleep(for: .milliseconds(1)) }
+      let wasAskedToStop = supervisor.isPatient
+      if signal == .sigterm { supervisor.isPatient = true }
+      switch (signal, supervisor.phase) {
+      case (.sigterm, .ended) where wasAskedToStop, (.sigint, .ended) where wasAskedToStop: watchdog.group.killAll()
+      case (.sigint, _), (.sigquit, _): watchdog.group.forward(signal.rawValue)
+      case (_, .running(let process)): watchdog.group.forward(signal.rawValue, onlyTo: process)
+      default: break
+      }
     }
   }
+}
+
+extension LockHolder.Outcome {
+  /// Whether SIGINT has ended the command, or the wait for the lock.
+  var isInterrupted: Bool { if case .ended(.signaled(UnixSignal.sigint.rawValue)) = self { true } else { false } }
 }

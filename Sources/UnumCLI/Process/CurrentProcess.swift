@@ -1,5 +1,10 @@
 // The environment of the process, and what the system allows it.
 
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
 #if canImport(Glibc)
   import Glibc
 #elseif canImport(Musl)
@@ -20,22 +25,28 @@ enum CurrentProcess {
   /// The process ID.
   static var identifier: Int { Int(getpid()) }
 
-  /// A child that has ended, and whose exit status nobody has collected yet.
-  static var endedChild: Int32? {
-    var info = unsafe siginfo_t()
-    guard unsafe waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 else { return nil }
-    #if canImport(Glibc)
-      let child = unsafe info._sifields._sigchld.si_pid
-    #elseif canImport(Musl)
-      let child = unsafe info.__si_fields.__si_common.__first.__piduid.si_pid
-    #else
-      let child = unsafe info.si_pid
-    #endif
-    return child == 0 ? nil : child
+  /// The bytes of each argument, beginning with the program's name.
+  static var arguments: [[UInt8]] { unsafe bytes(of: CommandLine.unsafeArgv) }
+
+  /// The bytes of each variable, as `NAME=value`.
+  static var environment: [[UInt8]] {
+    // Swift's concurrency rules reject the C library's global variable, so we look it up.
+    let variable = unsafe dlsym(nil, "environ")?.load(as: UnsafePointer<UnsafeMutablePointer<CChar>?>?.self)
+    return unsafe variable.map { unsafe bytes(of: $0) } ?? []
   }
 
-  /// Collects the exit status of a child that has ended, which removes the zombie.
-  static func reap(_ child: Int32) { _ = waitpid(child, nil, WNOHANG) }
+  private static func bytes(of strings: UnsafePointer<UnsafeMutablePointer<CChar>?>) -> [[UInt8]] {
+    var all: [[UInt8]] = []
+    while let string = unsafe strings[all.count] {
+      unsafe all.append(Array(UnsafeRawBufferPointer(start: string, count: strlen(string))))
+    }
+    return all
+  }
+
+  /// The descriptors that are open, and the one with which they were listed.
+  static var openDescriptors: Set<Int32> {
+    Set(((try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []).compactMap { Int32($0) })
+  }
 
   /// Whether SIGHUP is ignored, as `nohup` and the like arrange before the program starts.
   static var ignoresHangUps: Bool {
@@ -57,12 +68,12 @@ enum CurrentProcess {
   }
 
   /// Opens `/dev/null` at each of the three standard descriptors that is closed (`unum >&-`). Otherwise the first
-  /// socket or timer would get that number, and the log would be written into it. Reads find nothing there, and writes
-  /// fail.
+  /// socket or timer would get that number, and the log would be written into it. Reads find nothing there, writes fail,
+  /// and a command that we start finds the descriptor closed.
   static func occupyStandardDescriptors() {
     for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
       // `open` returns the lowest free descriptor, which is this one.
-      _ = unsafe open("/dev/null", O_RDONLY)
+      _ = unsafe open("/dev/null", O_RDONLY | O_CLOEXEC)
     }
   }
 
@@ -81,18 +92,36 @@ enum CurrentProcess {
   /// The usual soft limit of 1,024 is there for programs that call `select`, which nothing here does. Connections alone
   /// may reach that number.
   static func raiseOpenFiles() -> Int {
-    #if canImport(Glibc)
-      let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-    #else
-      let files = RLIMIT_NOFILE
-    #endif
-    var limit = rlimit()
-    guard unsafe getrlimit(files, &limit) == 0 else { return usualOpenFiles }
-    var raised = limit
-    raised.rlim_cur = max(limit.rlim_cur, min(limit.rlim_max, mostOpenFiles))
-    let isRaised = unsafe setrlimit(files, &raised) == 0
-    return Int(clamping: isRaised ? raised.rlim_cur : limit.rlim_cur)
+    changeOpenFilesLimit { max($0.rlim_cur, min($0.rlim_max, mostOpenFiles)) }
+    return Int(clamping: openFilesLimit)
   }
+
+  /// The soft limit on open files.
+  static var openFilesLimit: rlim_t {
+    var limit = rlimit()
+    return unsafe getrlimit(openFiles, &limit) == 0 ? limit.rlim_cur : usualOpenFiles
+  }
+
+  /// Runs the body under another soft limit on open files. It holds for all threads meanwhile.
+  static func withOpenFilesLimit<Value>(_ limit: rlim_t, _ body: () -> Value) -> Value {
+    let before = openFilesLimit
+    changeOpenFilesLimit { _ in limit }
+    defer { changeOpenFilesLimit { _ in before } }
+    return body()
+  }
+
+  private static func changeOpenFilesLimit(to soft: (rlimit) -> rlim_t) {
+    var limit = rlimit()
+    guard unsafe getrlimit(openFiles, &limit) == 0 else { return }
+    limit.rlim_cur = soft(limit)
+    _ = unsafe setrlimit(openFiles, &limit)
+  }
+
+  #if canImport(Glibc)
+    private static let openFiles = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+  #else
+    private static let openFiles = RLIMIT_NOFILE
+  #endif
 
   /// The kernel's own maximum. On Darwin the hard limit is unlimited, but this is not.
   private static var mostOpenFiles: rlim_t {
@@ -104,5 +133,5 @@ enum CurrentProcess {
   }
 
   /// The default on Linux.
-  private static let usualOpenFiles = 1024
+  private static let usualOpenFiles: rlim_t = 1024
 }

@@ -11,34 +11,56 @@
   import Darwin
 #endif
 
-/// The controlling terminal, if there is one.
+/// The controlling terminal.
 struct JobControl {
-  /// It stays open until the process ends. Without a terminal it is -1, and every call on it fails.
-  private let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
+  /// Nothing tells us that a grandchild has stopped, so we look. A person at a prompt does not notice this time.
+  private static let interval: Duration = .milliseconds(100)
 
-  /// From now on, no terminal stops this process.
-  init() {
+  private static var ownGroup: ProcessGroup { ProcessGroup(identifiers: [getpgrp()]) }
+
+  /// It stays open until the process ends.
+  private let terminal = unsafe open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC)
+  /// Whether no script or pipeline shares our process group, and with it our claim to the terminal.
+  private let isAlone: Bool
+
+  /// From now on, no terminal stops this process. Nil if there is none.
+  /// - Parameter group: gets the terminal at once if we are alone in the foreground.
+  init?(lendingTo group: Int32) {
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { _ = signal(number, SIG_IGN) }
+    guard terminal >= 0 else { return nil }
+    isAlone = Self.ownGroup.members.count == 1
+    if isAlone, tcgetpgrp(terminal) == getpgrp() { tcsetpgrp(terminal, group) }
   }
 
-  /// Puts the command in the foreground if we are there and it has been stopped for using the terminal, as for a
-  /// password. Until then the terminal stays with the script or the pipeline around us.
-  func lendIfNeeded(to group: ProcessGroup) {
-    let foreground = tcgetpgrp(terminal)
-    guard foreground == getpgrp() || group.identifiers.contains(foreground) else { return }
-    var info = unsafe siginfo_t()
-    _ = unsafe waitid(P_PID, id_t(group.identifier), &info, WSTOPPED | WNOHANG)
-    guard unsafe info.si_signo != 0 else { return }
-    tcsetpgrp(terminal, getpgid(group.identifier))
-    for identifier in group.identifiers { kill(-identifier, SIGCONT) }
+  /// Puts the command in the foreground whenever we are there and one of its processes has been stopped for using the
+  /// terminal, as for a password. Until then the terminal stays with the script or the pipeline around us, and these get
+  /// it back in the same way.
+  func lendWhenNeeded(to command: () -> ProcessGroup) async throws {
+    while true {
+      try await Task.sleep(for: Self.interval)
+      let (group, foreground) = (command(), tcgetpgrp(terminal))
+      guard foreground == getpgrp() || group.identifiers.contains(foreground) else { continue }
+      if !isAlone, Self.ownGroup.members.contains(where: \.isStopped) {
+        tcsetpgrp(terminal, getpgrp())
+        kill(0, SIGCONT)
+        continue
+      }
+      let members = group.members
+      let stopped = members.first(where: \.isStopped)
+      guard let member = stopped ?? (isAlone ? members.first : nil) else { continue }
+      // A command that has made a session of its own cannot have the terminal, and gets Ctrl-C through us.
+      if tcsetpgrp(terminal, getpgid(member.identifier)) != 0 { tcsetpgrp(terminal, getpgrp()) }
+      if stopped != nil { group.send(SIGCONT) }
+    }
   }
 
   /// Ctrl-C has reached only the command while that had the terminal, so the script around us gets it now.
-  /// - Parameter status: the command's, as a shell would report it.
-  func takeBack(from group: ProcessGroup, status: Int32) {
+  /// - Parameter isInterrupted: whether SIGINT has ended the command.
+  func takeBack(from group: ProcessGroup, isInterrupted: Bool) {
     guard group.identifiers.contains(tcgetpgrp(terminal)) else { return }
     tcsetpgrp(terminal, getpgrp())
-    if status == 128 + SIGINT { kill(0, SIGINT) }
+    kill(0, SIGCONT)
+    if isInterrupted { kill(0, SIGINT) }
   }
 
   /// Ends this process as Ctrl-C would. It returns in the first process of a container, which no such signal ends.

@@ -1,10 +1,6 @@
-// The processes of one run of a user's command: how to signal them, and which of them are left.
-//
-// swift-subprocess knows only the process that it started. The names of the others come from /proc.
+// The processes of one run of a user's command: how to signal them, and which of them are left. It reads /proc.
 
-import Subprocess
 import SystemPackage
-import Unum
 import UnumFiles
 
 #if canImport(FoundationEssentials)
@@ -20,49 +16,51 @@ import UnumFiles
 
 /// A process group. Its description names the processes that run in it, such as `sh (71), sleep (72)`.
 struct ProcessGroup: CustomStringConvertible {
-  private struct Member {
+  /// A process that has not ended. Zombies do not count: their parent may never collect them.
+  struct Member {
+    var identifier: Int32
     var name: String
-    var isZombie: Bool
+    var isStopped: Bool
   }
 
-  /// The process ID of its leader.
-  let identifier: Int32
-  /// A watchdog whose group the command has joined. The command leads a group only if it makes one, and both count.
-  /// The watchdog itself is no member.
+  /// The group's ID. A command that has joined a watchdog's group may make one of its own, and then both count.
+  let identifiers: [Int32]
+  /// The process ID of that watchdog, which is no member.
   var watchdog: Int32?
 
   /// In bytes: the fields that we read from a process's `stat` are among the first five.
   private static let statPrefix = 256
 
-  var identifiers: [Int32] { [identifier] + [watchdog].compactMap { $0 == identifier ? nil : $0 } }
+  var isEmpty: Bool { members.isEmpty }
 
-  /// Whether nothing runs in it any more. Zombies do not count: their parent may never collect them.
-  var isEmpty: Bool {
-    guard watchdog == nil else { return members.allSatisfy(\.isZombie) }
-    guard kill(-identifier, 0) == 0 || errno != ESRCH else { return true }
-    let members = members
-    return !members.isEmpty && members.allSatisfy(\.isZombie)
-  }
-
-  var description: String {
-    let names = members.filter { !$0.isZombie }.map(\.name)
-    return names.isEmpty ? "process group \(identifier)" : names.joined(separator: ", ")
-  }
-
-  /// Sends a signal to all, and then SIGCONT, without which a stopped process would not act on it.
-  func send(_ signal: Signal) {
-    for identifier in identifiers {
-      kill(-identifier, signal.rawValue)
-      kill(-identifier, SIGCONT)
-    }
-  }
-
-  /// Empty on a system without /proc.
-  private var members: [Member] {
+  var members: [Member] {
+    guard identifiers.contains(where: { kill(-$0, 0) == 0 || errno != ESRCH }) else { return [] }
     let processes = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
-    let groups = identifiers
-    return processes.sorted().filter { $0 != watchdog && groups.contains(getpgid($0)) }.compactMap(Self.member)
+    return processes.sorted().filter { $0 != watchdog && identifiers.contains(getpgid($0)) }.compactMap(Self.member)
   }
+
+  var description: String { members.map { "\($0.name) (\($0.identifier))" }.joined(separator: ", ") }
+
+  /// Passes on a signal to all, or only to one process. Stopped processes would not act on it, so they are continued.
+  func forward(_ signal: Int32, onlyTo process: Int32? = nil) {
+    for target in process.map({ [$0] }) ?? identifiers.map({ -$0 }) { kill(target, signal) }
+    if members.contains(where: \.isStopped) { send(SIGCONT) }
+  }
+
+  /// Sends SIGTERM to all, and then SIGCONT. It reads no file, so nothing can delay it.
+  func terminate() {
+    send(SIGTERM)
+    send(SIGCONT)
+  }
+
+  /// Sends SIGKILL to all, and to the watchdog.
+  func killAll() { send(SIGKILL) }
+
+  func send(_ signal: Int32) {
+    for identifier in identifiers { kill(-identifier, signal) }
+  }
+
+  static func runs(_ process: Int32, in group: Int32) -> Bool { getpgid(process) == group && member(process) != nil }
 
   private static func member(_ process: Int32) -> Member? {
     guard let file = try? FileDescriptor.reading("/proc/\(process)/stat"),
@@ -70,7 +68,9 @@ struct ProcessGroup: CustomStringConvertible {
     else { return nil }
     // 72 (sleep) S 71 …, and the name may have parentheses of its own.
     let text = String(decoding: bytes, as: UTF8.self)
-    guard let open = text.firstIndex(of: "("), let close = text.lastIndex(of: ")") else { return nil }
-    return Member(name: "\(text[open..<close].dropFirst()) (\(process))", isZombie: text[close...].hasPrefix(") Z"))
+    guard let open = text.firstIndex(of: "("), let close = text.lastIndex(of: ")"), !text[close...].hasPrefix(") Z")
+    else { return nil }
+    let name = String(text[open..<close].dropFirst())
+    return Member(identifier: process, name: name, isStopped: text[close...].hasPrefix(") T"))
   }
 }

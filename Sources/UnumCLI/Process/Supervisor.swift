@@ -1,21 +1,22 @@
 // Runs a user's command, and cleans up every process that it starts.
 //
-// A run has a session of its own. So a signal reaches a script's children too, and Ctrl-C does not arrive twice. What
-// is still in its process group at the end gets SIGTERM, and later SIGKILL. Rejected: ending the group at the moment
-// when the command exits. A daemon forks first and makes its own session afterwards, so it would be caught in between.
+// What is still in the command's process group at its end gets SIGTERM, and later SIGKILL. Rejected: ending the group at
+// the moment when the command exits. A daemon forks first and makes its own session afterwards, so it would be caught
+// in between.
 
 import NIOConcurrencyHelpers
 import NIOCore
-import Subprocess
 import SystemPackage
-import Unum
+import UnixSignals
 
-/// The parent of all child processes. There is one in a process, and it runs one command at a time.
+/// Runs one command at a time.
 final class Supervisor: Sendable {
-  /// The child whose exit status belongs to swift-subprocess.
-  private enum Command {
-    case absent, starting
-    case running(Int32)
+  /// Where the present run is.
+  enum Phase: Equatable {
+    case notStarted
+    case running(process: Int32)
+    /// The command has ended. Other processes of its group may still run.
+    case ended
   }
 
   /// The time that processes have to end or to leave the group, before SIGTERM. A daemon needs milliseconds, except on
@@ -28,99 +29,77 @@ final class Supervisor: Sendable {
 
   private let loop: any EventLoop
   private let watchdog: Watchdog?
-  private let command = NIOLockedValueBox(Command.absent)
-  private let stopSignal = NIOLockedValueBox(Signal.terminate)
+  private let state = NIOLockedValueBox((phase: Phase.notStarted, stopSignal: UnixSignal.sigterm, isPatient: false))
 
   /// - Parameters:
   ///   - loop: for timers, which must also run in a task that is cancelled.
-  ///   - watchdog: with one, a run joins its group in place of a new session, and has our input and our terminal.
+  ///   - watchdog: with one, a run joins its group, and has our input and our terminal. Without one, a run has a
+  ///     session of its own, so that Ctrl-C does not reach it twice.
   init(on loop: any EventLoop, watchdog: Watchdog? = nil) {
     self.loop = loop
     self.watchdog = watchdog
   }
 
-  /// Chooses the first signal that a run gets when its task is cancelled.
-  func stop(with number: Int32) { stopSignal.withLockedValue { $0 = Signal(rawValue: number) } }
+  var phase: Phase { state.withLockedValue { $0.phase } }
 
-  /// Runs a program with our output, and returns when its process group is empty.
-  /// - Returns: how the program ended; nil if it ran for longer than `timeout`.
-  func run(_ program: String, _ arguments: [String], in environment: Environment, timeout: Duration?) async throws
-    -> TerminationStatus?
+  /// Whether processes that are left after SIGTERM may take as long as they need, instead of being killed.
+  var isPatient: Bool {
+    get { state.withLockedValue { $0.isPatient } }
+    set { state.withLockedValue { $0.isPatient = newValue } }
+  }
+
+  /// Chooses the first signal that a run gets when its task is cancelled.
+  func stop(with signal: UnixSignal) { state.withLockedValue { $0.stopSignal = signal } }
+
+  /// Runs a command, and returns when its process group is empty.
+  /// - Returns: how the command ended, and whether it ran for longer than `timeout`.
+  /// - Throws: only if the command has not started.
+  func run(_ command: Command, adding variables: [String: String], timeout: Duration? = nil) async throws(Errno)
+    -> (termination: Launcher.Termination, isLate: Bool)
   {
-    let started = loop.makePromise(of: ProcessGroup?.self)
+    let started = loop.makePromise(of: Int32?.self)
     let (timeouts, running) = AsyncStream.makeStream(of: Void.self)
     let timer = timeout.map { loop.scheduleTask(in: TimeAmount($0)) { running.yield() } }
     defer { timer?.cancel() }
-    return try await withThrowingTaskGroup(of: Bool.self) { tasks in
-      tasks.addTask { [self] in
-        // The stream ends when the program does, or when the task is cancelled.
-        let isLate = await timeouts.contains { _ in true }
-        if let group = try await started.futureResult.get() { await end(group, of: program, isLate: isLate) }
-        return isLate
-      }
-      let status =
-        watchdog == nil
-        ? try await spawn(program, arguments, in: environment, input: .none, started: started)
-        : try await spawn(program, arguments, in: environment, input: .currentStandardInput, started: started)
-      running.finish()
-      return try await tasks.next() == true ? nil : status
+    async let isLate = {
+      // The stream ends when the command does, or when the task is cancelled.
+      let isLate = await timeouts.contains { _ in true }
+      guard let process = try? await started.futureResult.get() else { return false }
+      await self.end(self.watchdog?.group ?? ProcessGroup(identifiers: [process]), of: command.name, isLate: isLate)
+      return isLate
+    }()
+    // This has an effect only if the command could not be started.
+    defer { started.succeed(nil) }
+    let placement = watchdog.map { Launcher.Placement.group($0.groupID) } ?? .ownSession
+    let termination = try await Launcher.shared.run(command, in: placement, adding: variables) { [self] process in
+      watchdog?.follow(process)
+      state.withLockedValue { $0.phase = .running(process: process) }
+      started.succeed(process)
     }
-  }
-
-  /// Collects the exit status of each child that has ended, except the command's. The first process of a container, or
-  /// a subreaper, becomes the parent of all orphans, and they would stay as zombies.
-  func reapOrphans() {
-    command.withLockedValue { command in
-      if case .starting = command { return }
-      while let child = CurrentProcess.endedChild, child != watchdog?.identifier {
-        if case .running(child) = command { return }
-        CurrentProcess.reap(child)
-      }
-    }
-  }
-
-  private func spawn(
-    _ program: String, _ arguments: [String], in environment: Environment, input: some InputProtocol,
-    started: EventLoopPromise<ProcessGroup?>
-  ) async throws -> TerminationStatus {
-    var options = PlatformOptions()
-    options.createSession = watchdog == nil
-    options.processGroupID = watchdog?.identifier
-    // On cancellation the library kills the program after these steps. It must not do so before `end` has.
-    options.teardownSequence = [.send(signal: .resume, allowedDurationToNextStep: (Self.settleTime + Self.grace) * 2)]
-    command.withLockedValue { $0 = .starting }
-    defer {
-      command.withLockedValue { $0 = .absent }
-      // This has an effect only if the program could not be started.
-      started.succeed(nil)
-      reapOrphans()
-    }
-    return try await Subprocess.run(
-      program.contains("/") ? .path(FilePath(program)) : .name(program), arguments: Arguments(arguments),
-      environment: environment, platformOptions: options, input: input, output: .currentStandardOutput,
-      error: .currentStandardError
-    ) { execution in
-      let leader = execution.processIdentifier.value
-      command.withLockedValue { $0 = .running(leader) }
-      watchdog?.follow(leader)
-      started.succeed(ProcessGroup(identifier: leader, watchdog: watchdog?.identifier))
-    }.terminationStatus
+    state.withLockedValue { $0.phase = .ended }
+    watchdog?.commandEnded()
+    running.finish()
+    return (termination, await isLate)
   }
 
   /// Ends what is left of a run, and reports what did not end by itself.
   private func end(_ group: ProcessGroup, of program: String, isLate: Bool) async {
-    let signal = isLate ? .terminate : Task.isCancelled ? stopSignal.withLockedValue { $0 } : nil
-    if let signal { group.send(signal) }
-    if signal != .terminate {
+    let signal = isLate ? .sigterm : Task.isCancelled ? state.withLockedValue { $0.stopSignal } : nil
+    if signal != .sigterm {
+      if let signal { group.forward(signal.rawValue) }
       if await empties(group, within: Self.settleTime) { return }
-      let advice = signal == nil ? "; start it with setsid if it should stay" : ""
+      let advice = signal == nil && !isPatient ? "; start it with setsid if it should stay" : ""
       Terminal.printError("sending SIGTERM to \(group), which \(program) left running\(advice)")
-      group.send(.terminate)
     }
+    group.terminate()
     if await empties(group, within: Self.grace) { return }
-    let killed = group.description
-    group.send(.kill)
-    Terminal.printError("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
+    if isPatient {
+      Terminal.printError("waiting for \(group) to end; another SIGTERM or SIGINT kills it")
+    } else {
+      let killed = group.description
+      group.killAll()
+      Terminal.printError("killed \(killed), still running \(Quantity.seconds(Self.grace)) after SIGTERM")
+    }
     // A process may outlast SIGKILL, as in a write to a slow disk. A lock must not be released before it is gone.
     while watchdog != nil, !(await empties(group, within: Self.grace)) {}
   }

@@ -26,8 +26,9 @@ enum Program {
     }
     do {
       try SubcommandDescriptor.refuseUnknown(in: CommandLine.arguments.dropFirst())
-      var command = try RootCommand.parseAsRoot()
+      var command = try RootCommand.parseAsRoot(ownArguments)
       try RepeatedOption.refuseAny(in: CommandLine.arguments.dropFirst())
+      if command is LockCommand || command is WatchCommand { _ = Launcher.shared }
       warnOfVariables(for: command)
       if var command = command as? any AsyncParsableCommand {
         try await command.run()
@@ -39,6 +40,16 @@ enum Program {
       // The log comes out before the error that ended the process, because it happened first.
       flushLog()
       CurrentProcess.end(status(after: error))
+    }
+  }
+
+  /// The arguments before a user's command. ArgumentParser would take seconds for a few thousand file names.
+  private static var ownArguments: [String] {
+    let all = CommandLine.arguments.dropFirst()
+    return switch all.first {
+    case "lock": Array(all.prefix { !LockCommand.beginsCommand($0) })
+    case "watch": Array(all.prefix { !WatchCommand.beginsCommand($0) })
+    default: Array(all)
     }
   }
 

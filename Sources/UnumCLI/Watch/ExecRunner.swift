@@ -4,10 +4,8 @@
 // further behind, and act on values that were replaced long ago.
 
 import NIOConcurrencyHelpers
-import Subprocess
 import SystemPackage
 import Unum
-import UnumFiles
 
 /// Runs a program whenever the value changes, one run at a time.
 final class ExecRunner: Sendable {
@@ -22,17 +20,15 @@ final class ExecRunner: Sendable {
   /// one logs two lines a minute.
   private static let pauses = Duration.seconds(1)...Duration.seconds(30)
 
-  private let program: String
-  private let arguments: [String]
+  private let command: Command
   private let timeout: Duration
   private let supervisor: Supervisor
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// Has an element whenever a run may be due.
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-  init(_ program: String, arguments: [String], timeout: Duration, supervisor: Supervisor) {
-    self.program = program
-    self.arguments = arguments
+  init(_ command: Command, timeout: Duration, supervisor: Supervisor) {
+    self.command = command
     self.timeout = timeout
     self.supervisor = supervisor
   }
@@ -64,7 +60,7 @@ final class ExecRunner: Sendable {
         let pause = min(doubled ?? Self.pauses.lowerBound, Self.pauses.upperBound)
         failure = Failure(value: stamp.value, pause: pause, retry: .now + pause)
         Terminal.printError(
-          "\(program) \(problem), for the value \(stamp.value); trying again within \(Quantity.seconds(pause))")
+          "\(command.name) \(problem), for the value \(stamp.value); trying again within \(Quantity.seconds(pause))")
         timers.addTask { if (try? await Task.sleep(for: pause)) != nil { self.wakeups.continuation.yield() } }
       }
     }
@@ -72,38 +68,21 @@ final class ExecRunner: Sendable {
 
   /// Runs the command once, and returns what went wrong, if anything.
   private func attempt(_ stamp: Stamp, after previous: Int64?, isFirst: Bool) async throws -> String? {
-    let environment = Environment.inherit.updating([
+    let variables = [
       "UNUM_VALUE": "\(stamp.value)", "UNUM_GENERATION": "\(stamp.generation)",
       "UNUM_PREVIOUS": previous.map { "\($0)" } ?? "",
-    ])
+    ]
     do {
-      return switch try await supervisor.run(program, arguments, in: environment, timeout: timeout) {
-      case .exited(0): nil
-      case .exited(let status): "failed with status \(status)"
-      case .signaled(let number): "was ended by signal \(number)"
-      case nil: "took longer than \(Quantity.seconds(timeout)) (--timeout)"
+      return switch try await supervisor.run(command, adding: variables, timeout: timeout) {
+      case (_, isLate: true): "took longer than \(Quantity.seconds(timeout)) (--timeout)"
+      case (.exited(0), _): nil
+      case (.exited(let status), _): "failed with status \(status)"
+      case (.signaled(let number), _): "was ended by signal \(number)"
       }
-    } catch let error as SubprocessError {
-      let (cause, remedy) = Self.explanation(of: error.underlyingError, starting: program)
+    } catch {
+      let (cause, remedy) = command.explanation(of: error)
       guard isFirst else { return "cannot be started (\(cause))" }
-      throw ConfigurationError(given: "--exec \(program)", problem: "cannot be started (\(cause))", remedy: remedy)
+      throw ConfigurationError(given: "--exec \(command.name)", problem: "cannot be started (\(cause))", remedy: remedy)
     }
   }
-
-  /// Why the program did not start. The library says "no such file" also of files that are there, so we check.
-  static func explanation(of error: Errno?, starting program: String) -> (cause: String, remedy: String) {
-    let usual = "name a program and its arguments, or give a shell's line to sh -c"
-    let firstLine = "begin it with a line such as #!/bin/sh"
-    if error == .execFormatError { return ("it is neither a program for this machine nor a script", firstLine) }
-    if let error, error != .noSuchFileOrDirectory { return (error.description, usual) }
-    let folders = program.contains("/") ? [""] : (CurrentProcess.variable("PATH") ?? "").split(separator: ":")
-    guard let path = folders.map({ $0.isEmpty ? program : "\($0)/\(program)" }).first(where: Self.isFile) else {
-      return Self.isFile(program) ? ("it is not in PATH", "write ./\(program)") : ("there is no such program", usual)
-    }
-    return CurrentProcess.mayExecute(path)
-      ? ("the interpreter that it names is missing", firstLine)
-      : ("it is not executable", "allow that with chmod +x \(path)")
-  }
-
-  private static func isFile(_ path: String) -> Bool { (try? FilePath(path).stat())?.type == .regular }
 }

@@ -28,6 +28,7 @@ struct WatchCommand: AsyncParsableCommand {
   var file: String?
   @Option(help: ArgumentHelp("How long one run of the command may take; 60s if unset.", valueName: "time"))
   var timeout: String?
+  // Only for the help: `Command` reads these words.
   @Option(
     parsing: .remaining,
     help: ArgumentHelp(
@@ -56,7 +57,7 @@ struct WatchCommand: AsyncParsableCommand {
   }
 
   private func command(under supervisor: Supervisor) throws(ConfigurationError) -> ExecRunner? {
-    guard let program = exec.first, !program.isEmpty else {
+    guard let command = Command.after(Self.beginsCommand) else {
       if CommandLine.arguments.contains(where: Self.beginsCommand) {
         throw ConfigurationError(given: "--exec", problem: "names no command", remedy: "give one after it")
       }
@@ -68,7 +69,7 @@ struct WatchCommand: AsyncParsableCommand {
     guard limit > .zero else {
       throw ConfigurationError(given: "--timeout 0", problem: "no command is that quick", remedy: "give more time")
     }
-    return ExecRunner(program, arguments: Array(exec.dropFirst()), timeout: limit, supervisor: supervisor)
+    return ExecRunner(command, timeout: limit, supervisor: supervisor)
   }
 
   private func printValues(of client: ClusterClient) async throws {
@@ -94,7 +95,7 @@ struct WatchCommand: AsyncParsableCommand {
     let signals = await UnixSignalsSequence(trapping: [.sigterm, .sigint, .sigquit] + hangUp)
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask {
-        for await signal in signals { return supervisor.stop(with: signal.rawValue) }
+        for await signal in signals { return supervisor.stop(with: signal) }
       }
       tasks.addTask {
         try await follow(client) { stamp in
@@ -107,7 +108,7 @@ struct WatchCommand: AsyncParsableCommand {
       tasks.addTask {
         while true {
           try await Task.sleep(for: Self.upkeepInterval)
-          supervisor.reapOrphans()
+          Launcher.shared.reapOrphans()
           try file?.repair()
         }
       }

@@ -18,6 +18,7 @@ struct Acceptor: Equatable, Sendable {
   private var storeAt = Instant.distantFuture
   /// When the record on its way went to the disk.
   private var storingSince = Instant.distantFuture
+  private var lastSyncTime = Duration.zero
   /// When the node gives up on a disk that has not answered, until it does.
   private var diskDeadline = Instant.distantFuture
   private var hasFailed = false
@@ -54,6 +55,12 @@ struct Acceptor: Equatable, Sendable {
     return inFlight != nil && now - storingSince >= Acceptor.longestSync ? .hung : .working
   }
 
+  /// Until when the speed of our own disk explains that a wait for a round has not ended. A batch may have to wait for
+  /// the round before it and for a stored stamp, and the other disks may be a little slower.
+  func explainsWait(since start: Instant) -> Instant {
+    inFlight == nil ? start + lastSyncTime * 4 : storingSince + Acceptor.longestSync
+  }
+
   var deadline: Instant { inFlight == nil ? storeAt : diskDeadline }
 
   /// Hands the record to the disk if it lacks it, and has nothing else to do.
@@ -76,9 +83,10 @@ struct Acceptor: Equatable, Sendable {
   /// Stores the shown stamp although the disk has it, for the sake of the time that is left.
   mutating func storeAgain(at now: Instant) { if !hasFailed { storeAt = now } }
 
-  mutating func stored(into output: inout ConsensusOutput) {
+  mutating func stored(at now: Instant, into output: inout ConsensusOutput) {
     guard let stored = inFlight else { return }
     synced = stored
+    lastSyncTime = min(now - storingSince, Acceptor.longestSync)
     inFlight = nil
     diskDeadline = .distantFuture
     for seat in owed { output.send(.vote(synced), to: seat) }

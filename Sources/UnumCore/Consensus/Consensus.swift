@@ -181,7 +181,7 @@ struct Consensus: Equatable, Sendable {
   ) {
     var output = ConsensusOutput()
     updateActiveVoters(context)
-    voter?.acceptor.stored(into: &output)
+    voter?.acceptor.stored(at: context.time, into: &output)
     deliver(&output, shown: shown, &context, using: &generator, into: &outbox)
     dueAt = context.time
   }

@@ -3,8 +3,10 @@
 //
 // There is no election. A voter sends its batch to whoever has begun the highest ballot, and after the takeover timeout
 // it begins a higher one. That timeout doubles with each new ballot until the batch is decided, so however slow the
-// disks are, some ballot lasts long enough. Rejected: letting the failure detector choose the proposer (a machine that
-// vanishes is dead only after a second, and one whose disk hangs never is).
+// disks are, some ballot lasts long enough. If the voter's own disk is slow too, it waits accordingly: when all disks
+// turn slow at once, voters that take over from each other would need many syncs for one write. Rejected: letting the
+// failure detector choose the proposer (a machine that vanishes is dead only after a second, and one whose disk hangs
+// never is).
 
 /// Gets a voter's operations into rounds, each once at most.
 struct Submitter: Equatable, Sendable {
@@ -57,10 +59,12 @@ struct Submitter: Equatable, Sendable {
 
   /// When to begin a ballot.
   /// - Parameter mayHaveProposer: false if we know that nobody proposes, so that there is no slow round to wait for.
-  func takeoverTime(mayHaveProposer: @autoclosure () -> Bool) -> Instant {
+  /// - Parameter slowDiskTime: until when slow disks explain a wait that began at this time.
+  func takeoverTime(mayHaveProposer: @autoclosure () -> Bool, slowDiskTime: (Instant) -> Instant) -> Instant {
     guard let waitingSince else { return .distantFuture }
-    let isCapped = takeoverTimeout > Submitter.timeoutWithoutProposer && !mayHaveProposer()
-    return waitingSince + (isCapped ? Submitter.timeoutWithoutProposer : takeoverTimeout) * jitter
+    let time = max(waitingSince + takeoverTimeout * jitter, slowDiskTime(waitingSince))
+    let withoutProposer = waitingSince + min(takeoverTimeout, Submitter.timeoutWithoutProposer) * jitter
+    return time > withoutProposer && !mayHaveProposer() ? withoutProposer : time
   }
 
   mutating func send(to proposer: Int, at now: Instant, into output: inout ConsensusOutput) {

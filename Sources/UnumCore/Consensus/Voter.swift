@@ -182,7 +182,7 @@ struct Voter: Equatable, Sendable {
   /// When to begin a ballot. A node that has yet to hear what the cluster holds does not know what it must stay above.
   private func takeoverTime(_ activeVoters: ActiveVoters, isAuthoritative: Bool) -> Instant {
     guard proposer == nil, isAuthoritative, monitor.canBeginRound else { return .distantFuture }
-    return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(activeVoters))
+    return submitter.takeoverTime(mayHaveProposer: mayHaveProposer(activeVoters), slowDiskTime: acceptor.explainsWait)
   }
 
   func deadline(_ activeVoters: ActiveVoters, shown: Stamp, isAuthoritative: Bool, now: Instant) -> Instant {

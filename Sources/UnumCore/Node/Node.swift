@@ -266,7 +266,7 @@ package struct Node: Equatable, Sendable {
     case .stampChanged(let cause):
       gossip.stampChanged(because: cause, context)
       consensus?.stampChanged(at: context.time)
-      summaries.changed()
+      summaries.changed(to: replica.register.stamp)
     case .stampRepeated: gossip.stampRepeated()
     case .agreed(let stamp, let isOurs): replica.agreed(stamp, isOurs: isOurs, context, into: &outbox)
     case .decided(let request, let outcome): outbox.emit(.answer(request, .agreed(outcome)))

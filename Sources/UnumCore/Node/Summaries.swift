@@ -6,6 +6,8 @@ struct Summaries: Equatable, Sendable {
   private var changedMembers: [Address] = []
   private var isChanged = true
   private var last: Instant
+  /// The stamp in the last summary.
+  private var reported = Stamp.initial
   private let interval: Duration
   private let spacing: Duration
 
@@ -20,7 +22,12 @@ struct Summaries: Equatable, Sendable {
     return last + (isChanged ? min(spacing, interval) : interval)
   }
 
-  /// The value or a member changed.
+  /// The stamp changed. A timed write that is only repeated, as by the holder of a lock, is no reason to report sooner.
+  mutating func changed(to stamp: Stamp) {
+    if !stamp.repeats(reported) { isChanged = true }
+  }
+
+  /// A member changed, or all of them.
   mutating func changed(_ member: Address? = nil) {
     isChanged = true
     guard interval > .zero, let member, !changedMembers.contains(member) else { return }
@@ -31,6 +38,7 @@ struct Summaries: Equatable, Sendable {
   mutating func advance(_ stamp: Stamp, _ context: Context, into outbox: inout Outbox) {
     guard deadline <= context.time else { return }
     last = context.time
+    reported = stamp
     isChanged = false
     defer { changedMembers = [] }
     let members = context.members

@@ -33,4 +33,7 @@ public struct Stamp: Comparable, Hashable, Sendable {
     guard left.value == right.value else { return left.value < right.value }
     return right.timer.map { other in left.timer.map { $0 < other } ?? true } ?? false
   }
+
+  /// Whether both are timed writes with the same value and timer, as the renewals of a lock are.
+  package func repeats(_ other: Stamp) -> Bool { timer != nil && timer == other.timer && value == other.value }
 }

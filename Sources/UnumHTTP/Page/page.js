@@ -303,11 +303,12 @@ let shownHistory = "", historyTimer = 0;
 function historyRow(entry) {
   const { text, timer } = entry.stamp;
   const value = timer ? `${text} (for ${timeText(timer.for_ms).replace(/( 0\w)+$/, "")}, then ${timer.then_text})` : text;
+  const repeated = entry.repeated_until && `repeated until ${new Date(entry.repeated_until.time).toLocaleString()}`;
   const element = document.createElement("tr");
   element.append(
     cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value),
     cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
-    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome, entry.outcome));
+    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome ?? repeated, entry.outcome));
   return element;
 }
 

@@ -177,6 +177,22 @@ import Testing
     #expect(waits.allSatisfy { 20 <= $0 && $0 <= 30 } && Set(waits).count > 3)
   }
 
+  @Test(arguments: [(1000, 3000...3001), (nil, 8000...8001)] as [(Int?, ClosedRange<Int64>)])
+  func `a voter whose own disk is slow waits four syncs for the proposer, unless that disk hangs`(
+    sync: Int?, rest: ClosedRange<Int64>
+  ) throws {
+    var voting = VoterFixture.seated()
+    voting.fixture.syncsAtOnce = false
+    try depose(&voting)
+    voting.ask(.add(1), within: .seconds(60))
+    if let sync {
+      #expect(voting.pass(sync).prepares.isEmpty)
+      voting.fixture.syncsAtOnce = true
+      #expect(voting.fixture.handle(.stored).prepares.isEmpty)
+    }
+    #expect(rest.contains(try patience(of: &voting)))
+  }
+
   /// Another voter begins the next ballot.
   @discardableResult
   private func depose(_ voting: inout VoterFixture) throws -> Ballot {

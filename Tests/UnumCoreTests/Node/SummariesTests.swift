@@ -32,6 +32,18 @@ import Testing
     #expect(at.count == 4)
   }
 
+  @Test func `a timed write that is only repeated waits for the periodic summary`() {
+    var fixture = NodeFixture()
+    fixture.pass(.milliseconds(5_500))
+    fixture.join([Peer(1)])
+    fixture.pass(.seconds(1))
+    let counts = [7, 7, 8].map { (value: Int64) in
+      _ = fixture.handle(.writeRequested(.setTimed(value, for: .seconds(60), then: 0), RequestID(1)))
+      return Self.summaries(fixture.timeline(.milliseconds(1_100))).count
+    }
+    #expect(counts == [1, 0, 1])
+  }
+
   @Test func `an interval of zero turns summaries off`() {
     var fixture = NodeFixture { $0.reportInterval = .zero }
     fixture.join([Peer(1)])

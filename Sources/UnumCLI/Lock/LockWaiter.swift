@@ -1,0 +1,147 @@
+// The wait for a free lock.
+//
+// A watch tells of a release within milliseconds, but is only a hint: the nodes that it follows may be cut off, and it
+// ignores a cluster that has started over. So the waiter also asks the voters from time to time, and what they say counts.
+
+import NIOConcurrencyHelpers
+import UnumClient
+
+/// Waits until a lease can be taken, and takes it.
+final class LockWaiter: Sendable {
+  /// The longest time between two questions to the voters. A free lock is then taken within 15 s, even if a connection
+  /// has gone silent.
+  private static let pollInterval: Duration = .seconds(5)
+  /// When a silent node is asked again.
+  private static let readRound: Duration = .seconds(3)
+  /// How long a node waits for the voters. On disks that sync for seconds, a read may need two syncs.
+  private static let readTimeout: Duration = .seconds(8)
+
+  private let client: ClusterClient
+  private let lease: Lease
+  private let waits: Bool
+  private let isQuiet: Bool
+  private let isClusterStated: Bool
+  private let obstacle = NIOLockedValueBox<Obstacle?>(nil)
+
+  /// A value that is not a free lock.
+  private enum Obstacle: Equatable {
+    case holder
+    case valueWithoutTimer(Int64)
+    case timer(then: Int64)
+  }
+
+  /// - Parameter isQuiet: whether to keep silent about another command that holds the lock.
+  init(for lease: Lease, with client: ClusterClient, waits: Bool, isQuiet: Bool) {
+    self.client = client
+    self.lease = lease
+    self.waits = waits
+    self.isQuiet = isQuiet
+    isClusterStated = client.cluster != nil
+  }
+
+  /// Takes the lock, and returns the fencing token. Release the lease afterwards in any case.
+  /// - Returns: nil if the time is up, or if the lock is not free and `waits` is false. The reason is printed.
+  func acquire(within limit: Duration?) async throws -> UInt64? {
+    // The limit of `--no-wait` is for the nodes. A first look-up has a time of its own.
+    if !waits { try await client.chooseCluster() }
+    let deadline = limit.map { ContinuousClock.now + $0 }
+    let token = try await withTimeout(limit) { try await self.contend() } ?? nil
+    if let token, deadline.map({ .now < $0 }) ?? true { return token }
+    let obstacle = obstacle.withLockedValue { $0 }
+    if obstacle == nil { Terminal.printError("the voters, or the name servers, have not answered") }
+    guard obstacle != .holder || !isQuiet else { return nil }
+    let time = waits ? limit.map { " within \(Quantity.seconds($0))" } : nil
+    Terminal.printError("did not get the lock\(time ?? ""), so the command has not run")
+    return nil
+  }
+
+  private func contend() async throws -> UInt64? {
+    if waits { try await client.chooseCluster() }
+    // If no node answers at the start, the address may be wrong.
+    let first = try await read { [waits] in waits && $0.code.isRetryable && $0.failures.contains(where: \.isFromNode) }
+    if let token = try await attempt(on: first) { return token }
+    guard waits else { return nil }
+    let (stamps, news) = AsyncThrowingStream.makeStream(of: Stamp.self)
+    return try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { try await self.watch { news.yield($0) } }
+      tasks.addTask {
+        do { try await self.poll(after: first) { news.yield($0) } } catch { news.finish(throwing: error) }
+      }
+      defer { tasks.cancelAll() }
+      for try await stamp in stamps {
+        if let token = try await attempt(on: stamp) { return token }
+      }
+      throw CancellationError()
+    }
+  }
+
+  /// Takes the lock if this stamp says that it is free. If the stamp is out of date, the refusal has the present one.
+  private func attempt(on stamp: Stamp) async throws -> UInt64? {
+    if !isClusterStated, let address = client.addressInOtherCluster {
+      throw StoreError(
+        .refused,
+        "\(address) belongs to another cluster than '\(client.cluster ?? "")', so it is unclear which lock is meant; "
+          + "name the cluster with --cluster")
+    }
+    guard stamp.value == 0 else {
+      report(stamp.timer.map { $0.then == 0 ? .holder : .timer(then: $0.then) } ?? .valueWithoutTimer(stamp.value))
+      return nil
+    }
+    let (present, isOurs) = try await lease.take(on: stamp)
+    return isOurs ? present.generation : try await attempt(on: present)
+  }
+
+  private func report(_ new: Obstacle) {
+    guard obstacle.exchange(new) != new else { return }
+    let advice = "(if nothing else uses the value, free it with unum set 0)"
+    let text =
+      switch new {
+      case .holder: "another command holds the lock"
+      case .valueWithoutTimer(let value): "the value \(value) has no timer, so it is not a lock that will end \(advice)"
+      case .timer(let then): "the value's timer ends in \(then) and not in 0, so it will not free the lock \(advice)"
+      }
+    if new != .holder || !isQuiet { Terminal.printError(text + (waits ? "; waiting" : "")) }
+  }
+
+  /// Passes on what the nodes announce. Its errors are ignored, because the polls report them.
+  private func watch(_ take: (Stamp) -> Void) async throws {
+    while true {
+      let events = client.watchWithWarnings(followsReset: true).makeAsyncIterator()
+      while let event = try? await events.next() {
+        switch event {
+        case .value(let stamp), .reset(let stamp): take(stamp)
+        case .warning: break
+        }
+      }
+      try await Task.sleep(for: Self.pollInterval)
+    }
+  }
+
+  /// Asks the voters regularly, and when the timer that they have shown must have ended.
+  private func poll(after first: Stamp, _ take: (Stamp) -> Void) async throws {
+    var (stamp, since) = (first, ContinuousClock.now)
+    while true {
+      let timeLeft = stamp.timer.map { since + $0.duration - .now } ?? Self.pollInterval
+      // The end of a timer is a write, and the voters may take a moment for it.
+      try await Task.sleep(for: min(max(timeLeft, .milliseconds(250)), Self.pollInterval))
+      // The nodes will come back, and may get a new token before we do.
+      let present = try await read { $0.code.isRetryable || [401, 403].contains($0.refusal?.status) }
+      if present != stamp { (stamp, since) = (present, .now) }
+      take(present)
+    }
+  }
+
+  /// Asks the voters for their stamp. That also shows whether the cluster has voters.
+  /// - Parameter goesOn: whether to try again after all nodes have failed like this.
+  private func read(goesOn: (StoreError) -> Bool) async throws -> Stamp {
+    var hasReported = false
+    return try await client.hedge(every: Self.readRound) { node throws(StoreError) in
+      try await node.readLinearizable(timeout: Self.readTimeout)
+    } onFailure: { error, isFromAll in
+      guard isFromAll else { return }
+      guard goesOn(error) else { throw error }
+      if !hasReported { Terminal.printError("\(error); still trying") }
+      hasReported = true
+    }
+  }
+}

@@ -1,0 +1,48 @@
+// Turns names into addresses with the system's resolver, for nodes and for clients.
+//
+// Rejected: NIO's resolver. It looks up one name at a time, so a dead name server costs its five seconds for each.
+
+#if canImport(Glibc)
+  import Glibc
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Darwin
+#endif
+
+/// Why a name gave no address, in words.
+package struct LookupFailure: Error, Equatable {
+  package let reason: String
+  package init(_ reason: String) { self.reason = reason }
+}
+
+package enum NameLookup {
+  /// All IP addresses of a host, in the system's order of preference. It blocks, possibly for a long time.
+  package static func addresses(of host: String) throws(LookupFailure) -> [String] {
+    // Without hints, glibc leaves out the families in which the machine has no address yet.
+    var hints = unsafe addrinfo()
+    var list: UnsafeMutablePointer<addrinfo>?
+    let status = unsafe getaddrinfo(host, nil, &hints, &list)
+    guard status == 0 else {
+      let reason = unsafe gai_strerror(status).map { unsafe String(cString: $0) } ?? "error \(status)"
+      throw LookupFailure(reason)
+    }
+    defer { unsafe freeaddrinfo(list) }
+    var found: [String] = []
+    var next = unsafe list
+    while let info = unsafe next?.pointee {
+      // Each address is listed once for each kind of socket.
+      if let address = unsafe text(of: info), !found.contains(address) { found.append(address) }
+      unsafe next = info.ai_next
+    }
+    return found
+  }
+
+  /// The address without its scope, which follows a percent sign.
+  private static func text(of info: addrinfo) -> String? {
+    var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+    guard unsafe getnameinfo(info.ai_addr, info.ai_addrlen, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST) == 0
+    else { return nil }
+    return String(decoding: text.map { UInt8($0) }.prefix { $0 != 0 && $0 != UInt8(ascii: "%") }, as: UTF8.self)
+  }
+}
