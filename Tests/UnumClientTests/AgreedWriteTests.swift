@@ -75,6 +75,6 @@ import UnumCore
     let second = try await FakeNode(.value(5))
     let client = try client(first.address, second.address)
     #expect(try await client.readLinearizable().value == 5 && client.session?.stamp.value == 5)
-    #expect((first.requests + second.requests).map { $0.hasPrefix("GET /get?linearizable") } == [true, true])
+    #expect((first.requests + second.requests).map { $0.contains("linearizable=") } == [true, true])
   }
 }

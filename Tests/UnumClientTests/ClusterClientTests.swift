@@ -35,7 +35,7 @@ import UnumCore
     let second = try await FakeNode(.value(5))
     let error = await #expect(throws: StoreError.self) { try await client(first.address, second.address).set(5) }
     #expect(error?.code == .unknown)
-    #expect(first.requests.last?.hasPrefix("POST /set/5 ") == true && first.writes == 1 && second.writes == 0)
+    #expect(first.requests.last?.hasPrefix("POST /set/5?cluster=") == true && first.writes == 1 && second.writes == 0)
   }
 
   @Test func `a write that certainly was not taken goes to the next node`() async throws {

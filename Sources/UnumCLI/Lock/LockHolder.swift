@@ -85,10 +85,14 @@ final class LockHolder: Sendable {
   /// Sends each signal to where it would go without the lock: those of a terminal's keys to the group, and the others
   /// to the command, which decides what they mean for its workers.
   private func forward(_ signals: AsyncStream<UnixSignal>) async throws {
+    var askedToStop: ContinuousClock.Instant?
     for await signal in signals {
       while supervisor.phase == .notStarted { try await Task.sleep(for: .milliseconds(1)) }
-      let wasAskedToStop = supervisor.isPatient
-      if signal == .sigterm { supervisor.isPatient = true }
+      let wasAskedToStop = askedToStop.map { .now - $0 >= StopSignals.sameSignal } ?? false
+      if signal == .sigterm {
+        askedToStop = askedToStop ?? .now
+        supervisor.isPatient = true
+      }
       switch (signal, supervisor.phase) {
       case (.sigterm, .ended) where wasAskedToStop, (.sigint, .ended) where wasAskedToStop: watchdog.group.killAll()
       case (.sigint, _), (.sigquit, _): watchdog.group.forward(signal.rawValue)

@@ -16,6 +16,10 @@ private let timeLimit: Duration = .milliseconds(4500)
 
 /// The signals that ask for a stop, trapped as soon as this exists.
 struct StopSignals: Sendable {
+  /// A repeat of a signal within this time does not count. `timeout` sends its signal twice, and nobody presses Ctrl-C
+  /// twice that fast.
+  static let sameSignal: Duration = .milliseconds(100)
+
   fileprivate let all: UnixSignalsSequence
   /// Whether SIGHUP is one of them. It is if the process ends with its terminal; otherwise SIGHUP asks the service to
   /// reload its files, and must not end it.
@@ -78,7 +82,9 @@ private func handleSignals(
     }
     // When a terminal closes, SIGHUP may come twice, from its shell and from the kernel. And `timeout` sends its signal
     // to the process and then to its group. Neither counts as a second signal.
-    repeat { next = await iterator.next() } while next == .sighup || next == first && .now - asked < sameSignal
+    repeat {
+      next = await iterator.next()
+    } while next == .sighup || next == first && .now - asked < StopSignals.sameSignal
     if let second = next {
       Terminal.printError("\(second.name) again: ending at once")
       CurrentProcess.endAtOnce(128 + second.number)
@@ -86,9 +92,6 @@ private func handleSignals(
     tasks.cancelAll()
   }
 }
-
-/// A repeat of the same signal within this time does not count. Nobody presses Ctrl-C twice that fast.
-private let sameSignal: Duration = .milliseconds(100)
 
 extension UnixSignal {
   /// The usual name, such as `SIGTERM`.

@@ -38,8 +38,8 @@ import Testing
     fixture.join([Peer(1)])
     fixture.pass(.seconds(1))
     let counts = [7, 7, 8].map { (value: Int64) in
-      _ = fixture.handle(.writeRequested(.setTimed(value, for: .seconds(60), then: 0), RequestID(1)))
-      return Self.summaries(fixture.timeline(.milliseconds(1_100))).count
+      let effects = fixture.handle(.writeRequested(.setTimed(value, for: .seconds(60), then: 0), RequestID(1)))
+      return Self.summaries(effects.map { (0, $0) } + fixture.timeline(.milliseconds(1_100))).count
     }
     #expect(counts == [1, 0, 1])
   }
