@@ -133,9 +133,13 @@ extension UnumNode {
   /// An application's services start together, so its first write may come a moment before `run`.
   package func waitBrieflyForStart() async { if agent == nil { await waitBriefly { agent != nil } } }
 
+  /// Waits as a write does, if the node is starting and does not know the value yet.
+  package func waitBrieflyForValue() async { await waitBriefly { state != .starting || !lacksValue } }
+
   /// As long as a write waits for the cluster's value, and a second for the sockets and the disk.
   private func waitBriefly(until condition: () -> Bool) async {
-    _ = await changes(of: .readiness).wait(atMost: configuration.tuning.joinTimeout + .seconds(1), until: condition)
+    _ = await changes(of: [.readiness, .value]).wait(
+      atMost: configuration.tuning.joinTimeout + .seconds(1), until: condition)
   }
 }
 

@@ -147,6 +147,10 @@ extension UnumNode {
   /// Why the node is in its ``state``, as a clause for people: "it has met 1 of the 2 nodes that are a majority".
   public var stateReason: String { published.readiness.inWords }
 
+  /// Whether ``current`` is only the initial value, while the cluster may hold another. That is so in a node with seeds,
+  /// or a size above 1, until it has finished waiting for the cluster's value or has got one.
+  public var lacksValue: Bool { lacksValue(holding: current) }
+
   /// The present state, and then always the newest. It ends as ``updates`` does.
   public var states: Updates<NodeState> { Updates(of: .readiness, in: published) { NodeState($0.readiness) } }
 
@@ -228,6 +232,19 @@ extension UnumNode {
   /// Whether the node serves clients, or did when its stop began. It goes on gossiping while it drains.
   package var knowsValue: Bool { published.knowsValue }
 
+  /// As ``lacksValue``, for a stamp that was read from ``current``. After the first write it takes no lock.
+  package func lacksValue(holding stamp: Stamp) -> Bool {
+    guard stamp.generation <= configuration.initialGeneration,
+      !configuration.seeds.isEmpty || configuration.size ?? 1 > 1,
+      !knowsValue
+    else { return false }
+    // The core may have a new stamp that is not published yet.
+    return agent?.core.withLockedValue { $0.node?.hasFinishedWaiting != true || $0.node?.stamp != stamp } ?? true
+  }
+
+  /// What this machine does wrong with the node's datagrams, as a clause; nil if nothing.
+  package var sendingProblem: String? { agent?.sendingProblem }
+
   /// Checks the notifies of members; nil for a node without keys.
   package var signatures: NotifySignatures? {
     if let agent = openAgent { return agent.bindings.withLockedValue { $0.signatures } }
@@ -241,7 +258,10 @@ extension UnumNode {
   package var memberChanges: UInt64 { published.memberChanges }
 
   package func metrics(with status: StatusSnapshot) -> [Metric] {
-    Metric.all(of: status, readiness) + (agent?.metrics() ?? [])
+    let size = configuration.size.map { Metric.gauge("unum_cluster_size", "The stated size of the cluster.", $0) }
+    let hidden = lacksValue(holding: status.stamp) ? ["unum_value", "unum_generation"] : []
+    return Metric.all(of: status, readiness).filter { !hidden.contains($0.name) } + [size].compactMap(\.self)
+      + (agent?.metrics() ?? [])
   }
 
   package func changes(of topics: Topics) -> ChangeSubscription { published.changes(of: topics) }

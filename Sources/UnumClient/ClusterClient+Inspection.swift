@@ -220,12 +220,18 @@ public struct NodeEvent: Equatable, Sendable {
 
 /// A node's view of its cluster: the answer to `/members`.
 public struct MemberList: Decodable, Equatable, Sendable {
+  /// The cluster's name.
+  public let cluster: String
+  /// What is wrong with the node, for people; nil if all is well.
+  public let warning: String?
+  /// Where the node speaks TLS; nil if it does not.
+  public let httpsPort: UInt16?
   /// Every member that the node lists, itself included.
   public let members: [Member]
-  /// The node's own stamp, with the time that its timer has left.
-  public let reading: Reading
+  /// The node's own stamp, with the time that its timer has left; nil while the node does not know the value.
+  public let reading: Reading?
   /// The node's own stamp.
-  public var stamp: Stamp { reading.stamp }
+  public var stamp: Stamp? { reading?.stamp }
   /// How many writes the node has accepted since its start.
   public let sets: UInt64
   /// How many of them were overwritten by a concurrent write.
@@ -238,7 +244,8 @@ public struct MemberList: Decodable, Equatable, Sendable {
   public let agreement: Agreement?
 
   private enum CodingKeys: String, CodingKey {
-    case members, sets, agreement
+    case cluster, warning, members, sets, agreement
+    case httpsPort = "https_port"
     case reading = "stamp"
     case overwrittenWrites = "overwritten_writes"
     case unknownWrites = "unknown_writes"

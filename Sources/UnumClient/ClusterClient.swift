@@ -47,6 +47,8 @@ public struct ClusterSession: Codable, Equatable, Sendable {
 public final class ClusterClient: ValueStore {
   /// The addresses. A call asks them in this order, beginning with the last good one. Errors name them in this form.
   public var addresses: [String] { finder.given.map(\.name) }
+  /// Those of ``addresses`` that lead to other machines without TLS.
+  public var cleartextAddresses: [String] { finder.given.filter { !$0.isSecure && !$0.isLoopback }.map(\.name) }
   /// What this client has seen; nil before its first value. Each read and write sends it to the node.
   public var session: ClusterSession? { seen.withLockedValue { $0 } }
 
@@ -68,7 +70,7 @@ public final class ClusterClient: ValueStore {
 
   /// Makes a client. It opens no connection yet.
   /// - Parameters:
-  ///   - addresses: `host` (port 8080), `host:port`, or an `http` or `https` URL, whose path is where the routes are
+  ///   - addresses: `host` (port 8080), `host:port`, `:port` (this machine), or an `http` or `https` URL, whose path is where the routes are
   ///     mounted. A name stands for all of its IP addresses, and is looked up again in the background.
   ///   - token: sent with each request, for nodes that want one.
   ///   - authorities: certificates in PEM format, such as that of a private CA. For `https` they are trusted in place
@@ -120,14 +122,27 @@ public final class ClusterClient: ValueStore {
   }
 
   /// A client of one node, with the token, the TLS settings and the connections of another client.
-  public convenience init(of address: String, like other: ClusterClient) throws(StoreError) {
-    self.init(of: try Endpoint(address), like: other)
+  /// - Parameters:
+  ///   - address: the node's, in any form of ``addresses``.
+  ///   - ip: where the address's host is, in place of a look-up.
+  ///   - other: the client to share with.
+  public convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
+    let node = try Endpoint(address)
+    let pinned = ip.flatMap { ip in
+      node.hostToResolve.map { node.pinned(to: ip, with: other.connections.pinning($0, to: ip)) }
+    }
+    self.init(of: pinned ?? node, like: other)
   }
 
   /// A client for each node behind the addresses, to ask them one by one.
   public func clientsOfEachNode() async -> [ClusterClient] {
     await finder.settledNodes().map { ClusterClient(of: $0, like: self) }
   }
+
+  /// Whether it sends a token.
+  public var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
+  /// Whether it trusts certificates of its own, in place of the system's.
+  public var hasAuthorities: Bool { credentials.withLockedValue { $0.tls != nil } }
 
   /// Sends this token from now on, also when a watch reconnects.
   /// - Throws: `invalid`; the old one then stays.

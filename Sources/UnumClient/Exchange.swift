@@ -35,6 +35,7 @@ struct Endpoint: Sendable {
   var lookup: Lookup?
   /// Which of the host's addresses this is, and the connections to it.
   private(set) var pin: (ip: String, connections: ConnectionPool)?
+  let isLoopback: Bool
   private let base: URLComponents
   /// The same as text, without a slash at its end.
   private let baseText: String
@@ -45,7 +46,11 @@ struct Endpoint: Sendable {
   init(_ text: String) throws(StoreError) {
     let isURL = text.contains("://")
     let isBareIPv6 = !text.hasPrefix("[") && text.count { $0 == ":" } > 1
-    let url = isURL ? text : isBareIPv6 ? "http://[\(text)]" : "http://\(text)"
+    // The resolver would take a bare number for an IPv4 address.
+    guard UInt32(text) == nil else { throw .invalid("'\(text)' is not an address; for that port here, write :\(text)") }
+    let url =
+      isURL
+      ? text : isBareIPv6 ? "http://[\(text)]" : text.hasPrefix(":") ? "http://127.0.0.1\(text)" : "http://\(text)"
     guard var base = URLComponents(string: url, encodingInvalidCharacters: false),
       base.scheme == "http" || base.scheme == "https", let host = base.host, !host.isEmpty, !host.hasPrefix("-"),
       (1...65535).contains(base.port ?? 1), base.user == nil, base.query == nil, base.fragment == nil
@@ -57,6 +62,7 @@ struct Endpoint: Sendable {
     name = isURL ? text : String(baseText.dropFirst("http://".count))
     given = name
     let isNumber = host.contains(":") || (try? SocketAddress(ipAddress: host, port: 0)) != nil
+    isLoopback = ["localhost", "::1", "[::1]"].contains(host) || isNumber && host.hasPrefix("127.")
     hostToResolve = isNumber ? nil : host
   }
 

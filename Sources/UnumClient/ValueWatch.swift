@@ -22,7 +22,7 @@ extension ClusterClient {
   /// Each loop over it opens one connection to each address, or two for a name with several nodes, and reconnects
   /// until the loop ends. A node that is cut off counts only while there is no better one. It throws
   /// `unavailable` or `refused` if no node accepts it at the start, and the latter
-  /// also if all nodes refuse its token for three minutes; see ``replaceToken(with:)``.
+  /// also if all nodes want a token and it has none, or refuse its token for three minutes; see ``replaceToken(with:)``.
   /// - Parameter followsReset: whether to go back to an older stamp when all ready nodes have been behind for five
   ///   seconds. The cluster may have started over; but a restarted node in a partition looks the same.
   public func watchWithWarnings(followsReset: Bool = false) -> ValueWatch {
@@ -47,6 +47,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
   public enum Warning: Equatable, Sendable, CustomStringConvertible {
     /// No node of the cluster answers; with the failure at each address.
     case noAnswer([NodeFailure])
+    /// No node serves the watch, and some refuse it, as for its token; with the failure at each address.
+    case refused([NodeFailure])
     /// All ready nodes are behind the last stamp, and this is the greatest that they hold.
     case behind(Stamp)
     /// Each node that answers is cut off from the other members, or is not ready.
@@ -58,6 +60,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
     public var description: String {
       switch self {
       case .noAnswer(let failures): "no node answers (\(failures.inWords)); still trying"
+      case .refused(let failures): "the nodes refuse this watch (\(failures.inWords)); still trying"
       case .behind(let stamp):
         "every node that answers is behind, with \(stamp.inWords) at most; the cluster may have started over"
       case .cutOff: "every node that answers is cut off from the others or not ready, so the value may be stale"
@@ -119,7 +122,8 @@ private final class WatchConnections: Sendable {
     self.client = client
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let view = WatchStateMachine(
-      cluster: client.cluster, floor: client.session?.stamp, followsReset: followsReset, at: .now)
+      cluster: client.cluster, floor: client.session?.stamp, hasToken: client.hasToken, followsReset: followsReset,
+      at: .now)
     state = NIOLockedValueBox(State(view: view))
   }
 

@@ -36,11 +36,14 @@ struct WatchStateMachine {
   private var wasAnswered = false
   private var problem: (warning: ValueWatch.Warning, since: ContinuousClock.Instant, isReported: Bool)?
   private let followsReset: Bool
+  /// Without a token, it is no use to wait for a new one.
+  private let hasToken: Bool
   private var refusedSince: ContinuousClock.Instant?
   private var began: ContinuousClock.Instant
 
   /// It has no nodes until `update` names them.
-  init(cluster: String?, floor: Stamp?, followsReset: Bool, at now: ContinuousClock.Instant) {
+  init(cluster: String?, floor: Stamp?, hasToken: Bool = true, followsReset: Bool, at now: ContinuousClock.Instant) {
+    self.hasToken = hasToken
     self.cluster = cluster
     self.followsReset = followsReset
     last = floor
@@ -169,7 +172,8 @@ struct WatchStateMachine {
     let haveAllFailed = !sources.isEmpty && failures.count == sources.count
     let isRefused = haveAllFailed && failures.allSatisfy { [401, 403].contains($0.refusal?.status) }
     refusedSince = isRefused ? refusedSince ?? now : nil
-    guard wasAnswered ? now - (refusedSince ?? now) >= Self.tokenGracePeriod : haveAllFailed else { return }
+    let isHopeless = refusedSince.map { !hasToken || now - $0 >= Self.tokenGracePeriod } ?? false
+    guard wasAnswered ? isHopeless : haveAllFailed else { return }
     throw failures.first { $0.refusal?.status ?? 500 < 500 }.map { .refused($0) } ?? .unavailable(failures)
   }
 
@@ -180,8 +184,10 @@ struct WatchStateMachine {
     }
     if ours.isEmpty {
       guard wasAnswered else { return nil }
-      return .noAnswer(
-        sources.compactMap { $0.head == nil ? $0.failure : NodeFailure($0.node, .broken("it is in another cluster")) })
+      let failures = sources.compactMap {
+        $0.head == nil ? $0.failure : NodeFailure($0.node, .broken("it is in another cluster"))
+      }
+      return failures.contains { $0.state != nil } ? .refused(failures) : .noAnswer(failures)
     }
     if let best, let last, best < last { return .behind(best) }
     if !ours.contains(where: { $0.head?.state == .ready }) { return .cutOff }
@@ -208,7 +214,7 @@ struct WatchStateMachine {
 extension ValueWatch.Warning {
   fileprivate func isSameKind(with other: Self) -> Bool {
     switch (self, other) {
-    case (.noAnswer, .noAnswer), (.behind, .behind): true
+    case (.noAnswer, .noAnswer), (.refused, .refused), (.behind, .behind): true
     default: self == other
     }
   }

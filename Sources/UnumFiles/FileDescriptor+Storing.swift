@@ -12,10 +12,18 @@ public import SystemPackage
 #endif
 
 extension FileDescriptor {
-  /// Opens a file that only this user may see, for reading and writing.
-  /// - Parameter isNew: whether to create it, or to empty it if it exists; otherwise it must exist.
-  public static func own(_ path: String, isNew: Bool) throws -> FileDescriptor {
-    let options: OpenOptions = isNew ? [.closeOnExec, .create, .truncate] : [.closeOnExec]
+  /// Opens a file that only this user may see, for reading and writing. It never follows a symbolic link, which another
+  /// user may have put there.
+  /// - Parameter creates: whether to create the file if there is none.
+  public static func own(_ path: String, creates: Bool = false) throws -> FileDescriptor {
+    let options: OpenOptions = [.closeOnExec, .noFollow, creates ? .create : []]
+    return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
+  }
+
+  /// The same for a new, empty file, in place of any file or link that has its name.
+  public static func ownNew(_ path: String) throws -> FileDescriptor {
+    try? Directory.remove(path)
+    let options: OpenOptions = [.closeOnExec, .create, .exclusiveCreate]
     return try open(FilePath(path), .readWrite, options: options, permissions: .ownerReadWrite)
   }
 
@@ -27,7 +35,7 @@ extension FileDescriptor {
   /// Whether this path leads to this very file, and not to another one that has taken its name.
   public func isAt(_ path: String) throws -> Bool {
     let ours = try stat()
-    let named = try FilePath(path).stat()
+    let named = try FilePath(path).stat(followTargetSymlink: false)
     return ours.deviceID == named.deviceID && ours.inode == named.inode
   }
 

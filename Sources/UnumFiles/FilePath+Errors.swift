@@ -15,6 +15,9 @@ extension FilePath {
   /// Why this path could not be used: the component that is at fault, or else the error's description.
   public func explanation(of error: any Error) -> String {
     guard let error = error as? Errno else { return "\(error)" }
+    if error == .tooManySymbolicLinkLevels, (try? stat(followTargetSymlink: false))?.type == .symbolicLink {
+      return "it is a symbolic link"
+    }
     var part = FilePath(root: root)
     for component in components {
       let parent = part.isEmpty ? "the working directory" : part.string

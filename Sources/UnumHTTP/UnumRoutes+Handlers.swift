@@ -12,6 +12,7 @@ extension UnumRoutes {
   func answer(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     switch request.route {
     case .get: try get(request)
+    case .check: try check(request)
     case .set, .add: try write(request)
     case .notify: try notify(request)
     case .watch: try watch(request)
@@ -23,10 +24,10 @@ extension UnumRoutes {
     case .livez: .ready(RouteResponse(request.format, text: "alive\n", json: ["alive": true]))
     case .readyz: .ready(readiness(request))
     case .history: .task { [self] () async throws(HTTPProblem) in .ready(await history(request.format)) }
-    case .members: report { [self] in memberList($0.sortedByName, request.format) }
+    case .members: report { [self] in memberList(overview($0), request.format) }
     case .metrics: report { [self] in metrics($0) }
     case .summary where request.wantsPage:
-      report { [self] in PageText.page($0.sortedByName, warning: warning($0), node.recentLines) }
+      report { [self] in PageText.page(overview($0), node.recentLines) }
     case .summary where request.format == .text: .ready(summary(of: node.current))
     case .summary, .openapi: .ready(RouteResponse(PageText.openapi, type: "application/json"))
     }
@@ -43,13 +44,20 @@ extension UnumRoutes {
   }
 
   private func summary(of stamp: Stamp) -> RouteResponse {
-    PageText.summary(stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
+    PageText.summary(
+      node.lacksValue(holding: stamp) ? nil : stamp, timeLeft: node.timeLeft(of: stamp), hasVoters: node.hasVoters)
   }
 
-  private func memberList(_ status: StatusSnapshot, _ format: Format) -> RouteResponse {
+  private func overview(_ status: StatusSnapshot) -> Overview {
+    Overview(
+      status.sortedByName, cluster: node.configuration.cluster, size: node.configuration.size, warning: warning(status),
+      knowsValue: !node.lacksValue(holding: status.stamp))
+  }
+
+  private func memberList(_ overview: Overview, _ format: Format) -> RouteResponse {
     var response = RouteResponse(
-      format, text: node.configuration.renameSettings(MembersText.text(status)),
-      json: JSON.Members(status, warning: warning(status)))
+      format, text: node.configuration.renameSettings(MembersText.text(overview)),
+      json: JSON.Members(overview, httpsPort: securePort.withLockedValue { $0 }))
     response.fields.add(clusterField)
     return response
   }
@@ -59,10 +67,16 @@ extension UnumRoutes {
     return RouteResponse(MetricsText.render(node.metrics(with: status) + others), type: MetricsText.mediaType)
   }
 
-  private func warning(_ status: StatusSnapshot) -> String? {
+  func warning(_ status: StatusSnapshot) -> String? {
     // Draining does not make the value less reliable, so use the state from before.
     let readiness = node.readiness == .leaving ? node.serving.map { .ready($0) } ?? .leaving : node.readiness
-    return MembersText.warning(status, readiness, size: node.configuration.size).map(node.configuration.renameSettings)
+    let size = node.configuration.size
+    let own = [
+      MembersText.warning(status, readiness, size: size), node.sendingProblem.map { "Cannot gossip: \($0)" },
+      MembersText.sizeWarning(status, size: size),
+    ]
+    let all = own.compactMap(\.self) + configuration.extraWarnings()
+    return all.isEmpty ? nil : node.configuration.renameSettings(all.joined(separator: ". "))
   }
 
   private func history(_ format: Format) async -> RouteResponse {
@@ -75,11 +89,11 @@ extension UnumRoutes {
   /// Anybody may ask, but only a reader learns the cluster's name. Clients choose their cluster by it.
   private func readiness(_ request: RouteRequest) -> RouteResponse {
     let (state, format) = (node.readiness, request.format)
-    let problem = node.configuration.renameSettings(
-      format == .text ? "not ready: \(state.inWords)" : "Not ready: \(state.inWords).")
+    let reason = node.configuration.renameSettings(state.inWords + (node.sendingProblem.map { "; \($0)" } ?? ""))
+    let problem = format == .text ? "not ready: \(reason)" : "Not ready: \(reason)."
     var response =
       state.isReady
-      ? RouteResponse(format, text: "ready: \(state.inWords)\n", json: JSON.Ready(reason: state.inWords))
+      ? RouteResponse(format, text: "ready: \(reason)\n", json: JSON.Ready(reason: reason))
       : RouteResponse(HTTPProblem(.serviceUnavailable, "not_ready", problem), format)
     if allows(.read, in: request) { response.fields.add(clusterField) }
     return response
@@ -166,18 +180,56 @@ extension UnumRoutes {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
     }
     return try catchUp(for: request) { [self] agreed throws(HTTPProblem) in
-      if let after { return try poll(request, after: after, for: wait ?? .zero) }
-      let tags = request.fields["if-none-match"]
-      if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) })
-      {
-        return try poll(request, after: known, for: time)
+      try withStamp(agreed) { [self] stamp throws(HTTPProblem) in
+        if let after { return try poll(request, after: after, for: wait ?? .zero) }
+        return try read(stamp, for: request)
       }
-      let stamp = agreed ?? node.current
-      // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
-      let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
-        $0 == "*" || Stamp(text: String($0)) == stamp
+    }
+  }
+
+  /// Continues with the voters' stamp, or else with the node's. A node that does not know the value yet waits as it
+  /// does for a write, and then refuses: pollers would take its initial value for the cluster's.
+  private func withStamp(
+    _ agreed: Stamp? = nil, then next: @escaping @Sendable (Stamp) throws(HTTPProblem) -> RouteResult
+  )
+    throws(HTTPProblem) -> RouteResult
+  {
+    let stamp = agreed ?? node.current
+    guard agreed == nil, node.lacksValue(holding: stamp) else { return try next(stamp) }
+    return .task { [node] () async throws(HTTPProblem) in
+      await node.waitBrieflyForValue()
+      let stamp = node.current
+      guard node.lacksValue(holding: stamp) else { return try next(stamp) }
+      throw .notNow("not_ready", "This node does not know the value yet: \(node.readiness.inWords). Ask another node.")
+    }
+  }
+
+  private func read(_ stamp: Stamp, for request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let tags = request.fields["if-none-match"]
+    if let time = request.fields["prefer"].flatMap(WaitTime.preferred), let known = tags.flatMap({ Stamp(text: $0) }) {
+      return try poll(request, after: known, for: time)
+    }
+    // The weak comparison of RFC 9110 (section 8.8.3.2). Our tags hold no commas.
+    let isKnown = tags?.split { $0 == "," || $0.isWhitespace }.contains {
+      $0 == "*" || Stamp(text: String($0)) == stamp
+    }
+    return .ready(isKnown == true ? unchanged(after: stamp, .notModified) : value(stamp, request.format))
+  }
+
+  /// A status for probes and proxies. A proxy may pass the response on to its own client, so that omits the value.
+  private func check(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
+    let isExpected = try request.expectation()
+    let status = try request.parameter("else", is: "a status from 400 to 499, or 503") { text in
+      UInt16(text).flatMap {
+        (400..<500).contains($0) || $0 == 503 ? HTTPResponse.Status(code: Int($0), reasonPhrase: "Check Failed") : nil
       }
-      return .ready(isKnown == true ? unchanged(after: stamp, .notModified) : value(stamp, request.format))
+    }
+    return try withStamp { stamp throws(HTTPProblem) in
+      guard isExpected(stamp.value) else {
+        throw HTTPProblem(
+          status ?? .serviceUnavailable, "check_failed", "The value is not the one that was checked for.")
+      }
+      return .ready(RouteResponse(request.format, text: "ok\n", json: ["ok": true]))
     }
   }
 
@@ -250,7 +302,7 @@ extension UnumRoutes {
     let isForwarded = request.fields.all.contains { name, _ in
       ["forwarded", "via", "x-real-ip"].contains { name.matches($0) } || name.matches("x-forwarded-", asPrefix: true)
     }
-    guard configuration.showsTraces || request.client.address?.isLoopback == true && !isForwarded else {
+    guard configuration.showsTraces || request.client.isLocal && !isForwarded else {
       throw HTTPProblem(
         .forbidden, "forbidden",
         "Only this node's own machine may ask for traces, and not through a proxy; start the node with `showsTraces` "

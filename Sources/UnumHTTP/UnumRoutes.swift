@@ -9,6 +9,7 @@ import NIOCore
 import NIOHTTP1
 public import Unum
 import UnumCore
+import UnumText
 
 /// A node's HTTP interface, to mount in a router of your own. ``UnumServer`` runs it on a port by itself.
 ///
@@ -37,6 +38,8 @@ public final class UnumRoutes: Sendable {
     public var connectionsPerClient: Int?
     /// More series for `/metrics`.
     public var extraMetrics: @Sendable () -> [Metric] = { [] }
+    /// More sentences for ``UnumRoutes/warning``, without full stops. Any reader sees them.
+    public var extraWarnings: @Sendable () -> [String] = { [] }
 
     /// Makes a configuration that needs these tokens, if any.
     public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
@@ -113,6 +116,10 @@ public final class UnumRoutes: Sendable {
     )
   }
 
+  /// What is wrong with the node, for people, as `/members` and the page show it; nil if all is well. It takes time in
+  /// proportion to the members.
+  public var warning: String? { node.status().flatMap(warning) }
+
   /// Answers a request in an application's router.
   private func respond(to request: Request, for route: Route, _ context: some RequestContext) async throws -> Response {
     let address = (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) }
@@ -159,7 +166,7 @@ extension UnumRoutes {
   /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
   func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
-    problem.detail = node.configuration.renameSettings(problem.detail)
+    problem.detail = UntrustedText.withoutSecrets(node.configuration.renameSettings(problem.detail))
     guard let stamp = problem.current ?? problem.receipt?.stamp else {
       return .ready(RouteResponse(problem, request.format))
     }

@@ -14,6 +14,11 @@ public enum UntrustedText {
   /// The most bytes of a host name (RFC 1035, section 2.3.4), which is shown whole.
   private static let hostName = 253
 
+  /// The length of the shortest token: 128 bits in base64.
+  private static let shortestSecret = 22
+  /// The longest token, with a path in front of it.
+  private static let longestSecret = 512
+
   /// Escapes a text for a plain line. Letters of any script stay, everything invisible becomes `\u{…}`, and a text of
   /// more than `limit` bytes ends in `…`.
   public static func visible(_ text: String, limit: Int = shown) -> String {
@@ -57,6 +62,37 @@ public enum UntrustedText {
 
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
   public static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
+
+  /// The text, with all that looks like a token or a key cut to its first four characters. People put secrets in the
+  /// wrong place, and an error that quotes one would carry it into a log.
+  public static func withoutSecrets(_ text: String) -> String {
+    var bytes = Array(text.utf8)
+    let words = bytes.split { !$0.isAlphanumeric && !"+/-_~".utf8.contains($0) }
+    for word in words.reversed() where (shortestSecret...longestSecret).contains(word.count) {
+      let parts = looksRandom(word) ? [word] : word.split(separator: UInt8(ascii: "/")).filter(looksLikeOneWord)
+      for part in parts.reversed() { bytes.replaceSubrange(part.startIndex + 4..<part.endIndex, with: "…".utf8) }
+    }
+    return String(decoding: bytes, as: UTF8.self)
+  }
+
+  /// Whether a word mixes cases as base64 does, and is not an absolute path.
+  private static func looksRandom(_ word: ArraySlice<UInt8>) -> Bool {
+    let folder = word.dropFirst().prefix { $0.isLowercase }
+    if word.first == UInt8(ascii: "/"), word.dropFirst(folder.count + 1).first == UInt8(ascii: "/"), folder.count > 1 {
+      return word.split(separator: UInt8(ascii: "/")).last.map { $0.count >= shortestSecret && looksRandom($0) }
+        ?? false
+    }
+    let rarer = min(word.count(where: \.isLowercase), word.count(where: \.isUppercase))
+    return rarer * (word.contains(where: \.isDigit) ? 10 : 5) >= word.count
+  }
+
+  /// Whether a word is a UUID, or is long and of one case without any separator, as in hexadecimal. Numbers are not.
+  private static func looksLikeOneWord(_ word: ArraySlice<UInt8>) -> Bool {
+    let isUUID = word.count == 36 && word.split(separator: UInt8(ascii: "-")).map(\.count) == [8, 4, 4, 4, 12]
+    let isOneCase = !word.contains(where: \.isLowercase) || !word.contains(where: \.isUppercase)
+    let isNumber = word.dropFirst(2).allSatisfy(\.isDigit)
+    return isUUID || word.count >= shortestSecret && word.allSatisfy(\.isAlphanumeric) && isOneCase && !isNumber
+  }
 
   /// The text as the value of a label in Prometheus' text format, without its quotes.
   public static func label(_ text: String) -> String {
@@ -102,4 +138,11 @@ public enum UntrustedText {
     (scalar.properties.isAlphabetic && !scalar.properties.isDefaultIgnorableCodePoint)
       || ("0"..."9").contains(scalar) || ".-_:/@+[]".unicodeScalars.contains(scalar)
   }
+}
+
+extension UInt8 {
+  fileprivate var isDigit: Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(self) }
+  fileprivate var isLowercase: Bool { (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(self) }
+  fileprivate var isUppercase: Bool { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(self) }
+  fileprivate var isAlphanumeric: Bool { isDigit || isLowercase || isUppercase }
 }

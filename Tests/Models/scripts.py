@@ -17,7 +17,7 @@ class ScriptedWorld(World):
 
     def __init__(self, bug):
         self.lose = nothing
-        self.sync_times = {}  # by name
+        self.sync_times, self.vote_delay = {}, 0  # by name; for each vote
         super().__init__(1, bug, followers=1)
         self.run(200)
 
@@ -25,7 +25,9 @@ class ScriptedWorld(World):
         return self.sync_times.get(voter.name, 0.1)
 
     def send(self, sender, name, message):
-        if not self.lose(sender, name, message[0]):
+        if self.vote_delay and message[0] == "vote":
+            self.later(self.vote_delay, None, super().send, sender, name, message)
+        elif not self.lose(sender, name, message[0]):
             super().send(sender, name, message)
 
     def play(self, lose=nothing, duration=200):
@@ -203,8 +205,14 @@ def ready_before_commit(world):
 
 
 def fixed_cap(world):
-    world.slow_down(3000)
+    world.slow_down(0.1)
+    world.vote_delay = 3000  # Rounds are slow, and no voter's own disk tells it so.
     return world.adds(*world.voters, timeout=60_000)
+
+
+def ignores_own_disk(world):
+    world.slow_down(1000)
+    return world.adds(*world.voters, timeout=4000)
 
 
 def failed_for_good(world):
@@ -279,7 +287,7 @@ SCRIPTS = {
     for script in (
         *(read_from_prepare, retry_after_reconfiguration, last_forwarding_token_only, answer_before_sync, below_known, vacate_at_once),
         *(ready_without_seat, ready_before_commit, fixed_cap, failed_for_good, quorum_not_measured, ballots_need_quorum),
-        *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited),
+        *(newer_forwarding_token, round_below_known, forget_claim, forget_while_awaited, ignores_own_disk),
         *(takeover_restarts_count, only_proposer_ends, end_not_retried, time_left_not_sent, time_left_not_stored),
     )
 } | {"datagram_without_stamp": below_known, "any_commit_resets_timeout": fixed_cap}

@@ -42,8 +42,8 @@ class Namespace:
         shutil.copytree(ROOT / "deploy", deploy := self.directory / "deploy", ignore=shutil.ignore_patterns("keys", ".build*"))
         name, _, tag = IMAGE.rpartition(":")
         self.edit("deploy/kubernetes/kustomization.yaml", images=[{"name": "unum", "newName": name, "newTag": tag}])
-        sidecar = deploy / "examples/kubernetes-sidecar/deployment.yaml"
-        sidecar.write_text(re.sub(r"image: unum:\S+", f"image: {IMAGE}", sidecar.read_text()))
+        for recipe in deploy.glob("examples/*/deployment.yaml"):
+            recipe.write_text(re.sub(r"image: unum:\S+", f"image: {IMAGE}", recipe.read_text()))
         (program := self.directory / "unum").write_text(f'#!/bin/sh\nexec docker run --rm --network none {IMAGE} "$@"\n')
         program.chmod(0o755)
 

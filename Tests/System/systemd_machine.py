@@ -1,4 +1,4 @@
-"""A container with a real systemd, which boots in a second. It has only loopback, and nothing that it does stays."""
+"""A container with a real systemd, which boots in a second. Nothing that it does outlasts the test."""
 
 import contextlib
 import os
@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from conftest import Host
 from loopback import ENVIRONMENT, ROOT, run, until
 
 NAMESPACES = ["--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup"]
@@ -14,8 +15,31 @@ ROOTS_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Machine:
-    def __init__(self, systemd):
-        self.enter = ["nsenter", "--target", systemd, *NAMESPACES, "env", f"PATH={ROOTS_PATH}", "sh", "-ec"]
+    """The system whose files are in a directory, on a host of the network. The host keeps its changed files between boots."""
+
+    def __init__(self, host, system, group):
+        self.host, self.system, self.group = host, system, group
+        (work := host.network.directory / f"{host.name}.boot").mkdir()
+        # The upper layer of an overlay must not be on an overlay, as it would be if this machine is a container.
+        host.run(f"mount -t tmpfs tmpfs {work}; cd {work}; mkdir upper work root")
+        self.work, self.process, self.enter = work, None, None
+
+    def boot(self):
+        own = [kind for kind in NAMESPACES if kind != "--net"]
+        self.process = self.host.network.spawn([
+            "sh", "-c", f'echo $$ > {self.group}/cgroup.procs && exec "$@"', "-", *self.host.enter, "unshare", *own, "--kill-child",
+            ROOT / "Tests/System/boot_systemd", self.work, self.system])
+        children = pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
+        systemd = until(lambda: self.process.poll() is not None or children.read_text().strip())
+        self.enter = ["nsenter", "--target", str(systemd), *NAMESPACES, "env", f"PATH={ROOTS_PATH}", "bash", "-ec"]
+        until(lambda: self.process.poll() is not None or self.can("grep -x systemd /proc/1/comm; systemctl is-active basic.target"), 60)
+
+    def reboot(self):
+        self.can("systemctl reboot")
+        self.process.wait(60)
+        remove_groups(self.group)
+        self.group.mkdir()
+        self.boot()
 
     def run(self, script, text=None):
         return run([*self.enter, script], env=ENVIRONMENT, input=text)
@@ -50,36 +74,29 @@ class Machine:
         until(lambda: self["MainPID"] not in (old, "0"))
 
 
+def remove_groups(top):
+    until(lambda: subprocess.run(["find", top, "-depth", "-type", "d", "-delete"], capture_output=True).returncode == 0)
+
+
 @contextlib.contextmanager
-def control_group():
-    """A new one, because systemd takes the one that it starts in for the whole tree."""
+def booted(network, system, address=None):
+    """Boots the system whose files are in this directory. Without an address, it has only loopback."""
     mounted = run("findmnt --noheadings --first-only --types cgroup2 --output TARGET || true")
     if not mounted or not os.access(mounted, os.W_OK):
         pytest.skip("systemd needs root, and control groups that can be changed")
-    (made := pathlib.Path(mounted, f"unum-test-{os.getpid()}")).mkdir(exist_ok=True)
+    host = network.host(address) if address else Host(network, "machine")
+    # A new control group, because systemd takes the one that it starts in for the whole tree.
+    (group := pathlib.Path(mounted, f"unum-test-{os.getpid()}-{host.name}")).mkdir(exist_ok=True)
+    machine = Machine(host, system, group)
     try:
-        yield made
+        machine.boot()
+        # If even this does not start, the fault is not in our unit.
+        if not machine.can("systemd-run --property Type=oneshot -p DynamicUser=yes -p PrivateUsers=yes -p PrivateDevices=yes "
+                           "-p ProcSubset=pid -p ProtectSystem=strict -p SystemCallFilter=@system-service /bin/true"):
+            pytest.skip("systemd cannot run a confined unit on this machine")
+        yield machine
     finally:
-        until(lambda: subprocess.run(["find", made, "-depth", "-type", "d", "-delete"], capture_output=True).returncode == 0)
-
-
-@contextlib.contextmanager
-def booted(network, system):
-    """Boots the system whose files are in this directory."""
-    (work := network.directory / "boot").mkdir()
-    with control_group() as group:
-        boot = network.spawn(["sh", "-c", f'echo $$ > {group}/cgroup.procs && exec "$@"', "-", "unshare", *NAMESPACES, "--kill-child",
-                              ROOT / "Tests/System/boot_systemd", work, system])
-        try:
-            children = pathlib.Path(f"/proc/{boot.pid}/task/{boot.pid}/children")
-            systemd = until(lambda: boot.poll() is not None or children.read_text().strip())
-            machine = Machine(str(systemd))
-            until(lambda: boot.poll() is not None or machine.can("grep -x systemd /proc/1/comm; systemctl is-active basic.target"), 60)
-            # If even this does not start, the fault is not in our unit.
-            if not machine.can("systemd-run --property Type=oneshot -p DynamicUser=yes -p PrivateUsers=yes -p PrivateDevices=yes "
-                               "-p ProcSubset=pid -p ProtectSystem=strict -p SystemCallFilter=@system-service /bin/true"):
-                pytest.skip("systemd cannot run a confined unit on this machine")
-            yield machine
+        if machine.can("true"):
             print(machine.journal())
-        finally:
-            boot.kill()
+        machine.process.kill()
+        remove_groups(group)

@@ -3,7 +3,9 @@
 import os
 import pathlib
 import queue
+import select
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -21,11 +23,15 @@ class Watch:
     """A running `unum watch`. It and its command print into one queue of lines."""
 
     def __init__(self, command, directory):
-        self.directory, self.lines = directory, queue.Queue()
+        self.directory, self.lines, self.successes = directory, queue.Queue(), queue.Queue()
         self.process = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", *command], cwd=directory, env=ENVIRONMENT | {"INHERITED": "yes"},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        threading.Thread(target=lambda: [self.lines.put(line.strip()) for line in self.process.stdout], daemon=True).start()
+        threading.Thread(target=self.read, daemon=True).start()
+
+    def read(self):
+        for line in self.process.stdout:
+            (self.successes if " succeeded, for " in line else self.lines).put(line.strip())
 
     def line(self):
         return self.lines.get(timeout=PATIENCE)
@@ -72,6 +78,20 @@ def test_the_command_runs_at_the_start_and_for_each_other_value_after_the_file_h
         assert os.path.samestat(os.fstat(first.fileno()), (tmp_path / "value").stat())
     changed = node.ask("POST /set/-2").stamp
     assert one.line() == f"{changed} [1] -2 yes"
+    assert [one.successes.get(timeout=PATIENCE) for _ in "12"] == [f"unum: sh succeeded, for the value {value}" for value in (1, -2)]
+
+
+@pytest.mark.parametrize("script", [None, GATED], ids=["file", "command"])
+def test_systemd_hears_that_it_is_ready_once_the_file_is_written_and_a_run_has_succeeded(watch, tmp_path, script):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0unum-test-{os.getpid()}")
+        one = watch("--file", "value", script=script, before=["env", f"NOTIFY_SOCKET=@unum-test-{os.getpid()}"])
+        for status in (3, 0) if script else ():
+            until(lambda: one.line() == "1 after []")
+            assert not select.select([manager], [], [], 0)[0]
+            one.end_run(status)
+        manager.settimeout(PATIENCE)
+        assert manager.recv(99) == b"READY=1" and (tmp_path / "value").read_text() == "1\n"
 
 
 def test_changes_during_a_run_reach_the_file_at_once_and_become_one_run(node, watch):

@@ -55,7 +55,8 @@ def test_each_operation_takes_the_format_that_generated_clients_send(start, docu
     for method, path, parameters, _ in operations(document):
         assert [one["schema"].get("default") for one in parameters if one["name"] == "format"] == ["json"], path
         line = f"{method} {filled(path)}?format=json"
-        assert node.connect().send(line, body="5" * (path in ("/set", "/add"))).head().status == 200, line
+        status = node.connect().send(line, body="5" * (path in ("/set", "/add"))).head().status
+        assert status == 200 or (status, path[:6]) == (503, "/check"), line
 
 
 def test_the_document_describes_the_status_the_fields_and_the_json_of_each_answer(node, start, document):

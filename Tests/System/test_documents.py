@@ -40,7 +40,7 @@ ELSEWHERE = {
     r"deploy/chaos": "test_chaos.py",
     r"deploy/package|apt-get \w+ \S*unum|tar .*unum-": "test_package.py",
     r".* /etc/default/unum|systemctl enable --now unum|unum \w+ .*localhost:808[12]$": "test_systemd.py and test_package.py",
-    r".*(deploy/examples/nginx-maintenance|\bweb[12]\b)": "test_watch_recipes.py",
+    r"systemd-sysusers|.*(unum@limits|unum-limits)": "test_systemd.py and test_package.py",
 }
 # What runs in place of the reader's words: the program under test, and an end for a stream.
 STAND_INS = {r"^(swift run (-c release )?|\.build/release/)unum": "unum", r"^curl -N .*": r"\g<0> --max-time 1 || true"}
@@ -91,7 +91,7 @@ def blocks(path):
         elif token.info == "console":
             yield [Command(*part.split("\n", 1)) for part in re.split(r"^\$ ", token.content, flags=re.M)[1:]]
         elif token.type in ("fence", "code_block"):
-            assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab"), f"its language is unknown: {token.content}"
+            assert token.info in ("text", "swift", "yaml", "ini", "promql", "crontab", "nginx", "caddy"), token.content
 
 
 def spans(path, kind):
@@ -182,6 +182,8 @@ class Reader:
 
 @each_document
 def test_commands_print_what_is_shown(path, network, tmp_path):
+    if path.name == "Production.md":
+        return  # test_package.py types it, on three machines.
     reader = Reader(network, tmp_path)
     for commands in blocks(path):
         reader.follow([command for command in commands if not command.is_elsewhere])
@@ -236,7 +238,7 @@ def test_the_guide_has_every_route_and_status(node):
 
 
 def test_the_guide_has_every_metric_and_reason_for_a_drop(start):
-    page = start(disk=True, keys=unum("keygen")).writable().ask("GET /metrics").text
+    page = start("--size", "1", disk=True, keys=unum("keygen")).writable().ask("GET /metrics").text
     voter = start("--voters", "a", name="a", disk=True).writable()
     assert voter.ask("POST /set/1?for=1h").status == 200
     page += voter.ask("GET /metrics").text

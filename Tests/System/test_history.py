@@ -110,12 +110,12 @@ def test_the_command_lists_the_writes_of_all_members_and_what_a_partition_overwr
     two.reload("tokens", f"admin {'y' * 24}")
     until(lambda: two.ask("GET /history", ADMIN).status == 401)
     done = unum("history", "--json", **variables)
-    assert done.returncode == 0 and "the list lacks what n2 knows: This node does not know the token" in done.stderr
+    assert done.returncode == 1 and "the list lacks what n2 knows: This node does not know the token" in done.stderr
     assert brief(json.loads(done.stdout)["entries"], "origin")[-2:] == [("1.5", "client"), ("2.4", "notifier")]
 
     # Whoever names an https address does not want the token to go anywhere else in clear.
     done = unum("history", three.url, "https://127.0.0.1:9", **variables)
-    assert "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
+    assert done.returncode == 1 and "written by" not in done.stdout and "what n1 knows: add its address" in done.stderr
 
 
 def test_commands_that_lack_a_token_say_how_a_command_gets_one(start, tmp_path):

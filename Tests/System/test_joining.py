@@ -12,7 +12,7 @@ from loopback import JSON, PROGRAM, meanwhile, run, until, unum
 
 def await_refusal(node, reason):
     until(lambda: reason in (answer := node.ask("GET /readyz")).text and answer.status == 503)
-    assert node.ask("POST /set/1").status == 503 and node.stamp() == "0.42"
+    assert node.ask("POST /set/1").status == 503 and node.ask("GET /get").fields.get("etag") in (None, '"0.42"')
 
 
 def test_a_node_that_nobody_reaches_says_so_and_is_not_ready(start):

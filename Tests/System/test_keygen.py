@@ -67,15 +67,12 @@ def test_an_option_for_one_file_wins_and_a_variable_does_not_win_over_the_option
     assert unum(["members", node.url], UNUM_SECRETS_DIR=str(secrets), UNUM_TOKEN_FILE=wrong).returncode == 1
 
 
-def test_a_client_trusts_the_authority_and_sends_no_token_without_tls(start, secrets):
+def test_a_client_trusts_the_authority(start, secrets):
     for name, text in ("tls.crt", GOOD.chain), ("tls.key", GOOD.key_text()), ("ca.crt", ROOT.chain):
         write_secret(secrets / name, text)
     node = start("--secrets-dir", secrets, "--https", "127.0.0.1:0")
     port = until(lambda: re.search(r"HTTPS 127.0.0.1:(\d+)", node.log()))[1]
     assert unum(["members", f"https://localhost:{port}", "--secrets-dir", secrets]).returncode == 0
-    # The last two go on to other machines.
-    for command in ["get"], ["history"], ["health", "--voter", "a"]:
-        assert f"{node.url} does not use TLS" in complaint(unum([*command, node.url], UNUM_SECRETS_DIR=str(secrets)), 64)
     until(lambda: unum(["health", "--http", node.url.removeprefix("http://"), "--secrets-dir", secrets]).returncode == 0)
 
 

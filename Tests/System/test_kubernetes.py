@@ -243,6 +243,10 @@ def test_pods_serve_a_renewed_certificate_without_a_restart(namespace):
             until(lambda: certificates() == {new}, PATIENCE)
 
 
+def test_one_write_drains_a_fleet_and_another_brings_it_back(namespace):
+    namespace.follow(*blocks(ROOT / "deploy/examples/kubernetes-drain/README.md"))
+
+
 @nightly
 def test_the_sidecar_follows_the_value_through_a_restart_of_the_nodes(deployed):
     ((*deploy, write, read),) = blocks(ROOT / "deploy/examples/kubernetes-sidecar/README.md")

@@ -118,7 +118,7 @@ def test_each_reason_not_to_run_has_its_status(voter, node):
 
 
 @pytest.mark.parametrize("caller", [
-    'exec "$@"',
+    'UNUM_FENCING_TOKEN_FILE=a UNUM_VALUES=b exec "$@"',
     'ulimit -Sn 12; umask 077; exec nice -n 7 ionice -c3 taskset 1 "$@"',
     """exec 3< /dev/zero 5> /dev/null 200< /; ulimit -Sn 100 -Ss 4000; exec env $'WORD=\\xe9' $'\\xff.x=' "$@" $'\\xe9' '' """,
     'exec 2>&-; exec chrt --batch 0 env --ignore-signal=HUP,CHLD,PIPE --block-signal=TERM "$@"',
@@ -217,9 +217,11 @@ def test_what_a_command_leaves_behind_is_ended_before_the_release(lock):
 
 
 @pytest.mark.slow
-def test_without_answers_the_group_gets_notice_and_is_gone_before_nine_tenths(lock, voter):
+def test_without_answers_the_group_gets_notice_and_is_gone_before_nine_tenths_even_while_it_stops(lock, voter):
     holder = lock(STUBBORN, "--for", "4s")
     child = int(holder.stdout.readline())
+    holder.terminate()
+    assert holder.stdout.readline() == "notice\n"
     first = state(voter)["generation"]
     until(lambda: state(voter)["generation"] > first)
     renewed = time.monotonic()
@@ -260,11 +262,21 @@ def test_addresses_in_two_clusters_need_the_name_of_one(voter, start):
     other = start("--cluster", "other", "--voters", "a", "--initial", "0", name="a", disk=True)
     until(lambda: other.ask("GET /get?linearizable").status == 200)
     assert "with --cluster" in complaint(unum(f"lock {other.url} {voter.url} -- echo ran"), UNAVAILABLE)
+    # A first address that is slow still decides.
+    voter.process.send_signal(signal.SIGSTOP)
+    with subprocess.Popen([PROGRAM, "lock", voter.url, other.url, "--", "true"], stderr=subprocess.PIPE, text=True) as slow:
+        until(lambda: other.metrics().get('unum_http_requests_total{route="readyz",status="200"}') == 2)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            slow.wait(0.8)
+        voter.process.send_signal(signal.SIGCONT)
+        assert "another cluster than 'unum'" in slow.stderr.read()
     assert unum(f"lock --cluster unum {other.url} {voter.url} -- echo ran").stdout == "ran\n" and other.stamp() == "0.0"
 
 
 def test_a_waiter_takes_the_lock_of_a_cluster_that_has_started_over(network, tmp_path):
+    # Its watch gets no answer, so only the answers of the voters count.
     node = network.host("10.0.0.1/24").start("--voters", "h1", INITIAL_VALUE="50.1", DATA_DIR=str(tmp_path / "old"))
+    node.host.drop(f"tcp dport 8080 @ih,0,80 0x{b'GET /watch'.hex()}")
     waiter = network.spawn([*node.host.enter, PROGRAM, "lock", "--", "true"], stderr=subprocess.PIPE, text=True)
     until(lambda: "waiting" in waiter.stderr.readline())
     node.start(INITIAL_VALUE="0", DATA_DIR=str(tmp_path / "new"))
@@ -348,7 +360,7 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
     append = f"echo $UNUM_FENCING_TOKEN $0 $PPID >> {file}"
     script = f"trap '' TERM; (until rm {tmp_path}/end 2> /dev/null; do {append}; sleep 0.02; done) & wait"
     for index, host in enumerate(hosts):
-        host.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.54\n")
+        host.resolver.write_text("nameserver 10.0.0.53\noptions timeout:1 attempts:1\n")
         line = shlex.join([PROGRAM, "lock", "--for", f"{lease}s", "nodes", "--", "sh", "-c", script, str(index)])
         network.spawn([*host.enter, "sh", "-c", f"while :; do setpriv --pdeathsig KILL {line}; sleep 0.1; done"])
 
@@ -371,10 +383,12 @@ def test_five_contenders_never_overlap_and_the_lock_is_lost_and_left_free_only_w
         node.start()
         until(lambda: node.ask("/get?linearizable").status == 200)
 
-    # A holder keeps its lock through a silent name server, nodes at new addresses, and slow disks.
+    # A holder keeps its lock through silent name servers, nodes at new addresses, and slow disks.
     first = holder()
     servers[0].drop("udp dport 53")
-    await_renewals(8)
+    await_renewals(9)
+    for host in hosts:
+        host.resolver.write_text("nameserver 10.0.0.53\nnameserver 10.0.0.54\n")
     for index, node in enumerate(nodes):
         addresses[index] = f"10.0.0.{index + 21}"
         node.kill()

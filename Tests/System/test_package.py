@@ -1,5 +1,7 @@
 """What `deploy/package` makes, and the life of the package on a clean system with a real systemd."""
 
+import contextlib
+import json
 import os
 import platform
 import re
@@ -10,6 +12,7 @@ import pytest
 
 from loopback import IMAGE_FILES, PROGRAM, ROOT, run, tool, until
 from systemd_machine import booted
+from test_documents import GUIDE, blocks
 
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("package")]
 
@@ -46,7 +49,7 @@ def clean_system(made, tmp_path_factory):
     system, folder = platform.freedesktop_os_release(), tmp_path_factory.mktemp("system")
     sources = run(["apt-get", "indextargets", "--format", "deb $(REPO_URI) $(RELEASE) main", "Created-By: Packages", "Component: main",
                    f"Origin: {system['ID'].title()}"])
-    run(["unshare", "--mount", tool("mmdebstrap"), "--variant=apt", "--include=systemd", "--dpkgopt=force-unsafe-io",
+    run(["unshare", "--mount", tool("mmdebstrap"), "--variant=apt", "--include=systemd,nginx,curl", "--dpkgopt=force-unsafe-io",
          system["VERSION_CODENAME"], folder, "-"], input="\n".join(sorted(set(sources.splitlines()))), within=900)
     yield folder
     shutil.rmtree(folder)
@@ -68,7 +71,11 @@ def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_pa
     for copy in "usr", "unum-*":
         run(f"cmp {copy}/bin/unum {PROGRAM} && cmp {copy}/share/doc/unum/NOTICES.txt {made}/*.NOTICES.txt", cwd=tmp_path)
     depends = run(f"dpkg-deb --field {made}/*.deb Depends")
-    assert re.fullmatch(r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g", depends)
+    assert re.fullmatch(r"libc6 \(>= 2\.3[45]\), libgcc-s1 \(>= [\d.]+\), libstdc\+\+6 \(>= 1[12]\), zlib1g, systemd .*", depends)
+
+
+def test_lintian_finds_no_error(made):
+    run([tool("lintian"), "--fail-on", "error", *made.glob("*.deb")])
 
 
 def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
@@ -128,7 +135,7 @@ def upgrade(machine):
 
 def start_cluster(machine):
     machine.run("echo 127.0.0.1 localhost node1 node2 node3 > /etc/hosts; echo ADVERTISE_ADDR=127.0.0.1 >> /etc/default/unum")
-    machine.run(documented("deploy/README.md", "printf .* >> /etc/default/unum"))
+    machine.run("printf '%s\\n' CLUSTER_NAME=limits CLUSTER_SIZE=3 CLUSTER_ADDR=node1,node2,node3 >> /etc/default/unum")
     for name, (gossip, http) in INSTANCES.items():
         machine.run(f"cat /etc/default/unum - > /etc/default/unum@{name}", f"BIND_ADDR=0.0.0.0:{gossip}\nHTTP_ADDR=0.0.0.0:{http}\n")
     machine.run(f"systemctl enable --now {UNITS}")
@@ -174,7 +181,72 @@ def test_the_value_survives_an_upgrade_and_a_removal_but_not_a_purge(machine):
 
 
 def test_the_archive_brings_a_unit_that_runs(machine):
-    machine.run(documented("deploy/README.md", "tar -xf"))
+    machine.run(documented("deploy/README.md", "tar -xf") + "; " + documented("deploy/README.md", "systemd-sysusers"))
     machine.run("cp /usr/local/share/doc/unum/unum.default /etc/default/unum")
     start_cluster(machine)
     await_value(machine, 42)
+    machine.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
+    assert machine.run("cat /var/lib/unum-watch/file/value") == "42"
+
+
+@pytest.fixture
+def hosts(network, clean_system):
+    """The guide's three hosts."""
+    with contextlib.ExitStack() as stack:
+        machines = [stack.enter_context(booted(network, clean_system, f"10.0.0.{number}/24")) for number in (1, 2, 3)]
+        for number, machine in enumerate(machines, 1):
+            machine.run(f"hostname node{number}; hostname > /etc/hostname; cat > /etc/hosts",
+                        "127.0.0.1 localhost\n" + "".join(f"10.0.0.{other} node{other}\n" for other in (1, 2, 3)))
+        yield machines
+
+
+def test_the_guide_leads_to_a_switch_that_survives_a_revocation_reboots_and_a_restore(network, hosts, made, tmp_path):
+    prepare, start, members, switch, trial, hand_out, revoke, token, backup, lose, restore = blocks(GUIDE / "Production.md")
+    assert (len(start), len(switch)) == (4, 3)
+
+    def on_all(commands):
+        for command in commands:
+            for machine in hosts:
+                apt(machine, f"true; cd /root; {command.line}")
+
+    def follow(commands, machine=hosts[0]):
+        for command in commands:
+            until(lambda command=command: command.fits(machine.run(f"cd /root; {command.line} || echo failed")))
+
+    def try_switch(machine):
+        for value, page in (1, "We will be back soon."), (0, "Welcome."):
+            until(lambda value=value: machine.can(f"unum set {value} --wait 3 --secrets-dir /etc/unum"))
+            until(lambda page=page: machine.run("curl -s node1 node2 node3 || true").splitlines() == [page] * 3)
+
+    # `deploy/package` has run, and `put` stands in for scp.
+    (tmp_path / ".build-package").mkdir()
+    run(f"ln -s {ROOT}/deploy .; cp {made}/* .build-package\n" + "\n".join(command.line for command in prepare[1:-1]), cwd=tmp_path)
+    for machine in hosts:
+        for file in (file for file in (tmp_path / "setup").rglob("*") if file.is_file()):
+            machine.put(file, f"/root/{file.relative_to(tmp_path)}")
+    on_all(start)
+    follow(members)
+    on_all(switch)
+    follow(trial + hand_out)
+    on_all(revoke)
+    until(lambda: not any(hosts[0].can(f"unum get --secrets-dir /root/writer https://node{number}:8443") for number in (1, 2, 3)))
+    assert hosts[0].run(f"cd /root; {hand_out[1].line} 2>&1 || true").startswith("unum: the node does not know this token")
+
+    client = network.host("10.0.0.9/24")
+    client.names({f"node{number}": [f"10.0.0.{number}"] for number in (1, 2, 3)})
+    (tmp_path / "prometheus.yaml").write_text(
+        "global: {scrape_interval: 1s}\n" + re.search(r"(?s)```yaml\n(.*?)```", (GUIDE / "Production.md").read_text())[1])
+    (tmp_path / "unum.token").write_text(hosts[0].run(token[0].line))
+    run("cp deploy/monitoring/alerts.yaml setup/secrets/tls.crt .", cwd=tmp_path)
+    network.spawn([*client.enter, tool("prometheus"), f"--config.file={tmp_path}/prometheus.yaml", f"--storage.tsdb.path={tmp_path}/data"])
+    query = "curl -s localhost:9090/api/v1/query -d 'query=unum_cluster_size==3' || echo {}"
+    until(lambda: len(json.loads(client.run(query).replace("Service Unavailable", "{}")).get("data", {}).get("result", [])) == 3, 60)
+
+    for machine in hosts:
+        machine.reboot()
+        try_switch(machine)
+    follow(backup)
+    on_all(lose)
+    follow(restore)
+    try_switch(hosts[2])
+    assert "succeeded, for the value 1" in hosts[1].journal()

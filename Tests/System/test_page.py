@@ -83,7 +83,7 @@ def test_a_write_on_one_page_shows_on_another_and_so_does_a_death(local, start, 
     first.switch_to.active_element.send_keys(Keys.TAB)
     first.switch_to.active_element.send_keys("-12", Keys.ENTER)
     until(lambda: first["number"].text == last["number"].text == "-12")
-    until(lambda: re.search(r"on 6 of 6 after .*predicts", first["receipt"].text))
+    until(lambda: re.search(r"on 6 of 6 after [\d.]+ ms\.$", first["receipt"].text))
     until(lambda: last.colours() == ["green"] * 6)
 
     victim.kill()
@@ -113,6 +113,25 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     until(lambda: page["origin"].text == "Generation 5, the end of a timed write")
     page.all("#history summary")[0].click()
     until(lambda: "1 (for 2h, then -7)" in page["entries"].text and "the end of a timed write" in page["entries"].text)
+
+
+def test_on_a_phone_the_page_makes_a_timed_write_asks_before_it_cancels_one_and_has_a_readable_history(start, browse, tmp_path):
+    node = start("--cluster", "shop").writable()
+    page = browse(node.url, setDeviceMetricsOverride={"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": True})
+    for name, text in ("for", "1h30m"), ("then", "-2"), ("new", "1" + Keys.ENTER):
+        page[name].send_keys(text)
+    until(lambda: page.title == "shop: 1 · Unum" and page["new"].get_attribute("value") == "")
+    page["new"].send_keys("5")
+    for answer, stamp in ("dismiss", "2.1.5400000.-2"), ("accept", "4.5"):
+        page["new"].send_keys(Keys.ENTER)
+        assert "cancels that timer" in page.switch_to.alert.text
+        getattr(page.switch_to.alert, answer)()
+        until(lambda stamp=stamp: node.stamp() == stamp)
+    page.all("#history summary")[0].click()
+    until(lambda: "1 (for 1h 30m, then -2)" in page["entries"].text)
+    assert max(page.each("#entries td", "it.offsetHeight")) < 30 and page.each("html", "it.scrollWidth") == [360]
+    page.all("#past")[0].screenshot(str(tmp_path / "history.png"))
+    page.all("#value")[0].screenshot(str(tmp_path / "value.png"))
 
 
 def see(page, words, picture):
@@ -160,6 +179,7 @@ def test_a_suspect_is_amber_and_a_node_that_hangs_is_not_live(start, browse, tmp
 def test_the_page_says_why_its_node_is_not_ready_or_cannot_write(start, browse, tmp_path):
     page = browse(start("--size", "3", "--join", "127.0.0.1:9").url)
     see(page, "Not ready", tmp_path / "unready.png")
+    until(lambda: page["copies"].text == "This node does not know the value yet." and page.title == "unum: ? · Unum")
     first = start("--voters", "a,b,c", name="a", disk=True)
     others = [start("--voters", "a,b,c", "--join", first.address, name=name, disk=True) for name in "bc"]
     page.get(first.writable().url)
@@ -325,6 +345,9 @@ not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", 503, 504]
 [[operations]]
 include-path-regex = "^/add"
 parameters = { "query.wait" = "majority", "header.If-Match" = "*" }
+[[operations]]
+include-path-regex = "^/check"
+parameters = { "query.else" = "403" }
 [[operations]]
 include-path = "/get"
 parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizable" = "" }

@@ -109,7 +109,7 @@ OWN_STREAM = "$(stat --dereference --format %d:%i /proc/self/fd/2)"
 
 
 @pytest.mark.parametrize("stream, options, form", [
-    (OWN_STREAM, "", r"<6>\S+ info .*|<5>\S+ notice .*|<4>\S+ warning .*"), (OWN_STREAM, "--log-format json", "{.*"),
+    (OWN_STREAM, "", r"<6>info .*|<5>notice .*|<4>warning .*"), (OWN_STREAM, "--log-format json", "{.*"),
     (OWN_STREAM, "--size x", "<3>unum: .*"), ("1:2", "", r"\d.*"), ("", "", r"\d.*"), ("x", "", r"\d.*")])
 def test_only_the_journal_gets_priorities(spawn, stream, options, form):
     node = spawn(f"{LOOPBACK} {options}", shell(f'JOURNAL_STREAM={stream} exec "$@"'))
@@ -132,9 +132,9 @@ def test_the_service_manager_hears_of_the_start_the_state_and_the_stop(start, tm
         hears("READY=1 STATUS=Value 42, generation 0; 1 of 1 members active")
         assert node.ask("GET /readyz").status == node.ask("POST /set/5").status == 200
         other = start("--join", node.address)
-        hears("WATCHDOG=1 STATUS=Value 5, generation 1; 2 of 2 members active")
+        hears("STATUS=Value 5, generation 1; 2 of 2 members active")
         other.kill()
-        hears("WATCHDOG=1 STATUS=Value 5, generation 1; 1 of 2 members active")
+        hears("STATUS=Value 5, generation 1; 1 of 2 members active. Cut off: no other member is active, so the value may be out of date")
         node.process.terminate()
         hears("STOPPING=1 STATUS= EXTEND_TIMEOUT_USEC=11000000")
         hears("WATCHDOG=1")

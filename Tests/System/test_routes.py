@@ -123,7 +123,7 @@ def test_probes_and_members_have_their_published_keys(node):
     assert node.ask("GET /readyz", JSON).json.keys() == {"ready", "reason"}
     stamp = node.ask(f"POST /set/{LARGEST}", JSON).json
     found = node.ask("GET /members", JSON).json
-    assert found.keys() == set("members stamp convergence sets overwritten_writes unknown_writes local_health".split())
+    assert found.keys() == set("cluster members stamp convergence sets overwritten_writes unknown_writes local_health".split())
     [member] = found["members"]
     assert member.keys() == set("""name address http_port status version incarnation generation value text last_heard_ms rtt_ms
         convergence self""".split())
@@ -142,14 +142,6 @@ def test_a_stamp_comes_with_the_name_of_its_cluster_which_can_be_passed_back(sta
         name = node.connect().send(line).head().fields.get("unum-cluster", "")
         assert urllib.parse.unquote_plus(name) == "a b&c+é"
         assert node.ask(f"GET /get?cluster={name}").status == 200
-
-
-def test_a_node_that_is_not_ready_answers_reads_and_says_so(start):
-    node = start("--size", "3", "--join", "127.0.0.1:9")
-    assert node.ask("GET /livez").status == 200
-    answer = node.ask("GET /get")
-    assert (answer.status, answer.text, answer.fields.get("unum-state")) == (200, "42", "unready")
-    assert node.ask("GET /readyz", JSON).problem == node.ask("POST /set/5", JSON).problem == (503, "not_ready")
 
 
 def test_a_read_shows_a_new_state_at_once_although_the_value_is_the_same_and_draining_is_none(start):

@@ -22,6 +22,7 @@ def installed(network):
         machine.put(PROGRAM, "/usr/bin/unum")
         for unit in UNIT, TEMPLATE:
             machine.put(unit, f"/etc/systemd/system/{unit.name}")
+        machine.run("systemd-sysusers -", (UNIT.parent / "unum.sysusers").read_text())
         yield machine
 
 
@@ -45,13 +46,13 @@ def test_systemd_understands_every_line_and_finds_the_unit_confined(tmp_path, pa
 
 def test_a_node_has_started_when_it_is_ready_and_logs_to_the_journal(machine):
     assert machine.ask("/get") == "42 200"
-    assert machine["StatusText"] == "Value 42, generation 0; 1 of 1 members active"
+    assert machine["StatusText"].startswith("Value 42, generation 0; 1 of 1 members active. Cut off")
     assert (machine["WatchdogUSec"], machine.run("stat -Lc %a /var/lib/unum")) == ("30s", "700")
     # Threads are counted, because `TasksMax` may have no effect in these namespaces.
     assert machine.ask("/trace").endswith(" 200")
     assert len(machine.run(f"ls /proc/{machine['MainPID']}/task").split()) < int(machine["TasksMax"])
     warnings = until(lambda: machine.journal("--priority warning _COMM=unum"))
-    assert " warning Ready, alone: " in warnings and " info " not in warnings
+    assert "\nwarning Ready, alone: " in warnings and "\ninfo " not in warnings and "Members:" not in machine.journal()
     # The runtime's own messages would come through syslog.
     assert machine.journal("_TRANSPORT=syslog") == ""
 
@@ -72,37 +73,13 @@ def test_the_watchdog_replaces_a_node_that_hangs_and_no_other(machine):
     machine.run("systemd-run /usr/bin/unum --bind 127.0.0.1:7947 --http 127.0.0.1:8081 --join 127.0.0.1")
     machine.restart_with("WatchdogSec=4")
     process = machine["MainPID"]
-    machine.run("systemctl kill --signal HUP unum")
+    machine.run("systemctl reload unum")
     assert machine.ask("/set/6?wait=2") == "6 200"
     until(lambda: machine["StatusText"] == "Value 6, generation 1; 2 of 2 members active")
     # Longer than the watchdog waits.
     time.sleep(5)
     assert machine["MainPID"] == process
     machine.replaces("STOP")
-
-
-def test_the_documents_lines_for_tokens_and_keys_work_and_only_a_restart_brings_new_ones(machine):
-    def give(token):
-        machine.run("install -D -m 600 /dev/stdin /etc/unum/tokens", f"write {token}\n")
-        machine.run("unum keygen | install -m 600 /dev/stdin /etc/unum/keys")
-
-    def accepted():
-        return [token for token in (old, new) if machine.ask("/set/7", f"-H 'Authorization: Bearer {token}'") == "7 200"]
-
-    def encrypting_keys(count):
-        return until(lambda: len(keys := re.findall(r"Keys: (\w{16}) encrypts", machine.journal())) == count and len(set(keys)))
-
-    old, new = "the-first-token-of-this-test", "the-second-token-of-this-test"
-    give(old)
-    page = (ROOT / "deploy/README.md").read_text()
-    machine.restart_with(*re.findall(r"\b(?:LoadCredential|Environment=SECRETS_DIR)=[^`\s]+", page))
-    assert (accepted(), encrypting_keys(1)) == ([old], 1)
-    give(new)
-    machine.run("systemctl kill --signal HUP unum")
-    until(lambda: "SIGHUP: checking the files" in machine.journal())
-    assert (encrypting_keys(1), accepted()) == (1, [old])
-    machine.run("systemctl restart unum")
-    assert (accepted(), encrypting_keys(2)) == ([new], 2)
 
 
 def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
@@ -113,8 +90,8 @@ def test_systemd_gives_up_on_a_node_with_a_wrong_option(machine):
 
 def test_the_template_differs_from_the_unit_only_in_what_belongs_to_an_instance():
     unit, template = ({line for line in path.read_text().splitlines() if not line.startswith("#")} for path in (UNIT, TEMPLATE))
-    assert all("%i" in line for line in template - unit)
-    assert {line.split("=")[0] for line in unit - template} == {"Description", "Environment", "EnvironmentFile", "StateDirectory"}
+    assert all("%i" in line for line in template - unit - {"DynamicUser=yes"})
+    assert {line.split("=")[0] for line in unit - template} == {"Description", "Environment", "EnvironmentFile", "StateDirectory", "User"}
 
 
 def test_the_guides_two_instances_have_their_own_cluster_value_and_user(installed):
@@ -126,7 +103,7 @@ def test_the_guides_two_instances_have_their_own_cluster_value_and_user(installe
     for cluster, port in ("limits", 7951), ("rollout", 7952):
         machine.run(f"systemd-run unum --cluster {cluster} --size 3 --bind 0.0.0.0:0 --http 0.0.0.0:0 --join node1:{port}")
     section = (ROOT / "deploy/README.md").read_text().partition("### Several clusters on one machine")[2]
-    setup, session = re.findall(r"(?s)```\w+\n(.*?)```", section)[:2]
+    setup, session, secure = re.findall(r"(?s)```\w+\n(.*?)```", section)[:3]
     machine.run(setup)
     until(lambda: machine.can("unum health --http 127.0.0.1:8081; unum health --http 127.0.0.1:8082"))
     for command, shown in re.findall(r"\$ (.*)\n(.*)", session):
@@ -135,3 +112,10 @@ def test_the_guides_two_instances_have_their_own_cluster_value_and_user(installe
     assert machine.run("ls /var/lib/private") == "unum@rollout"
     machine.run("systemctl start unum@limits")
     assert len(set(machine.run("stat -Lc %u /var/lib/unum@limits /var/lib/unum@rollout").split())) == 2
+
+    # With secrets of its own, which the other instance may not read, and which a reload replaces.
+    machine.run("cd /root; unum keygen secrets; echo ALONE=yes >> /etc/default/unum@limits\n" + secure)
+    assert machine.can("unum get --secrets-dir /root/secrets :8081") and not machine.can("unum get :8081")
+    assert not machine.can("setpriv --reuid $(stat -Lc %u /var/lib/unum@rollout) --regid 65534 --clear-groups cat /etc/unum@limits/keys")
+    machine.run("sed -i /^admin/d /etc/unum@limits/tokens; systemctl reload unum@limits")
+    until(lambda: "SIGHUP" in machine.journal() and not machine.can("unum get --secrets-dir /root/secrets :8081"))

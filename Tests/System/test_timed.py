@@ -114,13 +114,13 @@ def test_a_notify_carries_the_timer_to_a_node_that_is_no_member(start):
 def test_watchers_flags_hooks_the_history_and_the_log_see_the_end(node, spawn, tmp_path):
     post(node, "/set/1?for=1h&then=0")
     hook = spawn(f"watch {node.url} --file {tmp_path}/value --exec printenv UNUM_VALUE")
-    until(lambda: hook.output() == "1\n")
+    until(lambda: hook.output().splitlines()[::2] == ["1"])
     events = node.watch()
     assert node.ask("POST /ofrep/v1/evaluate/flags/on").json["value"] is True
     stamp, earliest = write_timed(node, 1, 1)
     end = next(event["data"] for event in events if event["data"].get("value") == 0)
     assert time.monotonic() >= earliest and f"{end['generation']}.0" == stamp and "timer" not in end
-    until(lambda: hook.output() == "1\n0\n")
+    until(lambda: hook.output().splitlines()[::2] == ["1", "0"])
     assert (tmp_path / "value").read_text() == "0\n"
     assert node.ask("POST /ofrep/v1/evaluate/flags/on").json["value"] is False
     until(lambda: json.loads(command(node, "history --json"))["entries"][-1]["origin"] == "timer")

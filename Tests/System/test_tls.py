@@ -284,7 +284,7 @@ def test_every_command_that_takes_addresses_speaks_tls(secure, tmp_path):
         assert unum(command, *trust, UNUM_CA_FILE="/overridden")[0] == 0, command
     # Only the node can have said that it has no voters.
     assert "needs voters" in subprocess.run([PROGRAM, "lock", *trust, "--", "true"], capture_output=True, text=True).stderr
-    assert len(asking) > 5 and unum("watch", *trust, "--exec", "sh", "-c", "echo $UNUM_VALUE; kill $PPID") == (0, "-5")
+    assert len(asking) > 5 and unum("watch", *trust, "--exec", "sh", "-c", "echo $UNUM_VALUE; kill $PPID")[1].startswith("-5")
 
 
 def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
@@ -298,7 +298,7 @@ def test_commands_verify_the_authority_and_the_name(secure, tmp_path):
         status, text = unum("get", url, *trust)
         assert status == 2 and "is not trusted" in text and "--ca-file" in text
     for complaint, arguments in {
-            "does not use TLS": [root, url, node.url], "(No such file": ["/missing", url],
+            "does not use TLS": [root, url, "192.0.2.1"], "(No such file": ["/missing", url],
             "no certificate": [tmp_path / "key.pem", url]}.items():
         status, text = unum("get", "--ca-file", *arguments)
         assert status == 64 and complaint in text

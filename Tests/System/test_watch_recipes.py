@@ -1,4 +1,4 @@
-"""The recipes of deploy/examples that act on a change: the maintenance switch with real nginx, and the sidecar's pod as processes."""
+"""A recipe that acts on a change: the sidecar's pod as processes. The maintenance switch is in test_package.py."""
 
 import contextlib
 import os
@@ -9,12 +9,10 @@ import subprocess
 import pytest
 import yaml
 
-from conftest import is_whole
 from loopback import PATIENCE, PROGRAM, ROOT, run, tool, until
 from test_documents import blocks
-from test_proxy import MAIN
 
-MAINTENANCE, SIDECAR = ROOT / "deploy/examples/nginx-maintenance", ROOT / "deploy/examples/kubernetes-sidecar"
+SIDECAR = ROOT / "deploy/examples/kubernetes-sidecar"
 MANIFEST = SIDECAR / "deployment.yaml"
 
 
@@ -27,47 +25,9 @@ def typed(line):
     return f"cd {ROOT}; PATH=/run/bin:$PATH; exec {line}"
 
 
-def test_the_maintenance_switch_turns_two_servers_off_and_on(network, tmp_path):
-    (copy, _, watch), session = blocks(MAINTENANCE / "README.md")
-    hosts = [network.host(f"10.0.0.{number}/24") for number in (1, 2)]
-    nodes = [host.start("--size", "2", "--join", "10.0.0.1,10.0.0.2") for host in hosts]
-    until(lambda: is_whole(nodes))
-    for host in hosts:
-        install(host)
-        host.names({"web1": ["10.0.0.1"], "web2": ["10.0.0.2"]})
-        (prefix := tmp_path / host.name).mkdir()
-        (prefix / "nginx.conf").write_text(MAIN.replace("unum.conf", "site.conf"))
-        host.run(typed(copy.line.replace("/etc/nginx/conf.d", str(prefix))))
-        # In a namespace for processes, so that its workers end with it.
-        network.spawn([*host.enter, "unshare", "--pid", "--kill-child", tool("nginx"), "-e", "stderr", "-p", prefix, "-c", "nginx.conf"])
-        until((prefix / "nginx.pid").exists)
-        # As an earlier cluster may have left it.
-        host.run("touch /run/maintenance")
-        network.spawn([*host.enter, "sh", "-c", typed(watch.line)])
-
-    def statuses():
-        return [host.run(f"curl -s -o /dev/null -w '%{{http_code}} %header{{retry-after}}' http://web{number}/a").strip()
-                for number, host in enumerate(hosts, 1)]
-
-    until(lambda: statuses() == ["200"] * 2)
-    for command in session:
-        until(lambda: command.fits(hosts[0].run(typed(command.line))))
-
-    # A server whose node is gone stays as it is, and catches up later.
-    nodes[1].kill()
-    nodes[0].write(1)
-    until(lambda: statuses() == ["503 120", "200"])
-    nodes[1].start()
-    until(lambda: statuses() == ["503 120"] * 2)
-
-    # Nobody has to open the site again.
-    hosts[0].run(typed(session[0].line.replace("30m", "1s")))
-    until(lambda: statuses() == ["200"] * 2)
-
-
 @pytest.mark.parametrize("version", ["1.29", "1.32"])
-def test_the_sidecars_manifest_is_valid(version):
-    run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, MANIFEST])
+def test_the_recipes_manifests_are_valid(version):
+    run([tool("kubernetes-validate"), "--strict", "--kubernetes-version", version, *SIDECAR.parent.glob("*/deployment.yaml")])
 
 
 def test_the_sidecars_pod_waits_for_the_value_follows_it_and_stops(network, tmp_path):

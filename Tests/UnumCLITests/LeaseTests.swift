@@ -35,8 +35,8 @@ private final class FakeVoters: ValueStore, LeaseStore {
 
   var stamp: Stamp { state.withLockedValue { $0.stamp } }
 
-  func lease() -> Lease {
-    Lease(for: .seconds(100), in: self, now: { self.state.withLockedValue { $0.time } }, report: { _ in })
+  func lease(for seconds: Int = 100) -> Lease {
+    Lease(for: .seconds(seconds), in: self, now: { self.state.withLockedValue { $0.time } }, report: { _ in })
   }
 
   func fail(_ faults: Fault...) { state.withLockedValue { $0.faults = faults } }
@@ -148,6 +148,13 @@ private final class FakeVoters: ValueStore, LeaseStore {
     #expect(voters.state.withLockedValue { $0.timing } == [.seconds(10), .seconds(33)])
   }
 
+  @Test func `no copy asks a node to wait for more than two minutes`() async throws {
+    let lease = voters.lease(for: 3600)
+    _ = try await lease.take(on: voters.stamp)
+    try await lease.renew()
+    #expect(voters.state.withLockedValue { $0.timing } == [.seconds(360), .seconds(120)])
+  }
+
   @Test func `a renewal that is found applied counts from its first copy`() async throws {
     let lease = try await held()
     voters.advance(.seconds(20))
@@ -188,9 +195,10 @@ private final class FakeVoters: ValueStore, LeaseStore {
     let lease = try await held()
     let value = voters.stamp.value
     voters.advance(.milliseconds(ran))
+    try await lease.renew()
     await lease.release(after: .seconds(30))
     let timer = rest.flatMap { Stamp.Timer(duration: .milliseconds($0), then: 0) }
-    #expect(voters.stamp == Stamp(generation: 3, value: rest == nil ? 0 : value, timer: timer))
+    #expect(voters.stamp == Stamp(generation: 4, value: rest == nil ? 0 : value, timer: timer))
   }
 
   @Test(arguments: [true, false])

@@ -103,7 +103,7 @@ import Unum
     for level in Logger.Level.allCases { log.log(level: level, "a\nb") }
     #expect(writer.flush(within: .seconds(20)))
     let marks = pipe.readAll().split(separator: "\n").map { $0.prefix { $0 != " " }.prefix(4) }
-    #expect(marks == ["<7>2", "<7>2", "<6>2", "<5>2", "<4>2", "<3>2", "<2>2"].flatMap { [$0, $0] })
+    #expect(marks == ["<7>t", "<7>d", "<6>i", "<5>n", "<4>w", "<3>e", "<2>c"].flatMap { [$0, $0] })
   }
 
   @Test(

@@ -19,7 +19,7 @@ struct TopTests {
     var picture = TopView(of: "node", at: .now)
     let rest =
       #""stamp":{"value":5,"generation":7,"text":"5"},"sets":3,"overwritten_writes":1,"unknown_writes":2,"local_health":2"#
-    let list = "{\"members\":[\(members.joined(separator: ","))],\(rest)\(more)}"
+    let list = "{\"cluster\":\"demo\",\"members\":[\(members.joined(separator: ","))],\(rest)\(more)}"
     picture.take(try JSONDecoder().decode(MemberList.self, from: Data(list.utf8)), at: .now)
     for second in 10...30 {
       let reason =
@@ -82,7 +82,7 @@ struct TopTests {
     let start = ContinuousClock.now
     var picture = TopView(of: "node", at: start)
     func take(_ stamp: String) throws {
-      let rest = #""members":[],"sets":0,"overwritten_writes":0,"unknown_writes":0,"local_health":0"#
+      let rest = #""cluster":"demo","members":[],"sets":0,"overwritten_writes":0,"unknown_writes":0,"local_health":0"#
       let list = Data(#"{"stamp":{\#(stamp)},\#(rest)}"#.utf8)
       picture.take(try JSONDecoder().decode(MemberList.self, from: list), at: start)
     }

@@ -20,7 +20,7 @@ import UnumText
     sample.members[1].lastHeard = nil
     sample.members[1].version = nil
     sample.overwrittenWrites = 1
-    let text = JSON.text(JSON.Members(sample.status()))
+    let text = JSON.text(JSON.Members(Overview(sample.status(), cluster: "demo")))
     #expect(text.contains(#""stamp":{"generation":3,"text":"-9223372036854775808","value":-9223372036854775808}"#))
     let json = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     let members = try #require(json["members"] as? [[String: Any]])
@@ -38,13 +38,15 @@ import UnumText
     #expect(json["overwritten_writes"] as? Int == 1)
   }
 
+  private func text(of sample: Sample) -> String { MembersText.text(Overview(sample.status(), cluster: "demo")) }
+
   @Test func `the table of members is aligned and ends with what is known of their copies`() {
     var sample = Sample()
     sample.members = [Sample.member("a\nb", 1, isSelf: true), Sample.member("longer-name", 200)]
     sample.overwrittenWrites = 1
     sample.unknownWrites = 2
     sample.members[1].version = nil
-    let lines = MembersText.text(sample.status()).split(separator: "\n", omittingEmptySubsequences: false)
+    let lines = Array(text(of: sample).split(separator: "\n", omittingEmptySubsequences: false).dropFirst(2))
     #expect(
       lines[..<3] == [
         "NAME         ADDRESS          HTTP  STATUS  VERSION  INCARNATION       GENERATION  VALUE  RTT       COPY",
@@ -64,7 +66,7 @@ import UnumText
   func `a name cannot forge a column of the table of members`(name: String, shown: String) {
     var sample = Sample()
     sample.members = [Sample.member(name, 2), Sample.member("b", 3)]
-    let lines = MembersText.text(sample.status()).split(separator: "\n")
+    let lines = Array(text(of: sample).split(separator: "\n").dropFirst())
     #expect(lines[1].hasPrefix("\(shown)  "))
     // Two spaces after the widest name, which may be the heading, the address begins in each line.
     let width = max(4, shown.count) + 2

@@ -90,6 +90,8 @@ import UnumSimulation
   @Test(arguments: [[], [0, 1, 2]])
   func `after a restart of all, the count goes on from the last minute on the disks`(voters: [Int]) throws {
     var cluster = cluster(3, disks: voters.isEmpty ? [0, 1, 2] : [], voters: voters)
+    // A younger process stores more often.
+    cluster.run(for: .seconds(60))
     let end = write(for: .seconds(80), on: 0, &cluster)
     cluster.run(until: end - .seconds(15))
     for host in 0..<3 { cluster.perform(.crash(host)) }

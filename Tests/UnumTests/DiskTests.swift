@@ -64,13 +64,12 @@ import UnumCore
     try await one.stop()
   }
 
-  @Test func `a directory belongs to one node, and a file to one cluster`() async throws {
+  @Test func `a directory belongs to one node`() async throws {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let disk = try open()
     #expect { try open() } throws: { "\($0)".contains("is in use by another process") }
     await close(disk)
     await close(try await reopen())
-    #expect { try open(cluster: "other") } throws: { ($0 as? StartError)?.cause == .data }
     #expect { try Disk("/dev/null/x", cluster: "unum") } throws: { ($0 as? StartError)?.cause == .machine }
   }
 

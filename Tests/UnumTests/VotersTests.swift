@@ -164,7 +164,7 @@ import UnumCore
     try await stop(before)
     for (voters, generation, advice) in [
       (["a"], 71 as UInt64, "start all nodes on empty directories"), (["a", "b", "c"], 70, "note the greatest ETag"),
-      ([], 0, "or to one with voters"),
+      ([], 0, "with `cluster` unum `voters` a `initialValue` 70.42, and this node has `cluster` unum;"),
     ] {
       // Another test may be starting a process, which holds all our files until its program runs.
       let error = try await waitFor("the directory is free") {

@@ -17,7 +17,7 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          description: "Ask its /readyz for the reason. It still answers /get with what it holds."
+          description: "Ask its /readyz for the reason. It answers /get only if it holds a value."
       - alert: UnumDiskFailed
         expr: unum_disk_failed == 1
         annotations:
@@ -42,6 +42,19 @@ groups:
         annotations:
           summary: "Some nodes do not see each other"
           description: "Compare their /members: some cannot reach others, or have another CLUSTER_NAME."
+      - alert: UnumSizeTooSmall
+        expr: sum without (status) (unum_members{status=~"alive|suspect"}) > unum_cluster_size
+        # A rollout may add a node for a few minutes.
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} sees {{ $value }} members, which is more than the cluster's size"
+          description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
+      - alert: UnumSecretsRefused
+        expr: unum_secrets_refused == 1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} has refused its new {{ $labels.file }}"
+          description: "It keeps the old ones, so a token that you removed still works. Its log says why."
       - alert: UnumMajorityLost
         # Only nodes of a cluster with voters have these metrics.
         expr: unum_voters_active < unum_voters / 2

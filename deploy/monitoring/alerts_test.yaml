@@ -26,7 +26,7 @@ tests:
           - exp_labels: {instance: a}
             exp_annotations:
               summary: "a is not ready"
-              description: "Ask its /readyz for the reason. It still answers /get with what it holds."
+              description: "Ask its /readyz for the reason. It answers /get only if it holds a value."
       - {eval_time: 8m, alertname: UnumNotReady, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -245,3 +245,27 @@ tests:
               summary: "The certificate of a expires soon, or has expired"
               description: "Renew its files. If they are new already, the node's log says why it keeps the old ones."
       - {eval_time: 38m, alertname: UnumCertificateExpiring, exp_alerts: []}
+  - interval: 1m
+    input_series:
+      - {series: 'unum_members{instance="a",status="alive"}', values: '3x20'}
+      - {series: 'unum_members{instance="a",status="suspect"}', values: '1x20'}
+      - {series: 'unum_members{instance="a",status="dead"}', values: '2x20'}
+      - {series: 'unum_cluster_size{instance="a"}', values: '3x12 4x7'}
+      - {series: 'unum_secrets_refused{instance="a",file="tokens"}', values: '1x4 0x15'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: UnumSizeTooSmall
+        exp_alerts:
+          - exp_labels: {instance: a}
+            exp_annotations:
+              summary: "a sees 4 members, which is more than the cluster's size"
+              description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
+      - {eval_time: 15m, alertname: UnumSizeTooSmall, exp_alerts: []}
+      - eval_time: 3m
+        alertname: UnumSecretsRefused
+        exp_alerts:
+          - exp_labels: {instance: a, file: tokens}
+            exp_annotations:
+              summary: "a has refused its new tokens"
+              description: "It keeps the old ones, so a token that you removed still works. Its log says why."
+      - {eval_time: 8m, alertname: UnumSecretsRefused, exp_alerts: []}

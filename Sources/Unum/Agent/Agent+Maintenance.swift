@@ -1,9 +1,10 @@
-// A running node's periodic tasks outside the protocol: it logs dropped datagrams, and checks its disk and its address.
+// A running node's periodic tasks outside the protocol: it logs dropped and refused datagrams, and checks its disk and its address.
 
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import SystemPackage
 import UnumCore
 
 extension Agent {
@@ -11,6 +12,7 @@ extension Agent {
   func beginMaintenance(at advertised: AdvertisedAddress, _ resolver: NameResolver) {
     summarise(since: Counters(), 0)
     checkDisk()
+    checkSending(quietUntil: .now)
     checkLater(advertised, resolver)
   }
 
@@ -39,6 +41,24 @@ extension Agent {
     disk.keep(core.withLockedValue { $0.node?.lastSeen } ?? [])
     // A crash loses the members that joined since then.
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in self?.checkDisk() }
+  }
+
+  /// Says that this machine has refused to send a datagram in the last ten seconds, as a clause; nil if it has not. A
+  /// node that has met nobody asks its seeds more often than that.
+  var sendingProblem: String? {
+    guard let refusal = datagrams.currentCounts.lastRefusal, .now - refusal.time < .seconds(10) else { return nil }
+    return "this machine refuses to send datagrams to \(refusal.target) (\(refusal.error)); check its firewall and "
+      + "routes, and the setting `bind`"
+  }
+
+  /// Logs that problem, every ten minutes while it lasts, and schedules itself again. Runs on the loop.
+  private func checkSending(quietUntil: ContinuousClock.Instant) {
+    guard !stopped.isOpen else { return }
+    let problem = quietUntil <= .now ? sendingProblem : nil
+    if let problem { log.write(LogLine(.warning, "Cannot gossip: \(problem)").event("send_refused")) }
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [weak self] in
+      self?.checkSending(quietUntil: problem == nil ? quietUntil : .now + .seconds(600))
+    }
   }
 
   /// The interval of the other periodic lines, or a minute if those are turned off.

@@ -60,16 +60,18 @@ package struct AgentConfiguration: Sendable {
     }
   }
 
-  /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote.
+  /// Refuses another voter's disk, or a copy of it: two processes would cast that voter's one vote. A follower refuses
+  /// such a disk too, because it is most likely a voter whose host name has changed.
   func checkOwner(of disk: Disk) throws(StartError) {
-    guard votes, let names = settings.voters?.names,
+    guard let names = settings.voters?.names,
       let (owner, _) = zip(names, disk.votes.state.seats).first(where: { $1.holder == disk.votes.identity }),
       owner != name
     else { return }
     throw StartError(
       .data,
       "\(disk.path) holds the votes of \(UntrustedText.name(owner)), and this node is \(UntrustedText.name(name))",
-      remedy: "give it its own directory, or an empty one,", with: [.dataDirectory])
+      remedy: "if it is that voter, give it that name; otherwise give it a directory of its own, or an empty one,",
+      with: [.name, .dataDirectory])
   }
 
   /// The voters and the stamp that they begin with; nil without voters.

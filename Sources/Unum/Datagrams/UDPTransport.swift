@@ -32,10 +32,19 @@ package final class UDPTransport: Sendable {
     var selfTest: [UInt8]?
   }
 
+  /// A datagram that the system refused to send, as it does for a firewall's rule or a missing route.
+  package struct Refusal: Equatable, Sendable {
+    let error: Errno
+    let target: Address
+    let time = ContinuousClock.now
+  }
+
   /// Error counters.
   package struct Counts: Equatable, Sendable {
     /// Datagrams that the system refused to send, by reason.
     package var sendErrors: [Errno: UInt64] = [:]
+    /// The last datagram that the system refused for a reason other than a full buffer.
+    package var lastRefusal: Refusal?
     /// Errors while reading, which the socket survived.
     package var receiveErrors: UInt64 = 0
     /// How often a closed socket was bound again.
@@ -133,7 +142,10 @@ package final class UDPTransport: Sendable {
     let isV6 = !localAddress.isIPv4
     let sent: Void? = channel?.withSocket { socket in
       for (bytes, target) in datagrams {
-        if let failure = SocketCalls.transmit(bytes, to: target, on: socket, isV6: isV6) { count(failure, times: 1) }
+        guard let failure = SocketCalls.transmit(bytes, to: target, on: socket, isV6: isV6) else { continue }
+        count(failure, times: 1)
+        guard failure != .wouldBlock, failure != .noBufferSpace else { continue }
+        counts.withLockedValue { $0.lastRefusal = Refusal(error: failure, target: target) }
       }
     }
     if sent == nil { count(.socketNotConnected, times: datagrams.count) }

@@ -66,7 +66,8 @@ package final class Disk: Sendable {
     lastSeen = forgetsMembers ? [] : members
     forgotten = forgetsMembers ? members.count : 0
     do throws(StartError) {
-      let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: Hash.of(cluster), hasVoters: hasVoters)
+      let (file, found, wasTorn) = try Disk.open(path, in: directory, cluster: cluster, hasVoters: hasVoters)
+      if Disk.note(at: directory + "/cluster") != cluster { Disk.putNote(cluster, at: directory + "/cluster") }
       self.file = file
       self.wasTorn = wasTorn
       restored = StampWithLineage(found.store.last.stamp, found.store.last.lineage)
@@ -89,7 +90,7 @@ package final class Disk: Sendable {
       do { try Directory.sync(directory + "/..") } catch { if isNew { throw error } }
     }
     let path = directory + "/lock"
-    let lock = try mappingErrors(path) { try FileDescriptor.own(path, isNew: true) }
+    let lock = try mappingErrors(path) { try FileDescriptor.own(path, creates: true) }
     do {
       try lock.lock()
       return lock
@@ -102,26 +103,25 @@ package final class Disk: Sendable {
   /// Opens the file, and writes its newest record again: a killed process's last write may not be on the disk yet, and
   /// others are about to see it.
   private static func open(
-    _ path: String, in directory: String, cluster: UInt64, hasVoters: Bool
+    _ path: String, in directory: String, cluster: String, hasVoters: Bool
   ) throws(StartError) -> (FileDescriptor, State, wasTorn: Bool) {
     let file: FileDescriptor
     do {
-      file = try FileDescriptor.own(path, isNew: false)
+      file = try FileDescriptor.own(path)
     } catch {
       guard error as? Errno == .noSuchFileOrDirectory else { throw .unusable(path, error) }
-      let (file, store) = try mappingErrors(path) {
-        try create(path, in: directory, cluster: cluster)
-      }
-      return (file, State(store: store, content: store.image), false)
+      return try mappingErrors(path) { try create(path, in: directory, cluster: cluster) }
     }
     var bytes = try mappingErrors(path) { try content(of: file) }
     var store: DiskFormat
     let wasTorn: Bool
     do {
-      (store, wasTorn) = try DiskFormat.reading(bytes, cluster: cluster)
+      (store, wasTorn) = try DiskFormat.reading(bytes, cluster: Hash.of(cluster))
     } catch {
       try? file.close()
-      throw .damaged(path, error, hasVoters: hasVoters)
+      guard error == .otherCluster else { throw .damaged(path, error, hasVoters: hasVoters) }
+      try requireUnused(bytes, in: directory, for: cluster)
+      return try mappingErrors(path) { try create(path, in: directory, cluster: cluster) }
     }
     let (offset, slot) = store.again()
     try mappingErrors(path) {
@@ -134,6 +134,18 @@ package final class Disk: Sendable {
     return (file, State(store: store, content: bytes), wasTorn)
   }
 
+  /// Refuses another cluster's store, unless it has seen no write and no member. A service is often started once before
+  /// its settings are made.
+  private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
+    // The store has only a hash of its cluster. The file `cluster` has the text, and may be missing.
+    for other in [note(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
+      guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
+      if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members(in: directory).isEmpty { return }
+      throw .otherCluster(in: directory, stored: other, given: cluster)
+    }
+    throw .otherCluster(in: directory, stored: nil, given: cluster)
+  }
+
   /// Reads one byte more than a store has, so that a longer file shows.
   private static func content(of file: FileDescriptor) throws -> [UInt8] {
     try file.content(limit: DiskFormat.size + 1, page: DiskFormat.blockSize)
@@ -141,16 +153,16 @@ package final class Disk: Sendable {
 
   /// Creates a store. The file gets its final name only once all of it is on the disk, so there is never half a store.
   private static func create(
-    _ path: String, in directory: String, cluster: UInt64
-  ) throws -> (FileDescriptor, DiskFormat) {
+    _ path: String, in directory: String, cluster: String
+  ) throws -> (FileDescriptor, State, wasTorn: Bool) {
     var system = SystemRandomNumberGenerator()
-    let store = DiskFormat(cluster: cluster, identityLow: system.next(), identityHigh: system.next())
-    let file = try FileDescriptor.own(path + ".new", isNew: true)
+    let store = DiskFormat(cluster: Hash.of(cluster), identityLow: system.next(), identityHigh: system.next())
+    let file = try FileDescriptor.ownNew(path + ".new")
     try file.overwrite(store.image, at: 0)
     try file.sync()
     try Directory.move(path + ".new", to: path)
     try Directory.sync(directory)
-    return (file, store)
+    return (file, State(store: store, content: store.image), false)
   }
 
   private static func mappingErrors<Result>(
@@ -280,20 +292,26 @@ extension Disk {
     thread.submit { [self] work in
       // A directory that was replaced may be another node's.
       guard work == .active, (try? self.file.isAt(self.path)) == true else { return }
-      let path = directory + "/members"
-      guard let file = try? FileDescriptor.own(path + ".new", isNew: true) else { return }
-      defer { try? file.close() }
-      guard (try? file.overwrite(Array(text.utf8), at: 0)) != nil else { return }
-      try? Directory.move(path + ".new", to: path)
+      Disk.putNote(text, at: directory + "/members")
     }
+  }
+
+  /// Replaces a small file that only helps, so it needs no sync, and an error does not matter.
+  private static func putNote(_ text: String, at path: String) {
+    guard let file = try? FileDescriptor.ownNew(path + ".new"),
+      (try? file.closeAfter { try file.overwrite(Array(text.utf8), at: 0) }) != nil
+    else { return }
+    try? Directory.move(path + ".new", to: path)
+  }
+
+  private static func note(at path: String) -> String? {
+    guard let file = try? FileDescriptor.own(path) else { return nil }
+    return try? file.closeAfter { String(decoding: try file.content(limit: maximumMembers * 96), as: UTF8.self) }
   }
 
   /// Reads the stored members, one per line: its address, and when it was lost, if it was.
   private static func members(in directory: String) -> [LastSeen] {
-    guard let file = try? FileDescriptor.own(directory + "/members", isNew: false) else { return [] }
-    defer { try? file.close() }
-    let bytes = (try? file.content(limit: maximumMembers * 96)) ?? []
-    return String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap { line in
+    (note(at: directory + "/members") ?? "").split(separator: "\n").compactMap { line in
       let words = line.split(separator: " ")
       guard let parts = words.first.flatMap({ HostPort(String($0), defaultPort: 0) }),
         let address = Address(ip: parts.host, port: parts.port), address.isReachable

@@ -4,6 +4,7 @@ import NIOCore
 import SystemPackage
 package import UnumCore
 import UnumFiles
+import UnumText
 
 /// Why a node or its server does not start.
 public struct StartError: Error, Equatable, Sendable, CustomStringConvertible {
@@ -150,19 +151,33 @@ extension StartError {
       ? "move it away to start with what the other members hold, and never restore a voter from a backup"
       : "restore it from a backup, or move it away to start with what the other members hold"
     return switch damage {
-    case .unreadable: StartError(.data, "\(path) is damaged", remedy: restore)
+    case .unreadable, .otherCluster: StartError(.data, "\(path) is damaged", remedy: restore)
     case .length(let length):
       StartError(.data, "\(path) has \(length) bytes instead of \(DiskFormat.size)", remedy: restore)
-    case .otherCluster where hasVoters:
-      StartError(
-        .data, "\(path) belongs to a cluster with another name, other voters or another initial stamp",
-        remedy: "if only this node had them wrong, empty its directory; to change them, stop the writers, note the "
-          + "greatest ETag, and start all nodes on empty directories with that as their initial stamp; otherwise give "
-          + "the old ones", with: [.cluster, .voters, .initial])
-    case .otherCluster:
-      StartError(
-        .data, "\(path) belongs to a cluster with another name, or to one with voters",
-        remedy: "give that name, those voters, or another directory,", with: [.cluster, .voters, .dataDirectory])
     }
+  }
+
+  /// The directory holds a value or members of another cluster.
+  /// - Parameter stored: that cluster's `Settings.clusterIdentity`, if it is known. `given` is this node's.
+  package static func otherCluster(in directory: String, stored: String?, given: String) -> StartError {
+    let old = stored.map(settings(of:))
+    let files = ["value", "members"].map { "'\("\(directory)/\($0)".replacing("'", with: #"'\''"#))'" }
+    let change =
+      given.contains("\n") && stored?.contains("\n") == true
+      ? "; to change the voters, stop the writers, note the greatest ETag, and start all nodes on empty directories "
+        + "with that as their initial stamp" : ""
+    return StartError(
+      .data,
+      "\(directory)/value belongs to \(old.map { "the cluster with \($0)" } ?? "a cluster with other settings"), and "
+        + "this node has \(settings(of: given))",
+      remedy: "to keep the value, start the node with the old settings; to discard it, run rm -f "
+        + files.joined(separator: " ") + change)
+  }
+
+  /// A cluster's identity has a line each for its name, its initial stamp and its voters.
+  private static func settings(of identity: String) -> String {
+    let lines = identity.split(separator: "\n", omittingEmptySubsequences: false).map { UntrustedText.name(String($0)) }
+    guard lines.count > 2 else { return "`cluster` \(lines[0])" }
+    return "`cluster` \(lines[0]) `voters` \(lines[2...].joined(separator: ",")) `initialValue` \(lines[1])"
   }
 }

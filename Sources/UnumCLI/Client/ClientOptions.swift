@@ -22,7 +22,7 @@ struct ClientOptions: ParsableArguments {
   @OptionGroup var trust: TrustOptions
 
   static let statuses = """
-    An address is host, host:port, or an http or https URL. A node connected to its cluster is preferred. Default: \
+    An address is host, host:port, :port, or an http or https URL. A node connected to its cluster is preferred. Default: \
     UNUM_ADDR, else 127.0.0.1:8080. UNUM_SECRETS_DIR stands in for --secrets-dir, UNUM_TOKEN_FILE for --token-file, \
     UNUM_CA_FILE for --ca-file, and UNUM_SESSION for --session where there is one.
 
@@ -72,20 +72,22 @@ extension ClusterClient {
     let listed = (given.isEmpty ? [variable] : given).flatMap { $0.split(separator: ",") }.map(String.init)
     let addresses = listed.isEmpty ? ["127.0.0.1"] : listed
     do {
-      try trust.checkIsUsed(for: addresses)
       let client = try ClusterClient(
         addresses: addresses, cluster: trust.cluster, session: session,
         eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get(),
         onCutOff: warnOfCutOff)
-      let files = try trust.load(into: client, of: addresses)
+      let files = try trust.load(into: client)
       try await withThrowingTaskGroup(of: Void.self) { tasks in
         tasks.addTask { await FileReloader.follow(files) { Terminal.printError($1) } }
         defer { tasks.cancelAll() }
         try await command(client)
       }
     } catch let error as StoreError where error.code == .invalid && error.refusal == nil {
+      // A URL may have a token in front of its host, or in its query.
+      let hidden = { (text: String) in text.replacing(/[^\/ ',]*@/, with: "…@").replacing(/[?#][^ ',]*/, with: "?…") }
       throw ConfigurationError(
-        given: given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " "), problem: error.description,
+        given: hidden(given.isEmpty ? "UNUM_ADDR=\(variable)" : given.joined(separator: " ")),
+        problem: hidden(error.description),
         remedy: "give host, host:port or a URL, such as 127.0.0.1:8080")
     } catch let error as StoreError {
       error.report(asJSON: json, trust: trust)
@@ -152,7 +154,7 @@ extension StoreError {
 extension Quantity {
   /// Parses a duration option. As on a node, a bare number means seconds.
   static func time(_ flag: String, _ text: String, atMost longest: Duration) throws(ConfigurationError) -> Duration {
-    guard let time = time(text.last?.isNumber == true ? text + "s" : text, atMost: longest) else {
+    guard let time = time(!text.contains(where: \.isLetter) ? text + "s" : text, atMost: longest) else {
       throw ConfigurationError(
         given: "\(flag) \(text)", problem: "not a time of at most \(Quantity.seconds(longest))",
         remedy: "give one such as 500ms or 30s")

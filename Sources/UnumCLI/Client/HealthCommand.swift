@@ -21,7 +21,7 @@ struct HealthCommand: AsyncParsableCommand {
       Prints one line. The exit status is 0 if the node is ready, and 1 if it is not or does not answer.
 
       With --voter it is 0 only if that voter is ready, holds its seat, and reaches a quorum. The voter itself is \
-      asked. Any node can say where it is, but with a token or https, give the voter's own address. Addresses and \
+      asked. Any node can say where it is, but with a token and without TLS, give its own address. Addresses and \
       tokens then work as for unum get.
       """)
 
@@ -51,7 +51,7 @@ struct HealthCommand: AsyncParsableCommand {
     let isLocal = http != nil || addresses.isEmpty && (CurrentProcess.variable("UNUM_ADDR") ?? "").isEmpty
     let asked = isLocal ? ["\(try HealthCommand.target(.ofProcess(["http": http])))"] : addresses
     try await ClusterClient.run(asked, trust: trust) { client in
-      let problem = try await VoterCheck(name: name, client: client, sendsToken: trust.hasToken).problem()
+      let problem = try await VoterCheck(name: name, client: client).problem()
       HealthCommand.say(problem.map { "not voting: \($0)" } ?? "voting: \(UntrustedText.name(name)) holds its seat")
       if problem != nil { throw ExitCode.failure }
     }
@@ -59,7 +59,6 @@ struct HealthCommand: AsyncParsableCommand {
 
   private func checkReadiness() async throws {
     let target = try HealthCommand.target(.ofProcess(["http": http]))
-    try trust.checkIsUsed(for: ["\(target)"])
     do {
       let client = try ClusterClient(
         addresses: ["\(target)"], cluster: trust.cluster, timeout: HealthCommand.timeLimit,

@@ -12,7 +12,7 @@ struct HistoryCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "history", abstract: "Print who wrote what, and what was overwritten.",
     discussion: """
-      It asks all active members, and warns of those that do not answer. If the node that you name uses TLS, it asks \
+      It asks all active members, and exits with 1 if one does not answer. If the node that you name has TLS, it asks \
       the others over TLS, on the same port. If the nodes require tokens, it needs the admin scope.
 
       \(ClientOptions.statuses)
@@ -36,21 +36,21 @@ struct HistoryCommand: AsyncParsableCommand {
       if answers.histories.isEmpty, let error = named.compactMap({ answers.errors[$0.addresses[0]] }).first {
         throw error
       }
-      let others = members.filter { answers.histories[$0.address.description] == nil }
       let securePort = answers.histories.values.compactMap(\.httpsPort).min()
-      // Behind a TLS-terminating proxy, we have no route to the others that keeps the token secret.
-      let isProxied = securePort == nil && client.addresses.contains { $0.hasPrefix("https://") }
-      if !isProxied {
-        let urls = others.compactMap { $0.url(securePort: securePort) }
-        answers = await ask(urls.compactMap { try? ClusterClient(of: $0, like: client) }, adding: answers)
+      var ways = members.map { (member: $0, clients: $0.clients(like: client, securePort: securePort)) }
+      for turn in 0...1 {
+        ways.removeAll { answers.histories[$0.member.address.description] != nil }
+        answers = await ask(ways.compactMap { $0.clients.dropFirst(turn).first }, adding: answers)
       }
-      for member in others where answers.histories[member.address.description] == nil {
-        let error = member.url(securePort: securePort).flatMap { answers.errors[$0] }
-        let why = error.map { "\($0)" } ?? "add its address to the command"
-        Terminal.printError("the list lacks what \(UntrustedText.name(member.name)) knows: \(why)")
+      ways.removeAll { answers.histories[$0.member.address.description] != nil }
+      for (member, clients) in ways {
+        let why = clients.compactMap { answers.errors[$0.addresses[0]].map { "\($0); " } }.joined()
+        Terminal.printError(
+          "the list lacks what \(UntrustedText.name(member.name)) knows: \(why)add its address to the command")
       }
       let entries = HistoryEntry.merged(answers.histories.values.flatMap(\.entries))
       try Terminal.answer(json ? JSON.text(["entries": entries]) : String(HistoryEntry.table(entries).dropLast()))
+      if !ways.isEmpty { throw ExitCode.failure }
     }
   }
 
@@ -90,15 +90,5 @@ struct HistoryCommand: AsyncParsableCommand {
     } catch {
       return .failure(error)
     }
-  }
-}
-
-extension Member {
-  /// The member's HTTP address; nil if other machines cannot reach that.
-  func url(securePort: UInt16?) -> String? {
-    guard httpPort != 0 else { return nil }
-    var target = address
-    target.port = securePort ?? httpPort
-    return securePort == nil ? "\(target)" : "https://\(target)"
   }
 }

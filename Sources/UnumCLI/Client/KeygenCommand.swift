@@ -14,7 +14,8 @@ struct KeygenCommand: ParsableCommand {
     commandName: "keygen", abstract: "Print a new key, or write a key and tokens.",
     discussion: """
       With a directory, it writes the files that --secrets-dir reads: keys, and tokens with one token for each scope. \
-      Only their owner may read them. If either exists, it changes nothing, and exits with 1.
+      Only their owner may read them, and in a set-group-ID directory also its group. If \
+      either exists, it changes nothing, and exits with 1.
 
       Without one, it prints a key, for --key-file or for changing a cluster's key.
       """)
@@ -43,10 +44,13 @@ struct KeygenCommand: ParsableCommand {
     do {
       try Directory.createParents(of: FilePath(secrets.path))
       _ = try Directory.create(secrets.path)
+      // As in the package's /etc/unum, whose files get the service's group.
+      let isForGroup = try FilePath(secrets.path).stat().permissions.contains(.setGroupID)
       for (path, text) in files {
         current = path
         let file = try FileDescriptor.open(
-          FilePath(path), .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec], permissions: .ownerReadWrite)
+          FilePath(path), .writeOnly, options: [.create, .exclusiveCreate, .closeOnExec],
+          permissions: isForGroup ? [.ownerReadWrite, .groupRead] : .ownerReadWrite)
         created.append(path)
         try file.closeAfter {
           try file.put(text)

@@ -18,6 +18,8 @@ struct TopView: Sendable {
 
   /// Where the node serves HTTP.
   let node: String
+  private var cluster: String?
+  private var warning: String?
   private var figures = NodeStatistics()
   private var stamp: Stamp?
   /// When the stamp's timer runs out, by the node's last answer.
@@ -65,6 +67,7 @@ struct TopView: Sendable {
 
   mutating func take(_ list: MemberList, at now: ContinuousClock.Instant) {
     answered = now
+    (cluster, warning) = (list.cluster, list.warning)
     members = list.members
     agreement = list.agreement
     roles = [:]
@@ -88,7 +91,7 @@ struct TopView: Sendable {
 
   /// The lines, one fewer than the terminal has.
   func lines(rows: Int, columns: Int, at now: ContinuousClock.Instant) -> [String] {
-    let summary = [title(at: now), valueLine, timerLine(at: now), holdersLine].compactMap(\.self)
+    let summary = [title(at: now), warning, valueLine, timerLine(at: now), holdersLine].compactMap(\.self)
     let head = summary + (agreement?.lines ?? []) + [""] + figures.lines + [""]
     let room = max(rows - 1 - head.count, 0)
     let table = table(rows: max(room - 1 - TopView.leastLog, 2), columns: columns)
@@ -103,14 +106,14 @@ struct TopView: Sendable {
   private func title(at now: ContinuousClock.Instant) -> String {
     let silence = (now - answered).components.seconds
     let state = silence < TopView.longestSilence ? "live" : "OUT OF DATE: no answer for \(silence) s"
-    return "Unum at \(node), \(state); q quits"
+    return "\(cluster.map(UntrustedText.name) ?? "Unum") at \(node), \(state); q quits"
   }
 
   /// Seconds of silence after which the picture is out of date. We ask the node once a second.
   private static let longestSilence = 3
 
   private var valueLine: String {
-    guard let stamp else { return "" }
+    guard let stamp else { return "The value is not known yet" }
     return "Value \(stamp.value), generation \(stamp.generation)\(origin(of: stamp))"
   }
 

@@ -27,7 +27,7 @@ struct TrustOptions: ParsableArguments {
   var hasToken: Bool { givenDirectory != nil || single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE") != nil }
 
   private var givenDirectory: OptionValue? {
-    Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR", mayBeSecret: false)
+    Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
   }
 
   /// Loads `--token-file` alone, for a request that needs no token.
@@ -38,12 +38,12 @@ struct TrustOptions: ParsableArguments {
   }
 
   /// Loads the files into a client of these addresses, and returns their reloaders.
-  func load(into client: ClusterClient, of addresses: [String]) throws(ConfigurationError) -> [FileReloader] {
+  func load(into client: ClusterClient) throws(ConfigurationError) -> [FileReloader] {
     let directory = try givenDirectory.map(SecretsDirectory.init)
     let trusted = directory?.trustedFile()
-    if let trusted { try Self.requireTLS(of: addresses, given: trusted.given) }
     let tokens = try single(tokenFile, "--token-file", or: "UNUM_TOKEN_FILE")?.file(of: .tokens)
     let authorities = try single(caFile, "--ca-file", or: "UNUM_CA_FILE")?.file(of: .certificates)
+    if let file = authorities ?? trusted { try Self.requireTLS(of: client, given: file.given) }
     var followed: [FileReloader] = []
     if let file = tokens ?? directory?.file(.tokens) { followed.append(try Self.load(file, with: client.useToken)) }
     if let file = authorities ?? trusted { followed.append(try Self.load(file, with: client.useAuthorities)) }
@@ -57,19 +57,19 @@ struct TrustOptions: ParsableArguments {
   }
 
   /// A user who has a certificate to trust expects TLS. A forgotten `https://` must not send the token in cleartext.
-  /// This machine is no exception, because some commands go on to the members that its node lists.
-  private static func requireTLS(of addresses: [String], given: String) throws(ConfigurationError) {
-    guard let plain = addresses.first(where: { !$0.hasPrefix("https://") }) else { return }
+  /// Loopback is an exception, as it is for the node.
+  private static func requireTLS(of client: ClusterClient, given: String) throws(ConfigurationError) {
+    guard let plain = client.cleartextAddresses.first else { return }
     throw ConfigurationError(
       given: given, problem: "\(plain) does not use TLS", remedy: "give addresses such as https://node1:8443")
   }
 
-  private static func given(_ path: String?, _ flag: String, or variable: String, mayBeSecret: Bool = true)
+  private static func given(_ path: String?, _ flag: String, or variable: String)
     -> OptionValue?
   {
-    if let path { return OptionValue(path, from: .flag(flag), mayBeSecret: mayBeSecret) }
+    if let path { return OptionValue(path, from: .flag(flag), mayBeSecret: true) }
     guard let path = CurrentProcess.variable(variable), !path.isEmpty else { return nil }
-    return OptionValue(path, from: .variable(variable), mayBeSecret: mayBeSecret)
+    return OptionValue(path, from: .variable(variable), mayBeSecret: true)
   }
 
   private static func load(
@@ -78,11 +78,6 @@ struct TrustOptions: ParsableArguments {
     let content = try file.read()
     try use(content)
     return FileReloader(file.kind.rawValue, inUse: [content]) { new throws(ConfigurationError) in try use(new[0]) }
-  }
-
-  /// Refuses `--ca-file` beside an address without TLS.
-  func checkIsUsed(for addresses: [String]) throws(ConfigurationError) {
-    if let caFile { try Self.requireTLS(of: addresses, given: "--ca-file \(caFile)") }
   }
 }
 

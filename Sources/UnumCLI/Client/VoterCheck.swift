@@ -13,8 +13,6 @@ struct VoterCheck {
   let name: String
   /// A client of the nodes that the user has named.
   let client: ClusterClient
-  /// Whether that client has a token.
-  let sendsToken: Bool
 
   private struct NotVoting: Error {
     let reason: String
@@ -45,12 +43,13 @@ struct VoterCheck {
     guard let member = list.members.first(where: { $0.isActive && $0.name == name }) else {
       throw NotVoting(reason: "\(shownName) is away")
     }
-    // The member list has no ports for TLS, and a token that was meant for TLS or for loopback must not travel without.
-    let mayUsePlainPort = !sendsToken && !client.addresses.contains { $0.hasPrefix("https://") }
-    guard mayUsePlainPort, let address = member.url(securePort: nil) else {
+    // A token that was meant for loopback must not travel without TLS.
+    let ways = client.hasToken && list.httpsPort == nil ? [] : member.clients(like: client, securePort: list.httpsPort)
+    for way in ways.dropLast() where (try? await way.members()) != nil { return way }
+    guard let last = ways.last else {
       throw NotVoting(reason: "unknown, because \(shownName) itself must be asked; add its address to the command")
     }
-    return try ClusterClient(of: address, like: client)
+    return last
   }
 
   private func check(at voter: ClusterClient) async throws {

@@ -13,7 +13,8 @@ struct OptionValue {
 
   let text: String
   private let source: Source
-  private let isHidden: Bool
+  /// Whether messages leave out the text.
+  let isHidden: Bool
 
   /// Longer values are cut in messages, so that the line fits a screen.
   private static let shownLength = 80

@@ -8,9 +8,16 @@ enum Quantity {
     ("d", 86_400_000_000),
   ]
 
-  /// `400ms`, `1.5s`, `300us`, `1m`; and `0`, which needs no unit. Few options take more than an hour.
+  /// `400ms`, `1.5s`, `300us`, `1m`, `1h30m`; and `0`, which needs no unit. Few options take more than an hour.
   static func time(_ text: String, atMost longest: Duration = .seconds(3600)) -> Duration? {
     if text == "0" { return .zero }
+    guard text.utf8.count <= 64 else { return nil }
+    // A digit after a unit begins another part.
+    if let next = text.indices.dropFirst().first(where: { text[$0].isNumber && text[text.index(before: $0)].isLetter })
+    {
+      guard let first = time(String(text[..<next]), atMost: longest) else { return nil }
+      return text[next...] == "0" ? nil : time(String(text[next...]), atMost: longest - first).map { first + $0 }
+    }
     guard let unit = units.first(where: { text.hasSuffix($0.name) }) else { return nil }
     guard let millionths = millionths(text.dropLast(unit.name.count)) else { return nil }
     let (product, overflows) = millionths.multipliedReportingOverflow(by: unit.microseconds)

@@ -25,6 +25,11 @@ struct SecretsDirectory: Equatable, Sendable {
     guard !value.text.isEmpty, UntrustedText.isVisible(value.text) else {
       throw value.error("names no directory", remedy: "give the path of one, or leave it out")
     }
+    let exists = (try? FilePath(value.text).stat()) != nil
+    // The errors about its files would show the text.
+    guard exists || !value.isHidden else {
+      throw value.error("there is no such directory", remedy: "give the path of one, and not a secret itself")
+    }
     path = value.text
     given = value.description
   }
@@ -39,7 +44,9 @@ struct SecretsDirectory: Equatable, Sendable {
       case .certificate, .authority: .certificates
       case .privateKey: .privateKeys
       }
-    let origin = "copy the cluster's file there, as this user" + (kind == .keys ? "; a new key is a new cluster" : "")
+    let origin =
+      "copy the cluster's file there, so that this user may read it"
+      + (kind == .keys ? "; a new key is a new cluster" : "")
     return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), origin: origin)
   }
 

@@ -74,7 +74,7 @@ extension Setting {
 
   static let security: [Setting] = [
     Setting(
-      "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none",
+      "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none", mayGetSecret: true,
       help: "The keys and tokens of unum keygen; for --https also tls.crt and tls.key."
     ) { configuration, given in
       // Settings are applied in the order of this list, so the option for a single file wins.

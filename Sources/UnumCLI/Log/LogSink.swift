@@ -46,9 +46,9 @@ struct LogSink: LogHandler {
     var all = metadata
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
     all.merge(shown(event.metadata ?? [:])) { $1 }
-    let pairs = all.map { ($0.key, $0.value.description) }.sorted { $0.0 < $1.0 }
+    let pairs = all.map { ($0.key, UntrustedText.withoutSecrets($0.value.description)) }.sorted { $0.0 < $1.0 }
     for loss in writer.takeUnreported() { write(.warning, LogSink.words(for: loss), [], reporting: loss) }
-    write(event.level, event.message.description, pairs)
+    write(event.level, UntrustedText.withoutSecrets(event.message.description), pairs)
   }
 
   /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.
@@ -72,16 +72,17 @@ struct LogSink: LogHandler {
       writer.write(LogSink.object(time: time, level: level, message: message, pairs), reporting: loss)
     case .text:
       for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
-        let text = LogSink.line(time: time, level: level, message: String(line), pairs)
-        writer.write(writer.mark(level) + text, reporting: loss)
+        // The journal adds a time of its own.
+        let start = writer.isJournal ? writer.mark(level) : "\(time) "
+        writer.write(start + LogSink.line(level: level, message: String(line), pairs), reporting: loss)
       }
     }
   }
 
-  private static func line(time: String, level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
+  private static func line(level: Logger.Level, message: String, _ pairs: [(String, String)]) -> String {
     let suffix = pairs.map { " \(UntrustedText.host($0.0))=\(UntrustedText.name($0.1))" }.joined()
     // The last defence: whatever a message contains, it cannot end its line or control a terminal.
-    return "\(time) \(level.rawValue) \(LogSink.sanitized(message))\(suffix)\n"
+    return "\(level.rawValue) \(LogSink.sanitized(message))\(suffix)\n"
   }
 
   private static func sanitized(_ message: String) -> String {

@@ -37,9 +37,11 @@ enum Terminal {
   ///
   /// This is often the last output of a process that has to exit. The log's thread writes it, because a write to a pipe
   /// that nobody reads may never return.
-  static func printError(_ text: String) {
+  /// - Parameter level: the line's priority in systemd's journal.
+  static func printError(_ text: String, level: Logger.Level = .error) {
     let log = LogWriter.standardError
-    log.write(log.mark(.error) + "unum: " + UntrustedText.visible(text, limit: .max) + "\n")
+    log.write(
+      log.mark(level) + "unum: " + UntrustedText.visible(UntrustedText.withoutSecrets(text), limit: .max) + "\n")
     flushLog()
   }
 }

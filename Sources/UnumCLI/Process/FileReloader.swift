@@ -5,6 +5,7 @@
 // modification times, each of which misses one of these ways.
 
 import Logging
+import NIOConcurrencyHelpers
 import NIOPosix
 
 /// Files that take effect together, such as a certificate and its key.
@@ -13,7 +14,10 @@ struct FileReloader: Sendable {
   private typealias Reading = Result<[SecretFile.Content], ConfigurationError>
   typealias Report = @Sendable (Logger.Level, String) -> Void
 
-  private let name: String
+  /// What the files hold, for messages.
+  let name: String
+  /// Whether the files as they are now have been refused, so that their old content is still in use.
+  let isRefused = NIOLockedValueBox(false)
   private let apply: @Sendable ([SecretFile.Content]) throws(ConfigurationError) -> Void
   private var inUse: [SecretFile.Content]
   private var previous: Reading
@@ -66,7 +70,10 @@ struct FileReloader: Sendable {
   /// Reads the files, and applies a change once two reads in a row agree.
   private mutating func check(_ report: Report) async {
     guard let reading = try? await Self.thread.runIfActive({ [inUse] in Self.read(inUse.map(\.file)) }) else { return }
-    defer { previous = reading }
+    defer {
+      previous = reading
+      isRefused.withLockedValue { $0 = refused != nil }
+    }
     guard reading == previous, reading != .success(inUse) || refused != nil else { return }
     do throws(ConfigurationError) {
       // What was refused is tried again, because a certificate may have become valid meanwhile.

@@ -1,6 +1,7 @@
 // A node's tokens, keys and certificate: from their files into its configuration, and later into the running node.
 
 import Logging
+import NIOConcurrencyHelpers
 import Unum
 import UnumHTTP
 
@@ -20,6 +21,27 @@ struct NodeSecrets {
     configuration.server.routes.tokens = try tokens?.tokens()
     configuration.node.keys = try keys?.keys(mode: encryption)
     configuration.server.certificate = try certificate.map(CertificateFiles.parse)
+  }
+
+  /// Shows in the metrics and the warnings of the routes which files have been refused. The log says why.
+  static func showRefusals(of files: NIOLockedValueBox<[FileReloader]>, in routes: inout UnumRoutes.Configuration) {
+    let states: @Sendable () -> [(name: String, isRefused: Bool)] = {
+      files.withLockedValue { $0 }.map { ($0.name, $0.isRefused.withLockedValue { $0 }) }
+    }
+    routes.extraWarnings = {
+      states().filter(\.isRefused).map {
+        "Keeping the old \($0.name), because the new file was refused; the log says why"
+      }
+    }
+    routes.extraMetrics = { [others = routes.extraMetrics] in
+      let help = "Whether a file of secrets was refused, so that its old content is still in use."
+      return others()
+        + states().map {
+          Metric(
+            name: "unum_secrets_refused", help: help, labels: [("file", $0.name)], isCounter: false,
+            value: $0.isRefused ? 1 : 0)
+        }
+    }
   }
 
   /// None of the three depends on another: a certificate that has expired must not keep a stolen token valid.

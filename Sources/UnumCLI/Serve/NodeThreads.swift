@@ -23,9 +23,11 @@ struct NodeThreads: Sendable {
   func server(_ node: UnumNode.Configuration, _ server: UnumServer.Configuration, logger: Logger) -> UnumServer {
     var server = server
     // The log belongs to the process, and so does this metric: every node of `unum local` shows it.
-    server.routes.extraMetrics = {
+    server.routes.extraMetrics = { [others = server.routes.extraMetrics] in
       let help = "Log lines that nobody read in time or that could not be written."
-      return [Metric(name: "unum_log_lines_dropped_total", help: help, value: Double(LogWriter.standardError.dropped))]
+      return others() + [
+        Metric(name: "unum_log_lines_dropped_total", help: help, value: Double(LogWriter.standardError.dropped))
+      ]
     }
     var configuration = node
     configuration.renameSettings = Setting.namingOptions

@@ -58,10 +58,11 @@ extension ServiceManager {
   func report(on server: UnumServer, serving: Duration, logger: Logger) async {
     await withTaskGroup(of: Void.self) { tasks in
       if let watchdogInterval { tasks.addTask { await pingWatchdog(every: watchdogInterval, server, logger) } }
+      tasks.addTask { await reportStatus(of: server, logger) }
       var hasStarted = false
       for await state in server.node.states where state != .starting {
         if state == .leaving { break }
-        if !hasStarted { await send("READY=1" + ServiceManager.state(of: server.node), logger) }
+        if !hasStarted { await send("READY=1\n" + ServiceManager.status(of: server), logger) }
         hasStarted = true
       }
       // A graceful shutdown ends the stream of states, perhaps before the node says that it leaves.
@@ -69,29 +70,38 @@ extension ServiceManager {
     }
   }
 
-  /// What `systemctl status` shows, as another line of a message; nothing for a node that stops.
-  private static func state(of node: UnumNode) -> String {
-    let state = node.state
-    let stamp = node.current
-    guard state != .leaving else { return "" }
+  /// The message with what `systemctl status` shows; that is nothing for a node that stops.
+  private static func status(of server: UnumServer) -> String {
+    let (node, stamp) = (server.node, server.node.current)
+    guard node.state != .leaving else { return "STATUS=" }
     let members = node.members.map(\.status).filter { $0 != .left && $0 != .replaced }
-    let active = members.count { $0 != .dead }
-    return "\nSTATUS=\(state == .ready || state == .alone ? "" : "Not ready, see /readyz. ")Value \(stamp.value), "
-      + "generation \(stamp.generation); \(active) of \(members.count) members active"
+    let value = node.lacksValue ? "No value yet" : "Value \(stamp.value), generation \(stamp.generation)"
+    return "STATUS=\(value); \(members.count { $0 != .dead }) of \(members.count) members active"
+      + (server.routes.warning.map { ". \(UntrustedText.visible($0, limit: .max))" } ?? "")
+  }
+
+  /// Sends the status whenever it has changed. It looks twice a second, so a flood of writes costs systemd nothing.
+  private func reportStatus(of server: UnumServer, _ logger: Logger) async {
+    var last: String?
+    while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+      let status = ServiceManager.status(of: server)
+      if status != last { await send(status, logger) }
+      last = status
+    }
   }
 
   /// Sends watchdog pings, each only after the node has shown that it still responds.
   private func pingWatchdog(every watchdogInterval: Duration, _ server: UnumServer, _ logger: Logger) async {
     guard (try? await server.node.waitUntilStarted()) != nil else { return }
     while !Task.isCancelled, (try? await server.checkLiveness()) != nil {
-      await send("WATCHDOG=1" + ServiceManager.state(of: server.node), logger)
+      await send("WATCHDOG=1", logger)
       try? await Task.sleep(for: watchdogInterval)
     }
   }
 
   /// Sends one message, and repeats it while the manager is too busy to take it, because one lost `READY=1` would end
   /// the node.
-  private func send(_ message: String, _ logger: Logger) async {
+  func send(_ message: String, _ logger: Logger) async {
     while true {
       do throws(Errno) {
         return try UnixDatagram.send(message, to: socket)

@@ -3,6 +3,7 @@
 // It runs until a run with the newest value has succeeded. Rejected: a queue of changes. A slow command would fall ever
 // further behind, and act on values that were replaced long ago.
 
+import Logging
 import NIOConcurrencyHelpers
 import SystemPackage
 import Unum
@@ -39,8 +40,9 @@ final class ExecRunner: Sendable {
   }
 
   /// Runs the command as often as needed, until the task is cancelled.
+  /// - Parameter afterSuccess: is called after each run that succeeds.
   /// - Throws: a `ConfigurationError` if the first run cannot even start, which is usually a typing error.
-  func run() async throws {
+  func run(afterSuccess: () async -> Void) async throws {
     try await withThrowingDiscardingTaskGroup { timers in
       var previous: Int64?
       var failure: Failure?
@@ -51,6 +53,8 @@ final class ExecRunner: Sendable {
           continue
         }
         guard let problem = try await attempt(stamp, after: previous, isFirst: previous == nil && failure == nil) else {
+          Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
+          await afterSuccess()
           previous = stamp.value
           failure = nil
           continue

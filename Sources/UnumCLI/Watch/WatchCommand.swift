@@ -1,6 +1,7 @@
 // `unum watch`: each new value, from whichever node has it first. It is printed, kept in a file, or given to a command.
 
 import ArgumentParser
+import NIOConcurrencyHelpers
 import UnixSignals
 import UnumClient
 
@@ -80,7 +81,13 @@ struct WatchCommand: AsyncParsableCommand {
         tasks.addTask { for await _ in signals { return } }
       }
       // Stop when the reader closes the pipe, as `head` does.
-      tasks.addTask { try await follow(client) { try Terminal.answer(options.line($0, $0)) } }
+      tasks.addTask {
+        try await follow(client) { stamp in
+          let goesOn = try Terminal.answer(options.line(stamp, stamp))
+          await Self.reportReady()
+          return goesOn
+        }
+      }
       defer { tasks.cancelAll() }
       try await tasks.next()
     }
@@ -101,7 +108,7 @@ struct WatchCommand: AsyncParsableCommand {
         try await follow(client) { stamp in
           // The file comes first, so that the command may read it.
           try file?.write(stamp.value)
-          command?.take(stamp)
+          if let command { command.take(stamp) } else { await Self.reportReady() }
           return true
         }
       }
@@ -112,19 +119,27 @@ struct WatchCommand: AsyncParsableCommand {
           try file?.repair()
         }
       }
-      if let command { tasks.addTask { try await command.run() } }
+      if let command { tasks.addTask { try await command.run(afterSuccess: Self.reportReady) } }
       defer { tasks.cancelAll() }
       try await tasks.next()
     }
   }
 
+  private static let hasReportedReady = NIOLockedValueBox(false)
+
+  /// Tells systemd, the first time, that the watch has acted on the value. Units that are ordered after it start then.
+  private static func reportReady() async {
+    guard !hasReportedReady.exchange(true) else { return }
+    await ServiceManager.current?.send("READY=1", makeLogger(LogSettings()))
+  }
+
   /// Passes on each stamp, until `take` returns false.
-  private func follow(_ client: ClusterClient, _ take: (Stamp) throws -> Bool) async throws {
+  private func follow(_ client: ClusterClient, _ take: (Stamp) async throws -> Bool) async throws {
     for try await event in client.watchWithWarnings(followsReset: followReset) {
       switch event {
       case .value(let stamp), .reset(let stamp):
         try options.sessionFile?.merge(client.session, isReset: event == .reset(stamp))
-        guard try take(stamp) else { return }
+        guard try await take(stamp) else { return }
       case .warning(.behind(let stamp)) where !followReset:
         Terminal.printError("\(ValueWatch.Warning.behind(stamp)) (--follow-reset goes back to its value)")
       case .warning(let warning): Terminal.printError(warning.description)

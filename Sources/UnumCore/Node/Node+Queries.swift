@@ -54,6 +54,9 @@ extension Node {
     return active.prefix(32) + lost + active.dropFirst(32)
   }
 
+  /// Whether the wait for the cluster's value is over.
+  package var hasFinishedWaiting: Bool { lifecycle.gate.isAuthoritative }
+
   /// How many members are listed, including dead ones and this node.
   package var memberCount: Int { context.members.count }
 

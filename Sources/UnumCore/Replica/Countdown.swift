@@ -9,17 +9,19 @@
 
 /// The count of one timed stamp.
 struct Countdown: Equatable, Sendable {
-  /// On the clock of `Context.uptime`, like the other two.
+  /// On the clock of `Context.uptime`, like the others.
   private var end: Instant
   /// When to announce the end. It is later than `end` only while the voters have yet to agree on it.
   private var announceAt: Instant
   /// When to store the time that is left.
   private var storeAt: Instant
+  private let processStart: Instant
 
-  init(_ left: Duration, at now: Instant) {
+  init(_ left: Duration, at now: Instant, processStart: Instant) {
+    self.processStart = processStart
     end = now + left
     announceAt = end
-    storeAt = now + Countdown.storeInterval
+    storeAt = Countdown.nextStore(after: now, processStart: processStart)
   }
 
   var deadline: Instant { min(announceAt, storeAt) }
@@ -43,8 +45,13 @@ struct Countdown: Equatable, Sendable {
   /// Whether the disk should get the time that is left now.
   mutating func takeStoreRequest(at now: Instant) -> Bool {
     guard storeAt <= now else { return false }
-    storeAt = now + Countdown.storeInterval
+    storeAt = Countdown.nextStore(after: now, processStart: processStart)
     return true
+  }
+
+  /// A young process stores after 1, 2, 4 … s, so that a timer also ends if each run lasts only seconds.
+  private static func nextStore(after now: Instant, processStart: Instant) -> Instant {
+    now + min(max(now - processStart, .seconds(1)), storeInterval)
   }
 
   /// The node is about to stop, and its next start should go on from here.

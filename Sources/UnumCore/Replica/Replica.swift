@@ -20,12 +20,14 @@ package struct Replica: Equatable, Sendable {
   private var skew: SkewReports
   /// Nil unless the stamp that we hold is timed.
   private var countdown: Countdown?
+  private let processStart: Instant
 
   init(_ restored: StampWithLineage, timeLeft: Duration? = nil, hasDisk: Bool, at now: Instant, _ settings: Settings) {
     register = Register(restored, isAgreed: settings.voters != nil, at: now)
     writes = PendingWrites(hasDisk: hasDisk, stored: restored.stamp)
     skew = SkewReports(at: now)
-    countdown = restored.stamp.timer.map { Countdown(timeLeft ?? $0.duration, at: now) }
+    processStart = now
+    countdown = restored.stamp.timer.map { Countdown(timeLeft ?? $0.duration, at: now, processStart: now) }
   }
 
   /// Why nothing can be stored now.
@@ -271,7 +273,9 @@ package struct Replica: Equatable, Sendable {
 
   /// We hold another stamp, so the last one's timer is cancelled.
   private mutating func beginCountdown(_ context: Context) {
-    countdown = register.stamp.timer.map { Countdown($0.duration, at: context.uptime) }
+    countdown = register.stamp.timer.map { [processStart] in
+      Countdown($0.duration, at: context.uptime, processStart: processStart)
+    }
   }
 
   /// Ends a timed write whose time is up, or asks the voters to. This comes before each event, so that after a stall

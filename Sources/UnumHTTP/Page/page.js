@@ -82,8 +82,17 @@ function showValue(stamp) {
   changed = performance.now();
   byId("number").textContent = stamp.text;
   byId("number").classList.toggle("long", stamp.text.length > 7);
-  document.title = `${stamp.text} · Unum`;
+  showTitle();
   showWriter();
+}
+
+function showTitle() { document.title = `${byId("cluster").textContent}: ${byId("number").textContent} · Unum`; }
+
+/** The node has started anew, and waits for the cluster's value. */
+function showNoValue() {
+  shown = "";
+  showCountdown({});
+  byId("number").textContent = "?";
 }
 
 /** The log says who brought each value. */
@@ -94,7 +103,7 @@ function showWriter() {
     if (!found || !`${shown}.`.startsWith(`${found[2]}.${found[1]}.`)) continue;
     writer = found[3] === "self" ? ", written here" : found[3] === "timer" ? `, ${origins.timer()}` : `, brought by ${found[3]}`;
   }
-  byId("origin").textContent = `Generation ${shown.split(".")[0]}${writer}`;
+  byId("origin").textContent = `Generation ${shown.split(".")[0] || "?"}${writer}`;
 }
 
 /** The stamp shown when the user began to type. The page keeps updating, but the If-Match condition must not. */
@@ -103,18 +112,22 @@ let basis = null;
 async function write(event) {
   event.preventDefault();
   const field = byId("new"), receipt = byId("receipt"), button = event.submitter?.id;
+  const timing = ["for", "then"].filter(name => byId(name).value).map(name => `&${name}=${encodeURIComponent(byId(name).value)}`);
+  const running = byId("countdown").textContent;
+  if (running && button !== "add" && !confirm(`${running}\nThis write cancels that timer. Write anyway?`)) return;
   receipt.className = "";
   receipt.textContent = "Writing …";
   try {
     const known = seen ? `&seen=${encodeURIComponent(stampText(seen))}` : "";
-    const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`;
+    const path = `/${button === "add" ? "add" : "set"}/${encodeURIComponent(field.value.trim())}?wait=all&timeout=2s${known}`
+      + timing.join("");
     const answer = await ask(path, { method: "POST", headers: button === "swap" && { "If-Match": `"${basis}"` } });
     const result = await answer.json();
     // The user has been told the current value, and may decide again.
     if (answer.ok || answer.status === 412) basis = answer.ok ? null : answer.headers.get("ETag").slice(1, -1);
     receipt.className = answer.ok ? "" : "bad";
     receipt.textContent = answer.ok ? copiesText(result) : result.detail;
-    if (answer.ok) field.value = "";
+    if (answer.ok) byId("write").reset();
   } catch {
     receipt.className = "bad";
     receipt.textContent = "The node did not answer, so nobody knows whether it took the value. "
@@ -136,16 +149,7 @@ async function readLinearizable() {
 }
 
 function copiesText(receipt) {
-  // The prediction does not model voters.
-  const forecast = view?.agreement ? "" : predicted();
-  return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after `
-    + `${milliseconds(receipt.waited_ms)}${forecast ? `; the simulation predicts ${forecast}` : ""}.`;
-}
-
-/** In the simulation the last copy is known after the maximum RTT, as all members are pinged at once. */
-function predicted() {
-  const trips = roundTrips();
-  return trips.length ? milliseconds(trips[trips.length - 1]) : "";
+  return `${receipt.text} was known to be on ${receipt.copies} of ${receipt.wanted} after ${milliseconds(receipt.waited_ms)}.`;
 }
 
 // The members
@@ -153,7 +157,7 @@ function predicted() {
 const isActive = member => member.status === "alive" || member.status === "suspect";
 
 function roundTrips() {
-  return (view ? view.members : []).filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
+  return view.members.filter(isActive).map(member => member.rtt_ms).filter(time => time != null)
     .sort((a, b) => a - b);
 }
 
@@ -231,12 +235,14 @@ function showVoters(agreement) {
 
 function show(answer) {
   showVoters(answer.agreement);
-  showValue(answer.stamp);
+  byId("cluster").textContent = answer.cluster;
+  if (answer.stamp) showValue(answer.stamp); else showNoValue();
+  showTitle();
   view = answer;
   if (isConnected) showLink(answer.warning ?? "Live", answer.warning ? "warning" : "live");
   showWriter();
   const { current, behind, unheard } = answer.convergence, others = current + behind + unheard;
-  const text = others ? `${current + 1} of ${others + 1} active members hold ${answer.stamp.text}`
+  const text = !answer.stamp ? "This node does not know the value yet" : others ? `${current + 1} of ${others + 1} active members hold ${answer.stamp.text}`
     : "No other active member is known";
   // No time is shown: we learn the members' values from their pings, seconds after the values arrived.
   byId("copies").textContent = `${text}.`;
@@ -308,7 +314,8 @@ function historyRow(entry) {
   element.append(
     cell(new Date(entry.time).toLocaleString()), cell(entry.stamp.generation, "more"), cell(value),
     cell(origins[entry.origin](entry) + (entry.token ? ` as ${entry.token}` : "")),
-    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome ?? repeated, entry.outcome));
+    cell(entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : entry.outcome ?? repeated,
+      entry.outcome ?? (repeated ? "" : "none")));
   return element;
 }
 

@@ -32,8 +32,11 @@ extension JSON {
 
   /// The response of `/members`.
   struct Members: Encodable {
+    let cluster: String
+    let size: Int?
+    let httpsPort: UInt16?
     let members: [Member]
-    let stamp: WithTimeLeft<Stamp>
+    let stamp: WithTimeLeft<Stamp>?
     let convergence: [String: Int]
     let sets: UInt64
     let overwrittenWrites: UInt64
@@ -42,11 +45,15 @@ extension JSON {
     let agreement: Agreement?
     let warning: String?
 
-    init(_ status: StatusSnapshot, warning: String? = nil) {
-      self.warning = warning
+    init(_ overview: Overview, httpsPort: UInt16? = nil) {
+      let status = overview.status
+      self.httpsPort = httpsPort
+      cluster = overview.cluster
+      size = overview.size
+      warning = overview.warning
       members = status.members
       agreement = status.agreement.map(Agreement.init)
-      stamp = WithTimeLeft(status.stamp, status.timeLeft)
+      stamp = overview.stamp.map { WithTimeLeft($0, status.timeLeft) }
       convergence = [
         "current": status.convergence.current, "behind": status.convergence.behind,
         "unheard": status.convergence.unheard,

@@ -6,8 +6,13 @@ import UnumText
 
 /// A node's view of the cluster, written out.
 enum MembersText {
-  /// An aligned table, lines on convergence, the timer and the voters, and the last lost writes.
-  static func text(_ status: StatusSnapshot) -> String {
+  /// The cluster's name, a warning, an aligned table, lines on convergence, the timer and the voters, and the last lost
+  /// writes.
+  static func text(_ overview: Overview) -> String {
+    let status = overview.status
+    let size = overview.size.map { ", of size \($0)" } ?? ""
+    let heading =
+      "Cluster \(UntrustedText.name(overview.cluster))\(size)\n\(overview.warning.map { "\($0).\n" } ?? "")\n"
     var rows = [["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "INCARNATION", "GENERATION", "VALUE", "RTT", "COPY"]]
     rows += status.members.map(row)
     if status.members.contains(where: { $0.encryptionKey != nil }) {
@@ -18,10 +23,10 @@ enum MembersText {
       rows = zip(rows, ["ROLE"] + status.members.map { $0.role?.rawValue ?? "-" }).map { $0 + [$1] }
     }
     let lines = [
-      convergence(status), timer(status.stamp, status.timeLeft), voters(status), initialValues(status),
+      convergence(overview), timer(status.stamp, status.timeLeft), voters(status), initialValues(status),
       collisions(status),
     ]
-    return Table.aligned(rows) + "\n" + lines.joined()
+    return heading + Table.aligned(rows) + "\n" + lines.joined()
   }
 
   /// One line about the timer; empty without one. The page's script writes the same.
@@ -48,6 +53,14 @@ enum MembersText {
     return "No majority: \(active.count) of \(all) members \(active.count == 1 ? "is" : "are") active, \(risk)"
   }
 
+  /// Says that the cluster has outgrown its size; nil if it has not.
+  static func sizeWarning(_ status: StatusSnapshot, size: Int?) -> String? {
+    let active = status.members.count(where: \.isActive)
+    guard let size, active > size else { return nil }
+    return "The size is too small: \(active) members are active, so both sides of a partition may confirm a majority; "
+      + "raise the setting `size` on all nodes"
+  }
+
   /// The cells of a member's row. A name with spaces is quoted, so nobody can forge a column.
   private static func row(_ member: Member) -> [String] {
     [
@@ -60,7 +73,9 @@ enum MembersText {
   }
 
   /// One line: who holds this node's value.
-  static func convergence(_ status: StatusSnapshot) -> String {
+  static func convergence(_ overview: Overview) -> String {
+    guard overview.knowsValue else { return "This node does not know the value yet.\n" }
+    let status = overview.status
     let count = status.convergence
     let others = count.current + count.behind + count.unheard
     let head = "Value \(status.stamp.value), generation \(status.stamp.generation)"

@@ -12,16 +12,17 @@ import UnumText
 /// The page and the summary.
 enum PageText {
   /// The page.
-  /// - Parameters:
-  ///   - warning: what is wrong with the node, if anything.
-  ///   - lines: the last lines of the log, oldest first.
-  static func page(_ status: StatusSnapshot, warning: String?, _ lines: [LogLine]) -> RouteResponse {
+  /// - Parameter lines: the last lines of the log, oldest first.
+  static func page(_ overview: Overview, _ lines: [LogLine]) -> RouteResponse {
+    let status = overview.status
     let own = status.members.first(where: \.isSelf)
     return page([
+      "cluster": escaped(UntrustedText.visible(overview.cluster)),
       "name": escaped(own.map { UntrustedText.visible($0.name) } ?? ""),
-      "warning": escaped(warning ?? ""), "value": String(status.stamp.value),
-      "generation": String(status.stamp.generation), "countdown": MembersText.timer(status.stamp, status.timeLeft),
-      "copies": MembersText.convergence(status), "voters": escaped(MembersText.voters(status)),
+      "warning": escaped(overview.warning ?? ""), "value": overview.stamp.map { String($0.value) } ?? "?",
+      "generation": overview.stamp.map { String($0.generation) } ?? "?",
+      "countdown": MembersText.timer(status.stamp, status.timeLeft),
+      "copies": MembersText.convergence(overview), "voters": escaped(MembersText.voters(status)),
       "members": status.members.map(row).joined(),
       "lines": lines.reversed().map(item).joined(),
     ])
@@ -29,7 +30,10 @@ enum PageText {
 
   /// The page for a client that is not allowed to read yet. Its script asks for a token.
   static var lockedPage: RouteResponse {
-    page(["value": "?", "generation": "?", "copies": "This node shows what it knows only to clients with a token."])
+    page([
+      "cluster": "Unum", "value": "?", "generation": "?",
+      "copies": "This node shows what it knows only to clients with a token.",
+    ])
   }
 
   private static func page(_ values: [String: String]) -> RouteResponse {
@@ -42,17 +46,19 @@ enum PageText {
   }
 
   /// What people see when they `curl` just the address.
-  static func summary(_ stamp: Stamp, timeLeft: Duration?, hasVoters: Bool) -> RouteResponse {
+  static func summary(_ stamp: Stamp?, timeLeft: Duration?, hasVoters: Bool) -> RouteResponse {
     let agreed = """
 
         /add/1                   adds 1, only with POST; this and /set take If-Match with an ETag
         /get?linearizable        the value, never behind a confirmed write
       """
+    let value = stamp.map { ": \($0.value) now, in generation \($0.generation)" } ?? ". It does not know the value yet"
     return RouteResponse(
       """
-      This is a node of Unum, a database that holds one integer: \(stamp.value) now, in generation \(stamp.generation).
-      \(MembersText.timer(stamp, timeLeft))
+      This is a node of Unum, a database that holds one integer\(value).
+      \(stamp.map { MembersText.timer($0, timeLeft) } ?? "")
         /get                     the value
+        /check/5                 200 if the value is 5, and otherwise 503; also /check/bit-3/on
         /set/5                   writes 5, also with GET
         /set/5?for=30m&then=0    writes 5, and 0 half an hour later
         /set/bit-3/on            turns one bit on, or off\(hasVoters ? agreed : "")

@@ -14,16 +14,24 @@ final class Client: Sendable {
   let slots = NIOLockedValueBox(0)
   /// Whether it speaks TLS with `UnumServer`.
   let isSecure: Bool
+  /// Whether it is on the node's own machine.
+  let isLocal: Bool
   /// Whether its tokens are refused: it is on another machine, and does not use the TLS that the server offers.
   let avoidsTLS: Bool
   /// Detects a disconnect; nil in `UnumServer`, which sees it directly.
   let inbound: DisconnectDetector?
 
-  init(address: Address?, isSecure: Bool = false, avoidsTLS: Bool = false, inbound: DisconnectDetector? = nil) {
+  /// - Parameter server: the address that it has connected to. A client that asks an address of its own machine comes
+  ///   from that address.
+  init(
+    address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false,
+    inbound: DisconnectDetector? = nil
+  ) {
+    isLocal = address.map { $0.isLoopback || $0 == server?.with(port: $0.port) } ?? false
     self.inbound = inbound
     self.address = address
     self.isSecure = isSecure
-    self.avoidsTLS = avoidsTLS
+    avoidsTLS = isOfferedTLS && !isSecure && !isLocal
   }
 
   var isWaiting: Bool { slots.withLockedValue { $0 > 0 } }

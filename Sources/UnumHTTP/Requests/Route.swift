@@ -7,6 +7,8 @@ extension UnumRoutes {
   public enum Route: CaseIterable, Sendable {
     /// `/get`: the value, at once or when it changes.
     case get
+    /// `/check/<n>`, and `/check/bit-<n>/on` or `off`: a status that says whether the value is so.
+    case check
     /// `/set/<n>`, `/set` with the value as its body, and `/set/bit-<n>/on` or `off`.
     case set
     /// `/add/<n>`, and `/add` with the amount as its body. It needs voters.
@@ -70,7 +72,7 @@ extension Route {
   var depth: Int { self == .summary ? 0 : self == .flags ? 4 : 1 }
 
   /// Whether more segments may follow.
-  var takesArguments: Bool { isWrite || self == .notify || self == .flags }
+  var takesArguments: Bool { isWrite || self == .notify || self == .flags || self == .check }
 
   /// Whether it makes a new stamp.
   var isWrite: Bool { self == .set || self == .add }
@@ -84,8 +86,8 @@ extension Route {
     switch method {
     case .OPTIONS: true
     case .GET: self == .set ? hasArguments : self != .add && self != .flags
-    case .HEAD: !takesArguments
-    case .POST: takesArguments
+    case .HEAD: !takesArguments || self == .check
+    case .POST: takesArguments && self != .check
     case .PUT: self == .set
     default: false
     }
@@ -96,6 +98,7 @@ extension Route {
   var parameters: [String]? {
     switch self {
     case .get: ["seen", "after", "wait", "linearizable", "timeout"]
+    case .check: ["else"]
     case .set: ["seen", "wait", "timeout", "for", "then"]
     case .add: ["seen", "wait", "timeout"]
     case .watch: ["seen", "after", "members", "log", "state", "flags"]
@@ -108,7 +111,7 @@ extension Route {
   /// The rights that it needs.
   var needed: AccessRights {
     switch self {
-    case .get, .watch, .members, .metrics, .summary, .flags: .read
+    case .get, .check, .watch, .members, .metrics, .summary, .flags: .read
     case .set, .add: .write
     case .notify: .notify
     case .trace, .history: .admin

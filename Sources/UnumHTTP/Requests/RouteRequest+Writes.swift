@@ -42,26 +42,38 @@ extension RouteRequest {
       guard duration == nil else {
         throw .badRequest("Nothing was written: only a whole value can be timed, so a single bit takes no for=.")
       }
-      return try bitChange()
+      let (bit, isOn) = try bitState()
+      return .setBit(bit, to: isOn)
     }
     let value = try value()
     return duration.map { .setTimed(value, for: $0, then: then) } ?? .set(value)
   }
 
+  /// What `/check` asks of the value.
+  func expectation() throws(HTTPProblem) -> @Sendable (Int64) -> Bool {
+    if arguments.first?.hasPrefix("bit-") == true {
+      let (bit, isOn) = try bitState()
+      return { ($0 >> bit & 1 == 1) == isOn }
+    }
+    guard !arguments.isEmpty else { throw .badRequest("Say what to check, as in /check/0 or /check/bit-3/on.") }
+    let expected = try value()
+    return { $0 == expected }
+  }
+
   /// `bit-3/on` or `bit-3/off`, with the names that the flags have.
-  private func bitChange() throws(HTTPProblem) -> Write.Change {
+  private func bitState() throws(HTTPProblem) -> (bit: Int, isOn: Bool) {
     guard arguments.count == 2, case .bit(let bit) = Flag.named(arguments[0]), ["on", "off"].contains(arguments[1])
     else {
       throw .badRequest(
-        "Nothing was written: a single bit is one of bit-0 to bit-63 and then on or off, as in /set/bit-3/on, and "
-          + "\(quoted(arguments.joined(separator: "/"))) is not.")
+        "Nothing was done: a single bit is one of bit-0 to bit-63 and then on or off, as in "
+          + "\(route.path)/bit-3/on, and \(quoted(arguments.joined(separator: "/"))) is not.")
     }
-    return .setBit(bit, to: arguments[1] == "on")
+    return (bit, arguments[1] == "on")
   }
 
   /// `for=` and `then=`. The second needs the first.
   private func timer() throws(HTTPProblem) -> (duration: Duration?, then: Int64?) {
-    let duration = try parameter("for", is: "a whole number of ms, s, m, h or d, from 1s to 30d, as in 30m") { text in
+    let duration = try parameter("for", is: "a time from 1s to 30d in whole ms, s, m, h and d, as in 1h30m") { text in
       let allowed = Stamp.Timer.durations
       return WaitTime.parse(text, longest: allowed.upperBound).flatMap { allowed.contains($0) ? $0 : nil }
     }

@@ -15,15 +15,20 @@ public enum WaitTime {
     ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000),
   ]
 
-  /// `30s`, `500ms`, `2m`, `1h`, `7d`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything
+  /// `30s`, `500ms`, `2m`, `7d`, `1h30m`, or seconds without a unit, which is how `Prefer` gives them. Nil for anything
   /// else, and for more than `longest`.
   static func parse(_ text: String, longest: Duration = longest) -> Duration? {
-    let unit = units.first { text.hasSuffix($0.name) } ?? ("", 1000)
-    let digits = text.dropLast(unit.name.utf8.count)
-    guard !digits.isEmpty, digits.utf8.count <= 10, digits.utf8.allSatisfy({ (0x30...0x39).contains($0) }),
-      let number = Int64(digits)
-    else { return nil }
-    let time = Duration.milliseconds(number * unit.milliseconds)
+    let isDigit = { (byte: UInt8) in (0x30...0x39).contains(byte) }
+    var (rest, time) = (text.utf8.allSatisfy(isDigit) ? (text + "s").utf8[...] : text.utf8[...], Duration.zero)
+    repeat {
+      let digits = rest.prefix(while: isDigit)
+      let name = rest[digits.endIndex...].prefix { !isDigit($0) }
+      guard digits.count <= 10, let number = Int64(Substring(digits)),
+        let unit = units.first(where: { $0.name.utf8.elementsEqual(name) })
+      else { return nil }
+      time += .milliseconds(number * unit.milliseconds)
+      rest = rest[name.endIndex...]
+    } while !rest.isEmpty
     return time <= longest ? time : nil
   }
 

@@ -40,8 +40,9 @@ struct HTTPProblem: Error, Sendable {
   /// It does not repeat the target, which might contain a token.
   static let noSuchPath = HTTPProblem(
     .notFound, "not_found",
-    "There is no such path here; the paths are /get, /set/<n>, /add/<n>, /notify/<value>/<generation>, /watch, "
-      + "/members, /livez, /readyz, /metrics, /history, /trace, /ofrep/v1/evaluate/flags, /openapi.json and /.")
+    "There is no such path here; the paths are /get, /check/<n>, /set/<n>, /add/<n>, /watch, /members, /livez, "
+      + "/readyz, /metrics, /history, /trace, /notify/<value>/<generation>, "
+      + "/ofrep/v1/evaluate/flags, /openapi.json and /.")
 
   /// This token is already exposed, but refusing it makes sure that the client's configuration gets fixed.
   static let tokenInClear = HTTPProblem(

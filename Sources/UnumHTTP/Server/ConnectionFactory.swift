@@ -56,8 +56,8 @@ struct ConnectionFactory {
   func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
     let address = channel.remoteAddress.flatMap { Address($0) }
     let tls = certificate.withLockedValue { $0?.context }
-    let avoidsTLS = tls != nil && !isSecure && !Self.isLocal(address, on: channel)
-    let client = Client(address: address, isSecure: isSecure, avoidsTLS: avoidsTLS)
+    let client = Client(
+      address: address, of: channel.localAddress.flatMap { Address($0) }, isSecure: isSecure, isOfferedTLS: tls != nil)
     let handover = Handover(nil)
     return http(handover).setup(channel: channel, logger: logger).flatMapThrowing { http in
       let value = Value(http: http, handover: handover)
@@ -74,12 +74,6 @@ struct ConnectionFactory {
       try pipeline.addHandler(connection, position: .after(decoder))
       return value
     }
-  }
-
-  /// Whether a client is on this machine. One that asks an address of its own machine comes from that address.
-  private static func isLocal(_ client: Address?, on channel: any Channel) -> Bool {
-    guard let client else { return false }
-    return client.isLoopback || client == channel.localAddress.flatMap { Address($0) }?.with(port: client.port)
   }
 
   func handle(value: Value, logger: Logger) async {

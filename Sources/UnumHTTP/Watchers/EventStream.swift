@@ -35,7 +35,7 @@ struct EventStream: Sendable {
 
   /// Writes events until the wait is cancelled, the client disconnects or the node stops.
   @concurrent func write(to writer: inout any ResponseBodyWriter, until cancellation: Cancellation) async throws {
-    let changes = node.changes(of: topics)
+    let changes = node.changes(of: topics.union(.readiness))
     cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       tasks.addTask { [wakeup = changes.wakeup] in
@@ -61,7 +61,7 @@ struct EventStream: Sendable {
       text += event("state", ["state": state])
     }
     // Another node may have shown the client a newer stamp.
-    if case let stamp = node.current, seen.map({ stamp.isNews(after: $0) }) ?? true {
+    if case let stamp = node.current, seen.map({ stamp.isNews(after: $0) }) ?? true, !node.lacksValue(holding: stamp) {
       seen = stamp
       text += "id: \(stamp.text)\n" + event("value", JSON.WithTimeLeft(stamp, node.timeLeft(of: stamp)))
     }
@@ -86,6 +86,7 @@ struct EventStream: Sendable {
       case .changed(var member):
         // No event follows when a role changes.
         member.role = nil
+        if node.lacksValue { member.stamp = nil }
         return event("member", member)
       case .forgotten(let address): return event("member", ["address": address.description, "status": "forgotten"])
       }

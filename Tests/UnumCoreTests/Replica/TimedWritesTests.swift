@@ -96,8 +96,15 @@ extension [Effect] {
     #expect(fixture.pass(.milliseconds(1)).published.map(\.value) == [9])
   }
 
+  @Test func `a process that has just started stores the time after 1, 2, 4 seconds and so on`() {
+    var fixture = NodeFixture(restored: tenSeconds, timeLeft: .seconds(9)) { $0.hasDisk = true }
+    let times = (1...17).flatMap { _ in fixture.pass(.milliseconds(500)) + fixture.handle(.stored) }.storedTimes
+    #expect(times == [8, 7, 5, 1].map { .seconds($0) })
+  }
+
   @Test func `the disk gets the time each minute and at a leave`() {
     var fixture = NodeFixture.settled(1) { $0.hasDisk = true }
+    fixture.pass(.seconds(60))
     #expect(fixture.write(.setTimed(5, for: .seconds(100), then: 0)).storedTimes == [.seconds(100)])
     fixture.pass(.milliseconds(100))
     _ = fixture.handle(.stored)
