@@ -35,6 +35,7 @@ struct Endpoint: Sendable {
   var lookup: Lookup?
   /// Which of the host's addresses this is, and the connections to it.
   private(set) var pin: (ip: String, connections: ConnectionPool)?
+  /// Whether connections stay on this machine, as they also do for the unspecified address.
   let isLoopback: Bool
   private let base: URLComponents
   /// The same as text, without a slash at its end.
@@ -62,7 +63,8 @@ struct Endpoint: Sendable {
     name = isURL ? text : String(baseText.dropFirst("http://".count))
     given = name
     let isNumber = host.contains(":") || (try? SocketAddress(ipAddress: host, port: 0)) != nil
-    isLoopback = ["localhost", "::1", "[::1]"].contains(host) || isNumber && host.hasPrefix("127.")
+    isLoopback =
+      ["localhost", "::1", "[::1]", "0.0.0.0", "::", "[::]"].contains(host) || isNumber && host.hasPrefix("127.")
     hostToResolve = isNumber ? nil : host
   }
 

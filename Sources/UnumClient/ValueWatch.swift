@@ -63,7 +63,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
       case .refused(let failures): "the nodes refuse this watch (\(failures.inWords)); still trying"
       case .behind(let stamp):
         "every node that answers is behind, with \(stamp.inWords) at most; the cluster may have started over"
-      case .cutOff: "every node that answers is cut off from the others or not ready, so the value may be stale"
+      case .cutOff:
+        "every node that answers is cut off from the others or not ready, so the value may be stale or unknown"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
       }
     }

@@ -166,7 +166,11 @@ extension UnumRoutes {
   /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
   func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
-    problem.detail = UntrustedText.withoutSecrets(node.configuration.renameSettings(problem.detail))
+    problem.detail = node.configuration.renameSettings(problem.detail)
+    // These errors quote the request. Others name the cluster or its members, whose names may look like tokens.
+    if problem.status.kind == .clientError, problem.status != .conflict {
+      problem.detail = UntrustedText.withoutSecrets(problem.detail)
+    }
     guard let stamp = problem.current ?? problem.receipt?.stamp else {
       return .ready(RouteResponse(problem, request.format))
     }

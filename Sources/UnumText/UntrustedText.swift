@@ -63,35 +63,41 @@ public enum UntrustedText {
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
   public static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
 
-  /// The text, with all that looks like a token or a key cut to its first four characters. People put secrets in the
-  /// wrong place, and an error that quotes one would carry it into a log.
-  public static func withoutSecrets(_ text: String) -> String {
+  /// The text, with words that look like a token or a key cut to their first four characters. People put secrets in
+  /// the wrong place, and an error that quotes one would carry it into a log.
+  /// - Parameter mayBeSecret: rules out the words that are known to be something else, such as a name that is a UUID.
+  public static func withoutSecrets(_ text: String, mayBeSecret: (String) -> Bool = { _ in true }) -> String {
     var bytes = Array(text.utf8)
-    let words = bytes.split { !$0.isAlphanumeric && !"+/-_~".utf8.contains($0) }
+    let words = bytes.split { !$0.isAlphanumeric && !"+/-_~.".utf8.contains($0) }
     for word in words.reversed() where (shortestSecret...longestSecret).contains(word.count) {
-      let parts = looksRandom(word) ? [word] : word.split(separator: UInt8(ascii: "/")).filter(looksLikeOneWord)
-      for part in parts.reversed() { bytes.replaceSubrange(part.startIndex + 4..<part.endIndex, with: "…".utf8) }
+      for part in secretParts(of: word).reversed() where mayBeSecret(String(decoding: part, as: UTF8.self)) {
+        bytes.replaceSubrange(part.startIndex + 4..<part.endIndex, with: "…".utf8)
+      }
     }
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// Whether a word mixes cases as base64 does, and is not an absolute path.
-  private static func looksRandom(_ word: ArraySlice<UInt8>) -> Bool {
-    let folder = word.dropFirst().prefix { $0.isLowercase }
-    if word.first == UInt8(ascii: "/"), word.dropFirst(folder.count + 1).first == UInt8(ascii: "/"), folder.count > 1 {
-      return word.split(separator: UInt8(ascii: "/")).last.map { $0.count >= shortestSecret && looksRandom($0) }
-        ?? false
+  /// The parts of a word that look like a secret. Of an absolute path, only the last component can be one.
+  private static func secretParts(of word: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
+    let components = word.split(separator: UInt8(ascii: "/"))
+    let isPath = word.first == UInt8(ascii: "/") && components.count > 1 && components[0].allSatisfy(\.isLowercase)
+    if !isPath, mixesCases(word) { return [word] }
+    return components.suffix(isPath ? 1 : .max).filter { $0.count >= shortestSecret }.flatMap { component in
+      let isUUID = component.split(separator: UInt8(ascii: "-")).map(\.count) == [8, 4, 4, 4, 12]
+      return isUUID || mixesCases(component) ? [component] : component.split { !$0.isAlphanumeric }.filter(isLongRun)
     }
+  }
+
+  /// Whether a word mixes cases as base64 does.
+  private static func mixesCases(_ word: ArraySlice<UInt8>) -> Bool {
     let rarer = min(word.count(where: \.isLowercase), word.count(where: \.isUppercase))
     return rarer * (word.contains(where: \.isDigit) ? 10 : 5) >= word.count
   }
 
-  /// Whether a word is a UUID, or is long and of one case without any separator, as in hexadecimal. Numbers are not.
-  private static func looksLikeOneWord(_ word: ArraySlice<UInt8>) -> Bool {
-    let isUUID = word.count == 36 && word.split(separator: UInt8(ascii: "-")).map(\.count) == [8, 4, 4, 4, 12]
-    let isOneCase = !word.contains(where: \.isLowercase) || !word.contains(where: \.isUppercase)
-    let isNumber = word.dropFirst(2).allSatisfy(\.isDigit)
-    return isUUID || word.count >= shortestSecret && word.allSatisfy(\.isAlphanumeric) && isOneCase && !isNumber
+  /// Whether letters and digits are as many as a token's and of one case, as in hexadecimal. A number is not.
+  private static func isLongRun(_ run: ArraySlice<UInt8>) -> Bool {
+    let isOneCase = !run.contains(where: \.isLowercase) || !run.contains(where: \.isUppercase)
+    return run.count >= shortestSecret && isOneCase && !run.dropFirst(2).allSatisfy(\.isDigit)
   }
 
   /// The text as the value of a label in Prometheus' text format, without its quotes.

@@ -89,9 +89,9 @@ def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path,
     assert other.read_text() == "precious"
 
 
-@pytest.mark.parametrize("token", ["kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "0f1e2d3c4b5a69788796a5b4c3d2e1f0"])
+@pytest.mark.parametrize("token", ["kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "unum_0f1e2d3c4b5a69788796a5b4c3d2e1f0"])
 def test_no_message_shows_a_token(node, token):
-    lines = ["{}", "set {}", "set 5 --for {} " + node.url, "get --secrets-dir {}", "get --session {}/ --cluster {} " + node.url,
+    lines = ["{}", "set {}", "set 5 --for {} " + node.url, "get --secrets-dir {}", "get --session {}/ " + node.url,
              "get http://me:{}@127.0.0.1", "get http://127.0.0.1?token={}", "get --token={}", "--secrets-dir {}", "--size {}", "serve {}"]
     for line in lines:
         done = unum(line.replace("{}", token), node.directory)
@@ -99,11 +99,20 @@ def test_no_message_shows_a_token(node, token):
     assert token[8:] not in node.ask(f"POST /set/{token}").text
 
 
+def test_names_that_look_like_tokens_are_shown_whole(start):
+    cluster, name = "ProdEuWest1KillSwitchV2", "3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30"
+    first = start("--cluster", cluster, name=name)
+    second = start("--cluster", cluster, "--join", first.address)
+    until(lambda: all(name in node.log() and cluster in node.log() for node in (first, second)))
+    assert cluster in unum(f"get --cluster other {first.url}").stderr
+
+
 def test_with_a_certificate_from_any_source_no_token_goes_to_another_machine_in_cleartext(tmp_path):
     (tmp_path / "ca.crt").write_text(Certificate("localhost").chain)
     write_secret(tmp_path / "tokens", f"admin {'x' * 24}")
     for options, variables in [("--ca-file ca.crt", {}), ("--secrets-dir .", {}), ("", {"UNUM_CA_FILE": "ca.crt"})]:
         assert "does not use TLS" in complaint(unum(f"get {options} 192.0.2.1", tmp_path, UNUM_TOKEN_FILE="tokens", **variables), 64)
+    assert "does not use TLS" in complaint(unum("health --http 192.0.2.1:8080 --token-file tokens --ca-file ca.crt", tmp_path), 64)
 
 
 def test_on_a_nodes_machine_every_command_works_with_its_secrets_and_no_address(network, tmp_path):

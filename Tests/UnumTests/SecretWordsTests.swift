@@ -7,13 +7,14 @@ import UnumText
   @Test(arguments: [
     "kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "Zq-aB_cDeFgHiJkLmNoPqR", "0f1e2d3c4b5a69788796a5b4c3d2e1f0",
     "3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30", "wwwwwwwwwwwwwwwwwwwwwwww", "/X9vkQe2LmZ7aaTb4RcY8wNd3HsJ6uPf",
+    "unum_0123456789abcdef0123456789abcdef", "Abcd.efGH12.ijKL34.mnOP56.qrST78",
   ])
   func `a token is cut wherever it stands`(token: String) {
     for (before, after) in [
       ("", ""), ("--join ", ":8080"), ("TOKEN=", "; é"), ("/etc/unum/", ": missing"), ("\"", "\""),
     ] {
       let shown = UntrustedText.withoutSecrets(before + token + after)
-      #expect(!shown.contains(token.dropFirst(4).prefix(8)) && shown.hasSuffix("…" + after), "\(shown)")
+      #expect(!shown.contains(token.suffix(8)) && shown.hasSuffix("…" + after), "\(shown)")
     }
   }
 
@@ -21,6 +22,7 @@ import UnumText
     "/tmp/unum-AbCdEF/node1/value", "/home/Alice/Projects/KillSwitch/Secrets", "ProductionKillSwitchEurope",
     "gke-prod-default-pool-1a2b3c4d-xyz9.europe-west1-b.c.example.internal", "99999999999999999999999999",
     "UNUM_PEERS_SERVICE_PORT_HTTP=80", "0b101010101010101010101010", "NewVal: -9223372036854775808 Gen: 1",
+    "/volumes/3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c30/value",
   ])
   func `paths, names and numbers stay`(text: String) { #expect(UntrustedText.withoutSecrets(text) == text) }
 }

@@ -137,7 +137,7 @@ package final class Disk: Sendable {
   /// Refuses another cluster's store, unless it has seen no write and no member. A service is often started once before
   /// its settings are made.
   private static func requireUnused(_ bytes: [UInt8], in directory: String, for cluster: String) throws(StartError) {
-    // The store has only a hash of its cluster. The file `cluster` has the text, and may be missing.
+    // The store has only a hash of its cluster. The file `cluster` has the text, and if it is missing we try the default.
     for other in [note(at: directory + "/cluster"), Settings().clusterIdentity].compactMap(\.self) {
       guard let last = try? DiskFormat.reading(bytes, cluster: Hash.of(other)).store.last else { continue }
       if last.stamp.generation == 0, last.votes.state.stamp.generation == 0, members(in: directory).isEmpty { return }

@@ -64,7 +64,7 @@ struct HealthCommand: AsyncParsableCommand {
         addresses: ["\(target)"], cluster: trust.cluster, timeout: HealthCommand.timeLimit,
         eventLoopGroup: MultiThreadedEventLoopGroup.ofClients.get()
       )
-      try trust.loadTypedToken(into: client)
+      try trust.loadIfTyped(into: client)
       return HealthCommand.say(try await client.readiness())
     } catch let error as StoreError where error.code == .unavailable {
       // A node's own line begins with "not ready" too.

@@ -30,11 +30,9 @@ struct TrustOptions: ParsableArguments {
     Self.given(secretsDir, "--secrets-dir", or: "UNUM_SECRETS_DIR")
   }
 
-  /// Loads `--token-file` alone, for a request that needs no token.
-  func loadTypedToken(into client: ClusterClient) throws(ConfigurationError) {
-    guard let tokenFile else { return }
-    let file = try OptionValue(tokenFile, from: .flag("--token-file"), mayBeSecret: true).file(of: .tokens)
-    try client.useToken(in: file.read())
+  /// Loads the files only if an option names one, for a request that needs no token. Variables may be for other nodes.
+  func loadIfTyped(into client: ClusterClient) throws(ConfigurationError) {
+    if (secretsDir ?? tokenFile ?? caFile) != nil { _ = try load(into: client) }
   }
 
   /// Loads the files into a client of these addresses, and returns their reloaders.

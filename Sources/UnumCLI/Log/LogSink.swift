@@ -46,9 +46,9 @@ struct LogSink: LogHandler {
     var all = metadata
     if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
     all.merge(shown(event.metadata ?? [:])) { $1 }
-    let pairs = all.map { ($0.key, UntrustedText.withoutSecrets($0.value.description)) }.sorted { $0.0 < $1.0 }
+    let pairs = all.map { ($0.key, MisplacedSecrets.removed(from: $0.value.description)) }.sorted { $0.0 < $1.0 }
     for loss in writer.takeUnreported() { write(.warning, LogSink.words(for: loss), [], reporting: loss) }
-    write(event.level, UntrustedText.withoutSecrets(event.message.description), pairs)
+    write(event.level, MisplacedSecrets.removed(from: event.message.description), pairs)
   }
 
   /// In text format, drops the fields that repeat an event's message: all but the client and its token's name.
