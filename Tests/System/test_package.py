@@ -75,7 +75,8 @@ def test_the_files_have_checksums_and_the_very_program_of_the_image(made, tmp_pa
 
 
 def test_lintian_finds_no_error(made):
-    run([tool("lintian"), "--fail-on", "error", *made.glob("*.deb")])
+    # Swift's HTTP client brings a copy of zlib, which we cannot replace.
+    run([tool("lintian"), "--fail-on", "error", "--suppress-tags", "embedded-library", *made.glob("*.deb")])
 
 
 def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):

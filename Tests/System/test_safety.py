@@ -38,6 +38,7 @@ def test_an_outgrown_size_and_a_refused_file_show_in_the_members_the_page_the_me
         manager.settimeout(PATIENCE)
         node = start("--size", "1", tokens=f"write {'w' * 24}", wrapper=["setsid", "env", f"NOTIFY_SOCKET=@{tmp_path.name}-{id(manager)}"])
         start("--join", node.address)
+        until(lambda: b"too small" in manager.recv(999))
         node.reload("tokens", "")
         warnings = "The size is too small: 2 members", "Keeping the old tokens"
         until(lambda: all(map(manager.recv(999).decode().__contains__, warnings)))
@@ -54,7 +55,7 @@ def test_the_log_and_the_health_check_say_that_the_machine_refuses_to_send(netwo
     host.nft("table inet test { chain leaving { type filter hook output priority 0; oifname != lo drop; }; }")
     node = host.start(option, "--join", "10.0.0.2", "--report-interval", "0")
     words = "this machine refuses to send datagrams to 10.0.0.2:7946 (Operation not permitted)"
-    until(lambda: words in node.log())
+    until(lambda: words in node.log() and node.is_ready() == (option == "--alone"))
     assert words in unum("health", before=host.enter).stdout
 
 
@@ -91,7 +92,7 @@ def test_no_file_of_the_data_directory_is_opened_through_a_link(spawn, tmp_path,
 
 @pytest.mark.parametrize("token", ["kX9v/Qe2LmZ7+aTb4RcY8wNd3HsJ6uPf", "unum_0f1e2d3c4b5a69788796a5b4c3d2e1f0"])
 def test_no_message_shows_a_token(node, token):
-    lines = ["{}", "set {}", "set 5 --for {} " + node.url, "get --secrets-dir {}", "get --session {}/ " + node.url,
+    lines = ["{}", "set {}", "set 5 --for {} " + node.url, "get --secrets-dir {}", "get --ca-file {} " + node.url,
              "get http://me:{}@127.0.0.1", "get http://127.0.0.1?token={}", "get --token={}", "--secrets-dir {}", "--size {}", "serve {}"]
     for line in lines:
         done = unum(line.replace("{}", token), node.directory)
@@ -104,7 +105,7 @@ def test_names_that_look_like_tokens_are_shown_whole(start):
     first = start("--cluster", cluster, name=name)
     second = start("--cluster", cluster, "--join", first.address)
     until(lambda: all(name in node.log() and cluster in node.log() for node in (first, second)))
-    assert cluster in unum(f"get --cluster other {first.url}").stderr
+    assert cluster in unum(f"get --cluster {cluster} {start().url}").stderr
 
 
 def test_with_a_certificate_from_any_source_no_token_goes_to_another_machine_in_cleartext(tmp_path):
