@@ -10,6 +10,8 @@ let strict: [SwiftSetting] = [
   .enableUpcomingFeature("InferIsolatedConformances"),
   .strictMemorySafety(),
   .treatAllWarnings(as: .error),
+  // `deploy/build` turns these checks off for the whole build. This form overrides that, so only dependencies lose them.
+  .unsafeFlags(["-Xfrontend", "-enforce-exclusivity=checked"], .when(configuration: .release)),
 ]
 
 /// The core and its simulation are optimised in debug builds too: tests simulate days, and take one minute instead of
@@ -17,29 +19,28 @@ let strict: [SwiftSetting] = [
 /// ThreadSanitizer: once reference counting is inlined, it no longer sees that only an array's last owner writes to it.
 let optimised: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
-/// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
-/// library.
-let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP", "UnumText"]
-
 // The products of other packages that our targets use.
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let httpTypes: Target.Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
 let hummingbird: Target.Dependency = .product(name: "Hummingbird", package: "hummingbird")
-let hummingbirdCore: Target.Dependency = .product(name: "HummingbirdCore", package: "hummingbird")
 let hummingbirdTesting: Target.Dependency = .product(name: "HummingbirdTesting", package: "hummingbird")
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let locks: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
-let nioExtras: Target.Dependency = .product(name: "NIOExtras", package: "swift-nio-extras")
+let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
 let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
 let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
 let system: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
+
+/// What the fuzzer's entry functions need. In tests they are a test target that replays the corpus; in the fuzzer, a
+/// library.
+let fuzzed: [Target.Dependency] = ["Unum", "UnumCLI", "UnumCore", "UnumHTTP", "UnumText", logging, nio, nioEmbedded]
 
 let package = Package(
   name: "unum",
@@ -51,6 +52,7 @@ let package = Package(
     // `Unum` exports types of the core, and the comparison of APIs (`.ci/api`) sees only the targets that a product names.
     .library(name: "Unum", targets: ["Unum", "UnumCore"]),
     .library(name: "UnumHTTP", targets: ["UnumHTTP"]),
+    .library(name: "UnumHummingbird", targets: ["UnumHummingbird"]),
     .library(name: "UnumClient", targets: ["UnumClient"]),
   ],
   dependencies: [
@@ -59,7 +61,6 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-    .package(url: "https://github.com/apple/swift-nio-extras", from: "1.34.1"),
     .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.30.0"),
     .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
@@ -83,15 +84,17 @@ let package = Package(
     .target(
       name: "UnumHTTP",
       dependencies: [
-        "Unum", "UnumCore", "UnumText", crypto, hummingbird, hummingbirdCore, httpTypes, lifecycle, locks, logging, nio,
-        nioExtras,
-        nioHTTP, nioPosix, nioSSL,
+        "Unum", "UnumCore", "UnumText", crypto, httpTypes, lifecycle, locks, logging, nio, nioHTTP, nioPosix, nioSSL,
       ],
       exclude: ["Page/page.png"],
       resources: [
         .embedInCode("Page/page.html"), .embedInCode("Page/page.css"), .embedInCode("Page/page.js"),
         .embedInCode("Page/openapi.json"),
       ],
+      swiftSettings: strict),
+    .target(
+      name: "UnumHummingbird",
+      dependencies: ["Unum", "UnumHTTP", httpTypes, hummingbird, lifecycle, locks, nio, nioHTTP],
       swiftSettings: strict),
     .target(
       name: "UnumClient",
@@ -133,10 +136,8 @@ let package = Package(
     .testTarget(
       name: "UnumHTTPTests",
       dependencies: [
-        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumText", hummingbird, hummingbirdTesting, httpTypes,
-        lifecycle, locks,
-        logging, nio,
-        nioPosix,
+        "TestHelpers", "Unum", "UnumCore", "UnumHTTP", "UnumHummingbird", "UnumText", hummingbird,
+        hummingbirdTesting, httpTypes, lifecycle, locks, logging, nio, nioPosix,
       ],
       swiftSettings: strict),
     .testTarget(

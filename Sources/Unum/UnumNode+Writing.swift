@@ -19,7 +19,12 @@ extension UnumNode: ValueStore {
   ///
   /// While the node is starting, a write waits for it, four seconds at most. Cancellation ends a wait for copies early.
   public func write(_ write: Write) async throws(StoreError) -> WriteResult {
-    try await self.write(write, by: .application, until: Cancellation()).get()
+    let cancellation = Cancellation()
+    return try await withTaskCancellationHandler {
+      await result { submit(write, by: .application, until: cancellation, completion: $0) }
+    } onCancel: {
+      cancellation.cancel()
+    }.get()
   }
 
   /// The same stamps as ``updates``. It never throws.
@@ -66,6 +71,25 @@ extension UnumNode {
     agent.write(write.change, by: writer, completion: completion)
   }
 
+  /// Makes a write, and calls back once it has the copies that it wants, or the wait for them is cancelled.
+  package func submit(
+    _ write: Write, by writer: History.Source, until cancellation: Cancellation, completion: @escaping Completion
+  ) {
+    guard write.copies != .majority || knowsMajority else { return completion(.failure(.noSize)) }
+    let began = Instant.sinceBoot
+    submit(write, by: writer) { [self] written in
+      guard case .success(let new) = written, let goal = write.copies, let timeout = write.timeLimit, let agent else {
+        return completion(written)
+      }
+      let waited = Instant.sinceBoot - began
+      if goal == .majority, configuration.size == nil, let voters = agent.configuration.settings.voters {
+        return completion(Receipt(agreed: new.stamp, by: voters, after: waited).result)
+      }
+      let left = min(max(hasVoters ? timeout - waited : timeout, .zero), .seconds(3600))
+      agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation, completion: completion)
+    }
+  }
+
   /// Makes a linearizable read.
   package func submitRead(timeout: Duration?, completion: @escaping Completion) {
     guard hasVoters else { return completion(.failure(.noVoters)) }
@@ -103,28 +127,6 @@ extension UnumNode {
 // MARK: Waiting
 
 extension UnumNode {
-  /// Makes a write, and waits for the copies that it wants. That wait ends early if it is cancelled.
-  package func write(_ write: Write, by writer: History.Source, until cancellation: Cancellation) async
-    -> Result<WriteResult, StoreError>
-  {
-    guard write.copies != .majority || knowsMajority else { return .failure(.noSize) }
-    let began = Instant.sinceBoot
-    let written = await result { submit(write, by: writer, completion: $0) }
-    guard case .success(let new) = written, let goal = write.copies, let timeout = write.timeLimit, let agent else {
-      return written
-    }
-    let waited = Instant.sinceBoot - began
-    if goal == .majority, configuration.size == nil, let voters = agent.configuration.settings.voters {
-      return Receipt(agreed: new.stamp, by: voters, after: waited).result
-    }
-    let left = min(max(hasVoters ? timeout - waited : timeout, .zero), .seconds(3600))
-    return await withTaskCancellationHandler {
-      await result { agent.waitForCopies(of: new.stamp, goal, within: left, until: cancellation, completion: $0) }
-    } onCancel: {
-      cancellation.cancel()
-    }
-  }
-
   private func result(of request: (@escaping Completion) -> Void) async -> Result<WriteResult, StoreError> {
     await waitBrieflyForStart()
     return await withCheckedContinuation { waiting in request { waiting.resume(returning: $0) } }

@@ -1,7 +1,6 @@
 // The handler of each route. The request is already authorized.
 
 import HTTPTypes
-import Hummingbird
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
@@ -102,12 +101,11 @@ extension UnumRoutes {
   /// Submits an operation to the node, and continues with its result. An application's services start together, so a
   /// request may come a moment before the node runs.
   private func ask(
-    _ start: @escaping @Sendable (@escaping UnumNode.Completion) -> Void,
-    then next: @escaping @Sendable (Result<WriteResult, StoreError>) throws(HTTPProblem) -> RouteResult
-  ) -> RouteResult {
-    let work = RouteResult.callback { resume in
-      start { outcome in resume { () throws(HTTPProblem) in try next(outcome) } }
-    }
+    _ start: @escaping @Sendable (@escaping UnumNode.Completion) -> Void, then next: @escaping RouteResult.Step
+  )
+    -> RouteResult
+  {
+    let work = RouteResult.operation(start, then: next)
     guard !node.hasBegun else { return work }
     return .task { [node] () async throws(HTTPProblem) in
       await node.waitBrieflyForStart()
@@ -139,7 +137,9 @@ extension UnumRoutes {
 
   /// Merges the last stamp that the client knows of, perhaps from another node. So the client never goes back in time,
   /// and its write comes after what it has seen.
-  private func merge(seen: Stamp, for request: RouteRequest, then next: @escaping RouteResult.Step) throws(HTTPProblem)
+  private func merge(
+    seen: Stamp, for request: RouteRequest, then next: @escaping @Sendable () throws(HTTPProblem) -> RouteResult
+  ) throws(HTTPProblem)
     -> RouteResult
   {
     let lacks = "This node does not hold generation \(seen.generation) yet"
@@ -178,6 +178,10 @@ extension UnumRoutes {
     let wait = try request.time("wait")
     guard after != nil || wait == nil else {
       throw .badRequest("wait= needs after=, the stamp that you have, as in after=7.5 from the ETag of an answer.")
+    }
+    // Most reads need none of the steps below, whose closures would double their allocations.
+    if request.target.parameters.isEmpty, case let stamp = node.current, !node.lacksValue(holding: stamp) {
+      return try read(stamp, for: request)
     }
     return try catchUp(for: request) { [self] agreed throws(HTTPProblem) in
       try withStamp(agreed) { [self] stamp throws(HTTPProblem) in
@@ -233,10 +237,10 @@ extension UnumRoutes {
     }
   }
 
-  /// The response to a read. Caches may keep it, but must revalidate it before each use.
+  /// The response to a read.
   private func value(_ stamp: Stamp, _ format: Format) -> RouteResponse {
     func make() -> RouteResponse {
-      response(about: stamp) { RouteResponse(stamp, format, timeLeft: $0, caching: "no-cache") }
+      response(about: stamp) { RouteResponse(stamp, format, timeLeft: $0) }
     }
     // The time that is left differs for each client.
     guard stamp.timer == nil else { return make() }
@@ -244,7 +248,7 @@ extension UnumRoutes {
   }
 
   private func unchanged(after stamp: Stamp, _ status: HTTPResponse.Status) -> RouteResponse {
-    response(about: stamp) { _ in RouteResponse(status: status, caching: "no-cache") }
+    response(about: stamp) { _ in RouteResponse(status: status) }
   }
 
   /// The value, once it is newer than what the client knows. If this node is behind, we withhold its value, or the
@@ -260,11 +264,10 @@ extension UnumRoutes {
     guard time > .zero, !request.isHead, !node.current.isNews(after: known) else { return answer() }
     let slot = try slot(for: request)
     return .task { [node] () async throws(HTTPProblem) in
-      await slot.wait {
-        let changes = node.changes(of: .value)
-        slot.cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
-        _ = await changes.wait(atMost: time) { node.current > known }
-      }
+      defer { slot.leave() }
+      let changes = node.changes(of: .value)
+      slot.cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
+      _ = await changes.wait(atMost: time) { node.current > known }
       return answer()
     }
   }
@@ -289,8 +292,9 @@ extension UnumRoutes {
       response.fields.add("X-Accel-Buffering", "no")
       guard !request.isHead else { return .ready(response) }
       let slot = try slot(for: request)
-      response.stream = { writer in
-        try await slot.wait { try await stream.write(to: &writer, until: slot.cancellation) }
+      response.stream = { [self] write in
+        defer { slot.leave() }
+        try await stream.write(with: write, until: slot.cancellation) { allows(.read, in: request) }
       }
       return .ready(response)
     }
@@ -331,33 +335,30 @@ extension UnumRoutes {
 extension UnumRoutes {
   private func write(_ request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     let write = try request.write(hasVoters: node.hasVoters)
-    guard write.copies == nil else { return try writeAndWait(write, for: request) }
-    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
-      ask { [self] in
-        node.submit(write, by: .client(writer(of: request)), completion: $0)
-      } then: { [self] result throws(HTTPProblem) in
-        let stamp = try result.mapError(HTTPProblem.init).get().stamp
-        return .ready(response(about: stamp) { RouteResponse(stamp, request.format, timeLeft: $0) })
-      }
-    }
-  }
-
-  /// A write that waits for copies. In JSON the response has the receipt, also if it is an error.
-  private func writeAndWait(_ write: Write, for request: RouteRequest) throws(HTTPProblem) -> RouteResult {
     // The node checks this too, but by then `seen=` would be merged.
     guard write.copies != .majority || node.knowsMajority else { throw HTTPProblem(.noSize) }
-    let slot = try slot(for: request)
-    return try catchUp(for: request) { [self] _ throws(HTTPProblem) in
-      .task { [self] () async throws(HTTPProblem) in
-        let result = await slot.wait {
-          await node.write(write, by: .client(writer(of: request)), until: slot.cancellation)
-        }
-        let written = try result.mapError(HTTPProblem.init).get()
-        return .ready(
-          response(about: written.stamp) {
-            RouteResponse(request.format, text: String(written.stamp.value), json: JSON.WithTimeLeft(written, $0))
-          })
-      }
+    let slot = write.copies == nil ? nil : try slot(for: request)
+    guard request["seen"] != nil else { return submit(write, for: request, waitingIn: slot) }
+    return try catchUp(for: request) { [self] _ in submit(write, for: request, waitingIn: slot) }
+  }
+
+  /// - Parameter slot: for a write that waits for copies. In JSON its response has the receipt, also if it is an error.
+  private func submit(_ write: Write, for request: RouteRequest, waitingIn slot: WatcherRegistry.Slot?) -> RouteResult {
+    ask { [self] completion in
+      let writer = History.Source.client(writer(of: request))
+      guard let slot else { return node.submit(write, by: writer, completion: completion) }
+      node.submit(write, by: writer, until: slot.cancellation, completion: completion)
+    } then: { [self] result throws(HTTPProblem) in
+      slot?.leave()
+      let written = try result.mapError(HTTPProblem.init).get()
+      // The token may have been revoked while the write waited, and a sum or a bit's write shows the whole value.
+      guard allows(.read, in: request) else { return .ready(RouteResponse()) }
+      return .ready(
+        response(about: written.stamp) {
+          slot == nil
+            ? RouteResponse(written.stamp, request.format, timeLeft: $0)
+            : RouteResponse(request.format, text: String(written.stamp.value), json: JSON.WithTimeLeft(written, $0))
+        })
     }
   }
 
@@ -366,8 +367,10 @@ extension UnumRoutes {
     let (stamp, lineage, notifier) = try request.notify()
     return ask { [self] in
       node.merge(stamp, lineage, from: notifier, via: writer(of: request), completion: $0)
-    } then: { result throws(HTTPProblem) in
+    } then: { [self] result throws(HTTPProblem) in
       guard case .failure(let error) = result else { return .ready(RouteResponse()) }
+      // Whether a stamp is ahead of the voters' would let a client find the value by guessing.
+      if error.current != nil, !allows(.read, in: request) { return .ready(RouteResponse()) }
       guard let ceiling = error.ceiling else { throw HTTPProblem(error) }
       throw HTTPProblem(
         .badRequest, "above_ceiling",

@@ -2,20 +2,16 @@
 // headers. `UnumRoutes+Handlers` has the handler of each route.
 
 import HTTPTypes
-public import Hummingbird
 import Logging
 import NIOConcurrencyHelpers
-import NIOCore
-import NIOHTTP1
+package import NIOCore
+package import NIOHTTP1
 public import Unum
 import UnumCore
 import UnumText
 
-/// A node's HTTP interface, to mount in a router of your own. ``UnumServer`` runs it on a port by itself.
-///
-/// Limits on connections and on the size of a request's head are then your server's business. If your context is a
-/// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and show
-/// traces to their own machine.
+/// A node's HTTP interface. ``UnumServer`` runs it on a port by itself, and the library `UnumHummingbird` mounts it in a
+/// router of your own.
 public final class UnumRoutes: Sendable {
   /// Access control and limits.
   public struct Configuration: Sendable {
@@ -30,7 +26,7 @@ public final class UnumRoutes: Sendable {
     public var allowedOrigins: [String] = []
     /// Whether other machines, and requests that a proxy forwards, may ask for traces.
     public var showsTraces = false
-    /// How many clients may wait at once, for a change or for copies. Each takes 35 KB, or up to 90 with a huge
+    /// How many clients may wait at once, for a change or for copies. Each takes 20 KB, or up to 90 with a huge
     /// request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all. A proxy
@@ -78,26 +74,6 @@ public final class UnumRoutes: Sendable {
     clusterField = ["Unum-Cluster": node.configuration.cluster.queryEncoded]
   }
 
-  /// Adds the routes to a router, or to a group with a prefix.
-  /// - Parameters:
-  ///   - router: where they go.
-  ///   - routes: which of them; leave out those whose paths you use yourself. Members look for ``Route/notify`` at the
-  ///     root of the port that the node's configuration names.
-  public func add(to router: some RouterMethods, only routes: Set<Route> = Set(Route.allCases)) {
-    // We take more methods than we allow, because the router's answer to any other is 404, and ours is 405.
-    let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"].compactMap(
-      HTTPRequest.Method.init(rawValue:))
-    for route in routes {
-      for path in route.takesArguments ? [route.path, route.path + "/**"] : [route.path] {
-        for method in methods {
-          router.on(RouterPath(path), method: method) { [self] request, context in
-            try await respond(to: request, for: route, context)
-          }
-        }
-      }
-    }
-  }
-
   /// Switches to these tokens at once, even on open connections. Clients that wait for a change have to ask again.
   public func replaceTokens(with tokens: AccessTokens?) {
     let new = AccessRules(tokens: tokens, opensNotify: configuration.opensNotify)
@@ -119,20 +95,6 @@ public final class UnumRoutes: Sendable {
   /// What is wrong with the node, for people, as `/members` and the page show it; nil if all is well. It takes time in
   /// proportion to the members.
   public var warning: String? { node.status().flatMap(warning) }
-
-  /// Answers a request in an application's router.
-  private func respond(to request: Request, for route: Route, _ context: some RequestContext) async throws -> Response {
-    let address = (context as? any RemoteAddressRequestContext)?.remoteAddress.flatMap { Address($0) }
-    var headers = HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) })
-    if let host = request.head.authority { headers.replaceOrAdd(name: "host", value: host) }
-    var body: ByteBuffer?
-    do { body = try await request.body.collect(upTo: HTTPLimits.body(for: route)) } catch is NIOTooManyBytesError {}
-    let request = RouteRequest(
-      route, HTTPMethod(rawValue: request.method.rawValue), RequestTarget(request.uri.string),
-      argumentCount: context.parameters.getCatchAll().count, fields: RequestFields(headers), body: body,
-      client: Client(address: address, inbound: DisconnectDetector(request)))
-    return await response(to: request, from: body == nil ? refuse(request, .bodyTooLong) : handle(request))
-  }
 }
 
 // MARK: From a request to its response
@@ -140,7 +102,7 @@ public final class UnumRoutes: Sendable {
 extension UnumRoutes {
   /// Checks what is the same for all routes, and then lets the route answer.
   func handle(_ request: RouteRequest) -> RouteResult {
-    resume(request) { () throws(HTTPProblem) in
+    do {
       try request.checkCluster(node.configuration.cluster)
       try request.checkEncryption()
       try request.checkMethod()
@@ -155,16 +117,36 @@ extension UnumRoutes {
       try authorize(request)
       try request.checkParameters()
       return try answer(request)
+    } catch {
+      return refuse(request, error)
     }
   }
 
-  /// Takes the next step with a request. An error becomes its response.
+  /// Takes the next step with a request that has waited. An error becomes its response.
+  ///
+  /// The tokens may have changed meanwhile, so a read is authorized again, after the step has read the value.
   func resume(_ request: RouteRequest, with step: () throws(HTTPProblem) -> RouteResult) -> RouteResult {
-    do { return try step() } catch { return refuse(request, error) }
+    let result = Result(catching: step)
+    do {
+      if !request.route.isWrite, request.route != .notify { try authorize(request) }
+      return try result.get()
+    } catch {
+      return refuse(request, error)
+    }
+  }
+
+  /// The same for a step that needs a task.
+  @concurrent func resume(_ request: RouteRequest, after work: RouteResult.Work) async -> RouteResult {
+    do {
+      let result = try await work()
+      return resume(request) { result }
+    } catch {
+      return resume(request) { () throws(HTTPProblem) in throw error }
+    }
   }
 
   /// An error, with the ETag of the current stamp if that is the reason, or of a write that was applied anyway.
-  func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
+  private func refuse(_ request: RouteRequest, _ problem: HTTPProblem) -> RouteResult {
     var problem = problem
     problem.detail = node.configuration.renameSettings(problem.detail)
     // These errors quote the request. Others name the cluster or its members, whose names may look like tokens.
@@ -174,20 +156,31 @@ extension UnumRoutes {
     guard let stamp = problem.current ?? problem.receipt?.stamp else {
       return .ready(RouteResponse(problem, request.format))
     }
+    guard allows(.read, in: request) else {
+      let detail = "The details name the value, so they need a token for reading."
+      return .ready(RouteResponse(HTTPProblem(problem.status, problem.reason, detail), request.format))
+    }
     return .ready(response(about: stamp) { RouteResponse(problem, request.format, timeLeft: $0) })
   }
 
-  /// Waits for whatever a route waits for, in a task of Hummingbird's.
-  func response(to request: RouteRequest, from first: RouteResult) async -> Response {
-    var result = first
+  /// Answers a request that another server has read, in that server's task.
+  /// - Parameters:
+  ///   - argumentCount: how many segments of the path follow the route's own.
+  ///   - body: nil if it is longer than the route allows.
+  package func response(
+    to head: HTTPRequestHead, for route: Route, argumentCount: Int, body: ByteBuffer?, from client: Client
+  ) async -> RouteResponse {
+    let request = RouteRequest(
+      route, head.method, RequestTarget(head.uri), argumentCount: argumentCount, fields: RequestFields(head.headers),
+      body: body, client: client)
+    var result = body == nil ? refuse(request, .bodyTooLong) : handle(request)
     while true {
       switch result {
-      case .ready(let response): return finished(response, to: request).response(isHead: request.isHead)
-      case .callback(let start):
-        let step: RouteResult.Step = await withCheckedContinuation { next in start { next.resume(returning: $0) } }
-        result = resume(request, with: step)
-      case .task(let work):
-        do { result = try await work() } catch { result = refuse(request, error) }
+      case .ready(let response): return finished(response, to: request)
+      case .operation(let start, let next):
+        let outcome = await withCheckedContinuation { waiting in start { waiting.resume(returning: $0) } }
+        result = resume(request) { () throws(HTTPProblem) in try next(outcome) }
+      case .task(let work): result = await resume(request, after: work)
       }
     }
   }
@@ -195,8 +188,8 @@ extension UnumRoutes {
   /// Adds the fields that do not come from the route, and counts the response.
   func finished(_ response: consuming RouteResponse, to request: RouteRequest) -> RouteResponse {
     response.fields.add(browsers.grants(for: request))
-    if let inbound = request.client.inbound { response.fields.add(inbound.fields(for: response)) }
     let hasWaited = response.stream != nil || request["wait"] != nil || request.fields["prefer"] != nil
+    if request.isHead { response.stream = nil }
     return finished(response, of: request.route, after: hasWaited ? nil : .sinceBoot - request.began)
   }
 

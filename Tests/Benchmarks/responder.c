@@ -23,7 +23,7 @@ enum { EVENTS = 128, REQUEST = 2048, PAGE = 4096 };
 
 static const char ANSWER[] =
     "HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 2\r\n"
-    "ETag: \"0.42\"\r\nCache-Control: no-cache\r\n\r\n42";
+    "ETag: \"0.42\"\r\nCache-Control: no-store\r\n\r\n42";
 
 static void fail(const char *what) {
   perror(what);

@@ -110,7 +110,7 @@ def test_a_revoked_token_stops_working_on_open_connections_and_while_its_request
     assert late_body.write(b"7").answer().status in (401, 503)
     assert node.stamp(ADMIN) == before
     # Watchers have to ask again, and hear nothing of a later write.
-    assert poll.answer().status != 200
+    assert poll.answer().status == 401
     node.ask("POST /set/8", ADMIN)
     assert 8 not in [event["data"]["value"] for event in stream]
 
@@ -125,6 +125,36 @@ def test_a_write_that_was_allowed_goes_on_waiting_for_copies_when_the_tokens_cha
     start("--join", one.address)
     answer = write.answer()
     assert (answer.status, answer.json["copies"]) == (200, 2)
+
+
+def test_a_stream_that_lags_gets_nothing_that_is_written_after_its_token_was_revoked(start):
+    node = start(tokens=file("read", "write")).writable(WRITER)
+    stream, writer = node.watch("", READER, window=1024), node.connect()
+    for value in range(1500):
+        writer.ask(f"POST /set/{value}", WRITER)
+    node.reload("tokens", f"read {'y' * 24}\n" + file("write"))
+    until(lambda: node.ask("GET /get", READER).status == 401)
+    writer.ask("POST /set/-1", WRITER)
+    assert -1 not in [event["data"]["value"] for event in stream]
+
+
+@pytest.mark.parametrize("timeout, status", [("300s", 200), ("3s", 504)])
+def test_a_write_whose_token_is_revoked_while_it_waits_learns_its_fate_and_not_the_value(start, timeout, status):
+    node = start(tokens=file("read", "write")).writable(WRITER)
+    write = node.connect().send(f"POST /set/bit-0/on?wait=2&timeout={timeout}", WRITER, JSON)
+    until(lambda: node.ask("GET /get", READER).text == "43")
+    node.reload("tokens", file("read"))
+    until(lambda: node.ask("GET /get", WRITER).status == 401)
+    if status == 200:
+        start("--join", node.address)
+    answer = write.answer()
+    assert answer.status == status and "43" not in answer.text and "etag" not in answer.fields
+
+
+def test_an_open_notify_tells_nothing_of_the_voters_value(start):
+    node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=file("read", "write")).writable(WRITER)
+    assert node.ask("POST /notify/43/1", JSON, READER).json["value"] == 42
+    assert {(answer.status, answer.text) for answer in (node.ask(f"POST /notify/{guess}/1", JSON) for guess in (41, 43))} == {(200, "")}
 
 
 def warns_of_opening(node):

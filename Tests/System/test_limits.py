@@ -4,7 +4,9 @@ A low limit of open files lowers the limits of connections and watchers, so that
 """
 
 import contextlib
+import pathlib
 import select
+import signal
 import time
 
 import pytest
@@ -12,6 +14,7 @@ import pytest
 from loopback import JSON, memory_limit, request, until
 
 FEW_FILES = 300
+SPARE = 64
 POLL = "GET /get?after=99.9&wait=300s"
 FLAG = "POST /ofrep/v1/evaluate/flags/on"
 LARGE = request(FLAG, body=" " * 65_536)
@@ -24,13 +27,13 @@ def has_input(connection):
     return bool(poll.poll(0))
 
 
-def fill(node, begun=b"", machines=range(2, 200)):
+def fill(node, begun=b"", machines=range(2, 200), spare=SPARE):
     """Takes all connections, from many machines. Each is answered once, so the node has them in this order."""
     connections = [node.connect(machine=machines[0])]
     text = connections[0].ask("GET /metrics").text
     limit = int(text.split("\nunum_http_connections_limit ")[1].split()[0])
     connections[0].write(request("GET /livez") + begun).answer()
-    for number in range(1, limit):
+    for number in range(1, limit + spare):
         connections.append(node.connect(machine=machines[number % len(machines)]))
         assert connections[-1].write(request("GET /livez") + begun).answer().status == 200
     return connections
@@ -79,6 +82,20 @@ def test_the_connection_that_has_been_idle_longest_is_closed_silently_to_make_ro
     assert unfinished.write(b"Host: a\r\n\r\n").answer().status == 200
 
 
+def test_a_write_that_has_taken_effect_is_answered_although_its_connection_is_evicted_in_the_same_turn(start):
+    node = start(files=FEW_FILES).writable()
+    writers = fill(node, machines=[2], spare=0)[1:]
+    node.process.send_signal(signal.SIGSTOP)
+    # This state is reached a moment after the signal.
+    until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
+    for writer in writers:
+        writer.send("POST /set/5")
+    newcomers = [node.connect(machine=number) for number in range(3, 10)]
+    node.process.send_signal(signal.SIGCONT)
+    answered = sum(writer.socket.recv(99).startswith(b"HTTP/1.1 200") for writer in writers)
+    assert newcomers[-1].ask("GET /get").stamp == f"{1 + answered}.5"
+
+
 def test_if_none_is_idle_the_slowest_request_makes_way_and_is_told_why(start):
     node = start(files=FEW_FILES)
     slowest, *others = fill(node, begun=b"GET /get HTTP/1.1\r\n")
@@ -98,16 +115,26 @@ def test_a_machine_with_more_than_its_share_loses_its_own_connections_even_unfin
     assert modest.ask("GET /get").status == 200
 
 
-def test_probes_are_answered_while_every_connection_waits_for_the_node(start):
+@pytest.mark.parametrize("machines", [range(2, 200), [2]], ids=["many machines", "one machine"])
+def test_probes_are_answered_while_every_connection_waits_for_the_node(start, machines):
     # This node never becomes ready, so each write waits for four seconds.
     node = start("--size", "3", "--join", "127.0.0.1:9", files=FEW_FILES)
-    writers = fill(node)
+    writers = fill(node, machines=machines, spare=0)
     for writer in writers:
         writer.send("POST /set/5")
-    assert node.ask("GET /livez").status == 200
+    probes = [node.connect(machine=machine) for machine in range(200, 204)]
+    assert [probe.ask("GET /livez").status for probe in reversed(probes)] == [200] * 4
     assert "not ready" in node.ask("GET /readyz").text
     # None of them was closed to make room.
     assert all(writer.answer().status == 503 for writer in writers)
+
+
+def test_without_spare_room_a_greedy_machines_waiting_write_goes_before_anothers_idle_connection(start):
+    node = start("--size", "3", "--join", "127.0.0.1:9", files=FEW_FILES)
+    writers = [writer.send("POST /set/5") for writer in fill(node, machines=[2], spare=0)]
+    modest = [node.connect(machine=3 + number) for number in range(SPARE + 1)]
+    assert all(connection.ask("GET /livez").status == 200 for connection in reversed(modest))
+    assert writers[0].rest() == b""
 
 
 def test_watchers_have_a_limit_of_their_own_and_a_greedy_machine_makes_way(start):
@@ -157,15 +184,15 @@ def test_with_all_connections_and_watchers_in_use_a_node_fits_the_manifests_memo
     node = start()
     limit = int(node.metrics()["unum_http_watchers_limit"])
     # A node may keep the fields of a request for as long as it answers it.
-    padding = "X: " + "x" * 15_000
-    streams = [node.watch("?members&log", padding, machine=2 + number % 200) for number in range(limit)]
+    padding = [f"X-{number}: " + "x" * 110 for number in range(95)]
+    streams = [node.watch("?members&log&" + "_&" * 2000, *padding, machine=2 + number % 200) for number in range(limit)]
     node.await_watchers(limit)
-    fill(node, begun=request(FLAG, padding, body=" " * 65_536)[:-1] if has_bodies else request("GET /get", padding)[:-2])
+    fill(node, begun=request(FLAG, *padding, body=" " * 65_536)[:-1] if has_bodies else request("GET /get", *padding)[:-2])
     # The node reads its connections in turn, so it has read the others by the time that it answers this.
-    assert node.ask(FLAG, padding, body=" " * 65_536).status in (200, 503)
+    assert node.ask(FLAG, *padding, body=" " * 65_536).status in (200, 503)
     assert node.ask("POST /notify/5/5").status == 200
     assert all(any(event.get("id") == "5.5" for event in stream) for stream in streams)
-    assert node.mebibytes() < memory_limit()
+    assert node.mebibytes() < memory_limit() * 3 / 4
 
 
 def test_connections_are_given_back_however_they_end(start):

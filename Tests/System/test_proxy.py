@@ -84,6 +84,7 @@ def test_a_client_stays_with_one_node_and_reaches_only_what_is_for_clients(clien
     assert said(client.post("/set/5")) == said(client.get("/get")) == (200, "5")
     assert client.post("/ofrep/v1/evaluate/flags/value", json={"context": {}}).json()["value"] == 5
     assert len({serving(client, nodes) for _ in nodes}) == 1
+    assert [client.get(f"/check/{value}").status_code for value in (5, 6)] == [200, 503]
     for path in ("/history", "/trace", "/%74race", "//trace", "/get/../trace", "/notify/6/99", "/notify%2F6/99", "/x/../notify/6/99"):
         assert client.get("/", extensions={"target": path.encode()}).status_code == 404, path
     browser = {"User-Agent": "Mozilla/5.0", "Sec-Fetch-Site": "same-origin", "Sec-Fetch-Mode": "cors"}

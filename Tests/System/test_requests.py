@@ -103,6 +103,16 @@ def test_an_answer_from_a_task_says_what_becomes_of_its_connection(node, version
     assert node.ask("GET /members", f"Connection: {wish}", version=version).fields.get("connection") == wish
 
 
+def test_a_stream_over_http_1_0_has_no_chunks_and_ends_with_its_connection(node):
+    connection = node.connect().send("GET /trace?last=1ms", "Connection: keep-alive", version="1.0")
+    assert connection.head().fields["connection"] == "close" and connection.rest().endswith(b" state.\n")
+
+
+def test_a_request_behind_a_stream_is_answered_when_that_ends(node):
+    connection = node.connect().write(request("GET /trace?last=1ms") + request("GET /livez"))
+    assert [connection.answer().status for _ in range(2)] == [200, 200]
+
+
 def test_each_line_of_a_repeated_field_counts(node):
     fields = [f'If-None-Match: "{stamp}"' for stamp in (node.stamp(), "0.41")]
     assert [node.ask("GET /get", *order).status for order in (fields, fields[::-1])] == [304, 304]
@@ -151,4 +161,4 @@ def test_head_of_a_stream_ends(node):
 def test_each_answer_has_the_date_and_no_cache_may_use_it_unasked(node, line, form):
     answer = node.ask(line, form)
     assert abs(email.utils.parsedate_to_datetime(answer.fields["date"]).timestamp() - time.time()) < 5
-    assert answer.fields["cache-control"] in (["no-cache", "no-store"] if line == "GET /get" else ["no-store"])
+    assert answer.fields["cache-control"] == "no-store"

@@ -12,6 +12,7 @@ import TestHelpers
 import Testing
 import Unum
 import UnumCore
+import UnumHummingbird
 
 @testable import UnumHTTP
 
@@ -89,6 +90,17 @@ import UnumCore
       try await channel.writeAndFlush(request("GET /get?after=9.9&wait=3s"))
       try await eventually("the second answer") { recorder.text.ranges(of: " 204 ").count == 2 }
       #expect(recorder.text.contains("Connection: close"))
+    }
+  }
+
+  @Test func `a cancelled handler stops waiting for copies`() async throws {
+    let (router, routes) = (Router(), UnumRoutes(node: node))
+    routes.add(to: router)
+    try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
+      let write = Task { try await client.execute(uri: "/set/5?wait=2&timeout=300s", method: .post) }
+      try await eventually("it waits") { routes.watchers.count == 1 }
+      write.cancel()
+      try await eventually("its place is free", within: .seconds(20)) { routes.watchers.count == 0 }
     }
   }
 

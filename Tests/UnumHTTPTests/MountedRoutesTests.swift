@@ -8,6 +8,7 @@ import NIOCore
 import TestHelpers
 import Testing
 import Unum
+import UnumHummingbird
 
 @testable import UnumHTTP
 

@@ -9,6 +9,7 @@ import NIOCore
 import TestHelpers
 import Testing
 import Unum
+import UnumHummingbird
 import UnumText
 
 @testable import UnumHTTP

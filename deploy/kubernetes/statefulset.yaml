@@ -147,7 +147,8 @@ spec:
               # A node at rest has some 28 MB; clients and members add to that.
               memory: 48Mi
             limits:
-              memory: 128Mi
+              # The largest requests on all connections take less than three quarters of this.
+              memory: 192Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -45,7 +45,7 @@ struct SecretsDirectory: Equatable, Sendable {
       case .privateKey: .privateKeys
       }
     let origin =
-      "copy the cluster's file there, so that this user may read it"
+      "copy the cluster's file there, so that this user may read it (for the service: install -m 640 -g unum)"
       + (kind == .keys ? "; a new key is a new cluster" : "")
     return SecretFile(kind: kind, given: "\(given): \(path(of: entry))", path: path(of: entry), origin: origin)
   }

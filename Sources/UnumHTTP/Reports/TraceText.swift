@@ -1,6 +1,5 @@
 // `/trace`: what a node did lately, and why. A busy node's trace has a hundred megabytes, so it is a stream.
 
-import Hummingbird
 import Unum
 import UnumText
 
@@ -8,18 +7,17 @@ import UnumText
 enum TraceText {
   static func response(_ trace: Trace, about member: String?, _ format: Format) -> RouteResponse {
     var response = RouteResponse(type: format == .text ? RouteResponse.plainText : "application/json")
-    response.stream = { writer in
+    response.stream = { write in
       switch format {
-      case .text: try await writeText(of: trace, about: member, to: &writer)
-      case .json: try await writeJSON(of: trace, to: &writer)
+      case .text: try await writeText(of: trace, about: member, with: write)
+      case .json: try await writeJSON(of: trace, with: write)
       }
-      try await writer.finish(nil)
     }
     return response
   }
 
   @concurrent private static func writeText(
-    of trace: Trace, about member: String?, to writer: inout any ResponseBodyWriter
+    of trace: Trace, about member: String?, with write: RouteResponse.Writer
   ) async throws {
     var isEmpty = true
     while let lines = trace.nextLines() {
@@ -28,22 +26,22 @@ enum TraceText {
         let mark = line.mark.isEmpty ? "  " : line.mark
         return "\(Timestamp.text(microseconds: line.time)) \(mark) \(UntrustedText.visible(line.text, limit: .max))\n"
       }
-      try await writer.write(text: text.joined())
+      try await write(text.joined())
     }
     if isEmpty, let member {
-      try await writer.write(
-        text: "Nothing in this time mentions \(UntrustedText.name(member)); /members lists the names and addresses.\n")
+      try await write(
+        "Nothing in this time mentions \(UntrustedText.name(member)); /members lists the names and addresses.\n")
     }
     let summary = trace.finish()
     let end =
       summary.isExact ? "ended in the node's own state" : "ENDED IN A DIFFERENT STATE from the node: please report this"
-    try await writer.write(
-      text: "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
+    try await write(
+      "\n\(summary.events) events, replayed in \(summary.time.inMilliseconds) ms; the replay \(end).\n")
   }
 
   /// One object, put together from its pieces: the lines without their brackets, and the end without its first brace.
-  @concurrent private static func writeJSON(of trace: Trace, to writer: inout any ResponseBodyWriter) async throws {
-    try await writer.write(text: #"{"lines":["#)
+  @concurrent private static func writeJSON(of trace: Trace, with write: RouteResponse.Writer) async throws {
+    try await write(#"{"lines":["#)
     var comma = ""
     while let lines = trace.nextLines() {
       guard !lines.isEmpty else { continue }
@@ -51,18 +49,11 @@ enum TraceText {
         let direction = line.mark == "<<" ? "in" : line.mark == ">>" ? "out" : "none"
         return ["time": Timestamp.text(microseconds: line.time), "direction": direction, "text": line.text]
       }
-      try await writer.write(text: comma + JSON.text(objects).dropFirst().dropLast())
+      try await write(comma + JSON.text(objects).dropFirst().dropLast())
       comma = ","
     }
     let summary = trace.finish()
     let end = JSON.TraceEnd(events: summary.events, tookMs: summary.time.milliseconds, exact: summary.isExact)
-    try await writer.write(text: "]," + JSON.text(end).dropFirst() + "\n")
-  }
-}
-
-extension ResponseBodyWriter {
-  /// Writes a piece of a stream, unless it is empty, and returns when the connection has room for more.
-  @concurrent mutating func write(text: String) async throws {
-    if !text.isEmpty { try await write(ByteBuffer(string: text)) }
+    try await write("]," + JSON.text(end).dropFirst() + "\n")
   }
 }

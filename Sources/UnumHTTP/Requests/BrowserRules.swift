@@ -35,8 +35,8 @@ private struct BrowserFields {
     site = fields["sec-fetch-site"]
     origin = fields["origin"]
     // The last three are what browsers sent before there was a standard.
-    isPrefetch = ["sec-purpose", "purpose", "x-purpose", "x-moz"].contains {
-      fields.values($0).contains { $0.hasPrefix("pre") }
+    isPrefetch = [fields["sec-purpose"], fields["purpose"], fields["x-purpose"], fields["x-moz"]].contains {
+      $0?.hasPrefix("pre") == true
     }
     // Every browser's User-Agent begins like this. So does PowerShell's, but people use that like curl.
     isNamed = fields.values("user-agent").contains { $0.hasPrefix("Mozilla/") && !$0.contains("PowerShell") }

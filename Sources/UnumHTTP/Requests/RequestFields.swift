@@ -14,22 +14,27 @@ struct RequestFields: Sendable {
   }
 
   /// The values of the fields with this name, without trailing whitespace (RFC 9110, section 5.5).
-  func values(_ name: String) -> [String] {
-    lengths & 1 &<< UInt64(name.utf8.count) == 0 ? [] : search(name)
-  }
+  @inline(__always) func values(_ name: String) -> [String] { mayHave(name) ? search(name) : [] }
 
   /// The same, joined by commas (RFC 9110, section 5.3); nil if there is none.
-  subscript(name: String) -> String? {
-    let values = values(name)
-    return values.count < 2 ? values.first : values.joined(separator: ", ")
+  @inline(__always) subscript(name: String) -> String? { mayHave(name) ? joined(name) : nil }
+
+  /// False for nearly all absent fields. Inlined with a literal name, it takes two instructions.
+  @inline(__always) func mayHave(_ name: String) -> Bool { lengths & 1 &<< UInt64(name.utf8.count) != 0 }
+
+  private func search(_ name: String) -> [String] { all.compactMap { $0.matches(name) ? Self.trimmed($1) : nil } }
+
+  private func joined(_ name: String) -> String? {
+    var joined: String?
+    for (field, value) in all where field.matches(name) {
+      joined = joined.map { $0 + ", " + Self.trimmed(value) } ?? Self.trimmed(value)
+    }
+    return joined
   }
 
-  private func search(_ name: String) -> [String] {
-    all.compactMap { field, value in
-      guard field.matches(name) else { return nil }
-      let blanks = value.utf8.reversed().prefix { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
-      return blanks.isEmpty ? value : String(decoding: value.utf8.dropLast(blanks.count), as: UTF8.self)
-    }
+  private static func trimmed(_ value: String) -> String {
+    let blanks = value.utf8.reversed().prefix { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
+    return blanks.isEmpty ? value : String(decoding: value.utf8.dropLast(blanks.count), as: UTF8.self)
   }
 }
 

@@ -1,7 +1,5 @@
 // The path and the query of a request (RFC 9112, section 3.2).
 
-import HummingbirdCore
-
 /// A parsed request target.
 struct RequestTarget: Sendable {
   /// The segments of the path as they were sent, without empty ones.
@@ -9,13 +7,13 @@ struct RequestTarget: Sendable {
   /// The parameters of the query, decoded.
   private(set) var parameters: [(name: String, value: String)] = []
 
-  init(_ text: String) {
-    let bytes = Array(text.utf8)
+  init(_ text: consuming String) { text.withUTF8 { unsafe add($0) } }
+
+  private mutating func add<Bytes: RandomAccessCollection<UInt8>>(_ bytes: Bytes) where Bytes.Index == Int {
     let pathEnd = bytes.firstIndex(of: UInt8(ascii: "?")) ?? bytes.endIndex
     segments.reserveCapacity(2)
     bytes[..<pathEnd].forEachPart(between: "/") { segments.append(String(decoding: $0, as: UTF8.self)) }
-    guard pathEnd < bytes.endIndex else { return }
-    bytes[(pathEnd + 1)...].forEachPart(between: "&") { parameter in
+    bytes[pathEnd...].dropFirst().forEachPart(between: "&") { parameter in
       let name = parameter.prefix { $0 != UInt8(ascii: "=") }
       // Scripts add names that begin with `_` to get around caches.
       guard name.first != UInt8(ascii: "_"), !name.isEmpty || parameter.count > 1 else { return }
@@ -24,21 +22,29 @@ struct RequestTarget: Sendable {
   }
 
   /// Forms, and most clients' libraries, write a space as a plus.
-  private static func decoded(form bytes: ArraySlice<UInt8>) -> String {
+  private static func decoded(form bytes: some Collection<UInt8>) -> String {
     let text = String(decoding: bytes, as: UTF8.self)
     return decoded(bytes.contains(UInt8(ascii: "+")) ? text.replacing("+", with: " ") : text)
   }
 
-  /// Undoes percent-encoding, which Hummingbird offers only for the values of parameters.
+  /// Undoes percent-encoding (RFC 3986, section 2.1). A text with a broken escape stays as it is. Foundation's decoder
+  /// is not among its essentials.
   static func decoded(_ text: String) -> String {
-    guard text.utf8.contains(UInt8(ascii: "%")), !text.contains("&") else { return text }
-    return URI("/?_=" + text).queryParameters["_"].map(String.init) ?? text
+    guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
+    let parts = Array(text.utf8).split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
+    var bytes = Array(parts[0])
+    for part in parts.dropFirst() {
+      let digits = part.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+      guard digits.count == 2 else { return text }
+      bytes += [UInt8(digits[0] << 4 | digits[1])] + part.dropFirst(2)
+    }
+    return String(decoding: bytes, as: UTF8.self)
   }
 }
 
-extension ArraySlice<UInt8> {
+extension Collection<UInt8> where Index == Int {
   /// As `split`, without the array that it would allocate.
-  fileprivate func forEachPart(between separator: Unicode.Scalar, _ take: (Self) -> Void) {
+  fileprivate func forEachPart(between separator: Unicode.Scalar, _ take: (SubSequence) -> Void) {
     var start = startIndex
     while start < endIndex {
       let end = self[start...].firstIndex(of: UInt8(ascii: separator)) ?? endIndex

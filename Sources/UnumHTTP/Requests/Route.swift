@@ -59,7 +59,7 @@ extension Route {
   var name: String { String(describing: self) }
 
   /// How the path begins.
-  var path: String {
+  package var path: String {
     switch self {
     case .summary: "/"
     case .openapi: "/openapi.json"
@@ -71,8 +71,11 @@ extension Route {
   /// How many segments ``path`` has.
   var depth: Int { self == .summary ? 0 : self == .flags ? 4 : 1 }
 
+  /// The most bytes of a body. Only flags take a large one: they are answered at once, so we never keep it for long.
+  package var bodyLimit: Int { self == .flags ? HTTPLimits.context : HTTPLimits.body }
+
   /// Whether more segments may follow.
-  var takesArguments: Bool { isWrite || self == .notify || self == .flags || self == .check }
+  package var takesArguments: Bool { isWrite || self == .notify || self == .flags || self == .check }
 
   /// Whether it makes a new stamp.
   var isWrite: Bool { self == .set || self == .add }

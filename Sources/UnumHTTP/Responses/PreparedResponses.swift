@@ -8,7 +8,7 @@ import UnumText
 
 /// The responses for the current stamp and state.
 final class PreparedResponses: Sendable {
-  enum Kind: Hashable {
+  enum Kind: Equatable {
     case value(isJSON: Bool)
     /// One flag, with its variant or its error.
     case flag(Flag, outcome: String)
@@ -19,7 +19,8 @@ final class PreparedResponses: Sendable {
   private struct Prepared {
     var stamp = Stamp.initial
     var state = NodeState.starting
-    var responses: [Kind: RouteResponse] = [:]
+    /// Clients ask for few kinds, so a search is quicker than hashing.
+    var responses: [(kind: Kind, response: RouteResponse)] = []
   }
 
   /// There are some 80 kinds. Only a mount under a path with a wildcard could make more.
@@ -32,13 +33,14 @@ final class PreparedResponses: Sendable {
   func response(_ kind: Kind, at stamp: Stamp, in state: NodeState, otherwise make: () -> RouteResponse)
     -> RouteResponse
   {
-    if let response = prepared.withLockedValue({ $0.stamp == stamp && $0.state == state ? $0.responses[kind] : nil }) {
-      return response
+    let found = prepared.withLockedValue {
+      $0.stamp == stamp && $0.state == state ? $0.responses.first { $0.kind == kind } : nil
     }
+    if let found { return found.response }
     let response = make()
     prepared.withLockedValue { prepared in
       if prepared.stamp != stamp || prepared.state != state { prepared = Prepared(stamp: stamp, state: state) }
-      if prepared.responses.count < Self.limit { prepared.responses[kind] = response }
+      if prepared.responses.count < Self.limit { prepared.responses.append((kind, response)) }
     }
     return response
   }
@@ -46,6 +48,9 @@ final class PreparedResponses: Sendable {
   /// The headers of every response. `Unum-State` lets a client tell a ready node's response from anything else, and RFC
   /// 9110 (section 6.6.1) requires the date. The other two keep browsers from treating a response as a script, and from
   /// giving it to a page of another site.
+  ///
+  /// No cache may store a response. A stamp's ETag is the same for text and JSON, and while a timer runs down, so a
+  /// `304` would let a cache reuse the wrong body.
   func commonFields(in state: NodeState) -> ResponseFields {
     let now = Now.timeOfDay
     return common.withLockedValue { common in
@@ -54,7 +59,7 @@ final class PreparedResponses: Sendable {
       common.state = state
       common.fields = [
         "Unum-State": state.rawValue, "Date": Timestamp.http(microseconds: now), "X-Content-Type-Options": "nosniff",
-        "Cross-Origin-Resource-Policy": "same-origin",
+        "Cross-Origin-Resource-Policy": "same-origin", "Cache-Control": "no-store",
       ]
       return common.fields
     }

@@ -1,30 +1,31 @@
-// A response as a plain value. `UnumServer` writes its bytes, and a router converts it to Hummingbird's `Response`.
+// A response as a plain value. `UnumServer` writes its bytes, and `UnumHummingbird` converts it for a router.
 
-import HTTPTypes
-import Hummingbird
-import NIOCore
+package import HTTPTypes
 import Unum
 import UnumText
 
 /// A response that is not yet tied to a connection.
-struct RouteResponse: Sendable {
-  var status = HTTPResponse.Status.ok
+package struct RouteResponse: Sendable {
+  /// Sends a piece of a stream, and returns when the connection has room for more.
+  package typealias Writer = @concurrent (String) async throws -> Void
+  package typealias Stream = @concurrent @Sendable (Writer) async throws -> Void
+
+  package var status = HTTPResponse.Status.ok
   var fields: ResponseFields
   /// The headers shared by all responses, cached for a second.
   var commonFields = ResponseFields()
-  var body = ""
+  package var body = ""
   /// Writes a body whose length nobody knows yet, in place of `body`.
-  var stream: (@concurrent @Sendable (inout any ResponseBodyWriter) async throws -> Void)?
+  package var stream: Stream?
 
   static let plainText = "text/plain; charset=utf-8"
+  private static let plainTextFields: ResponseFields = ["Content-Type": plainText]
+  private static let jsonFields: ResponseFields = ["Content-Type": "application/json"]
 
-  /// - Parameter caching: by default no cache may keep a response, least of all the response to a GET that writes.
-  init(_ body: String = "", status: HTTPResponse.Status = .ok, type: String? = nil, caching: String = "no-store") {
+  init(_ body: String = "", status: HTTPResponse.Status = .ok, type: String? = nil) {
     self.body = body
     self.status = status
-    fields = ResponseFields()
-    if let type { fields.add("Content-Type", type) }
-    fields.add("Cache-Control", caching)
+    fields = type.map { ["Content-Type": $0] } ?? ResponseFields()
   }
 
   /// Text for people or JSON for programs. Sentences end with a newline.
@@ -37,40 +38,30 @@ struct RouteResponse: Sendable {
 
   /// A stamp. As text it is the bare value, as in the Go tutorial. Without a timer we write its JSON by hand,
   /// because `Codable` would take longer than the whole write.
-  init(_ stamp: Stamp, _ format: Format, timeLeft: Duration? = nil, caching: String = "no-store") {
+  init(_ stamp: Stamp, _ format: Format, timeLeft: Duration? = nil) {
     let value = String(stamp.value)
-    switch format {
-    case .text: self.init(value, type: RouteResponse.plainText, caching: caching)
-    case .json where stamp.timer != nil:
-      self.init(JSON.text(JSON.WithTimeLeft(stamp, timeLeft)) + "\n", type: "application/json", caching: caching)
-    case .json:
-      let json = #"{"generation":\#(String(stamp.generation)),"text":"\#(value)","value":\#(value)}\#n"#
-      self.init(json, type: "application/json", caching: caching)
-    }
+    fields = format == .text ? Self.plainTextFields : Self.jsonFields
+    body =
+      switch format {
+      case .text: value
+      case .json where stamp.timer != nil: JSON.text(JSON.WithTimeLeft(stamp, timeLeft)) + "\n"
+      case .json: #"{"generation":\#(String(stamp.generation)),"text":"\#(value)","value":\#(value)}\#n"#
+      }
   }
 
-  /// The response for Hummingbird.
-  func response(isHead: Bool) -> Response {
-    let headers = fields.parsed + commonFields.parsed
-    if let stream, !isHead {
-      return Response(status: status, headers: headers, body: .init(contentLength: nil, stream))
-    }
-    let whole = Response(status: status, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(string: body)))
-    return isHead ? whole.createHeadResponse() : whole
-  }
+  /// All header fields, but those that frame the body.
+  package var headerFields: HTTPFields { fields.parsed + commonFields.parsed }
 
-  /// The response encoded as HTTP/1.1. Rejected: NIO's encoder, which costs a read a third of its throughput.
-  func bytes(isHead: Bool) -> ByteBuffer {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(512 + body.utf8.count)
+  /// Appends the response as HTTP/1.1; of a stream, only the head. Rejected: NIO's encoder, which costs a read a third of
+  /// its throughput.
+  func write(to bytes: inout [UInt8], isHead: Bool) {
     bytes.add(status.code == 200 ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
     bytes += fields.bytes
     bytes += commonFields.bytes
     // These two have no body, and so no length (RFC 9110, section 8.6).
-    if status.code != 204 && status.code != 304 { bytes.add("Content-Length", String(body.utf8.count)) }
+    if stream == nil, status.code != 204, status.code != 304 { bytes.add("Content-Length", String(body.utf8.count)) }
     bytes.add("\r\n")
     if !isHead { bytes.add(body) }
-    return ByteBuffer(bytes: bytes)
   }
 }
 
@@ -95,7 +86,7 @@ struct ResponseFields: Sendable {
 
   /// - Parameter value: must not contain CR or LF. Values taken from a request never do.
   mutating func add(_ name: String, _ value: String) {
-    if bytes.isEmpty { bytes.reserveCapacity(Self.usualSize) }
+    if bytes.capacity < Self.usualSize { bytes.reserveCapacity(Self.usualSize) }
     bytes.add(name, value)
   }
 

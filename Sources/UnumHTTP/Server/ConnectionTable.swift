@@ -1,8 +1,8 @@
-// Tracks open connections, and chooses which to evict at the limit.
+// Tracks open connections, flushes them together, and chooses which to evict at the limit.
 //
-// A new connection is always admitted, and replaces the least active one. Rejected: refusing the new one, as
-// Hummingbird's own limit does. Then a thousand silent connections would keep out the probes of an orchestrator, which
-// would kill the process, and the value with it.
+// A new connection is always admitted, if need be in place of another. Rejected: refusing the new one. Then
+// a thousand silent connections would keep out the probes of an orchestrator, which would kill the process, and the
+// value with it.
 //
 // Time is counted in sweeps, one a second, so serving a request sets no timer.
 
@@ -13,6 +13,9 @@ import UnumCore
 
 /// The connections of one server, and what they share. Used only on their loop.
 final class ConnectionTable {
+  /// Work that waits or streams, for a task of the server's.
+  typealias Job = @concurrent @Sendable () async -> Void
+
   /// A machine's connections are counted, so that one with many cannot crowd out the others.
   private final class Share {
     var connections = 0
@@ -21,8 +24,15 @@ final class ConnectionTable {
   }
 
   let routes: UnumRoutes
+  let loop: any EventLoop
+  /// The server runs these jobs, and returns when they are finished.
+  let jobs: AsyncThrowingStream<Job, any Error>.Continuation
   /// Whether connections end with their next response.
-  var isDraining = false
+  private(set) var isDraining = false
+  /// Space in which to encode a response, so that none needs an allocation.
+  var scratch: [UInt8] = []
+  private var listeners: [any Channel] = []
+  private var unflushed: [HTTPConnection] = []
   /// Sweeps so far.
   private(set) var tick = 0
   private let limits: HTTPLimits
@@ -47,8 +57,12 @@ final class ConnectionTable {
   /// This many connections take some megabytes, which are worth releasing once they are gone.
   private static let releaseThreshold = 256
 
-  init(routes: UnumRoutes, limits: HTTPLimits) {
+  init(
+    routes: UnumRoutes, limits: HTTPLimits, loop: any EventLoop, jobs: AsyncThrowingStream<Job, any Error>.Continuation
+  ) {
     self.routes = routes
+    self.loop = loop
+    self.jobs = jobs
     self.limits = limits
     routes.counts.connections.withLockedValue { $0 = RequestCounts.Connections(limit: limits.connections) }
   }
@@ -57,6 +71,23 @@ final class ConnectionTable {
   var hasStalled: Bool {
     let now = Instant.sinceBoot
     return now < caughtUp || now - swept > ConnectionTable.stall
+  }
+
+  /// Flushes the connection at the end of the loop's turn, with all others that have output, as Redis does. Answers that
+  /// go out one by one each wake their client, which doubles the kernel's time for a request.
+  func flushLater(_ connection: HTTPConnection) {
+    unflushed.append(connection)
+    guard unflushed.count == 1 else { return }
+    loop.assumeIsolated().execute { [self] in
+      // A flush may make room for more responses, which join the list.
+      var next = 0
+      while next < unflushed.count {
+        let connection = unflushed[next]
+        next += 1
+        connection.flush()
+      }
+      unflushed.removeAll(keepingCapacity: true)
+    }
   }
 
   /// Closes connections that have timed out. Called once a second.
@@ -101,20 +132,21 @@ final class ConnectionTable {
     guard let share = connections.removeValue(forKey: ObjectIdentifier(connection))?.share else { return }
     share.connections -= 1
     if share.connections == 0 { machines[Client.machine(at: connection.client.address)] = nil }
+    if isDraining, connections.isEmpty { jobs.finish() }
     routes.counts.connections.withLockedValue { $0?.open = connections.count }
   }
 
-  /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. A client
-  /// that waits for us goes last, and only when the spare connections are used up too.
+  /// Evicts one connection: of a machine with more than its share if there is one, and of those the idlest. The spare
+  /// connections are used up before we evict a client that waits for us, or one of a machine within its share.
   private func makeRoom() {
     var lowest: (rank: (Int, HTTPConnection.Activity, Int), guard: HTTPConnection)?
     for (connection, share, number) in connections.values {
-      let activity = connection.activity
-      let isBusy = if case .busy = activity { true } else { false }
-      let rank = ((isBusy ? 2 : 0) + (share.connections > limits.share ? 0 : 1), activity, number)
+      let rank = (share.connections > limits.share ? 0 : 1, connection.activity, number)
       if lowest.map({ rank < $0.rank }) ?? true, !connection.client.isWaiting { lowest = (rank, connection) }
     }
-    guard let (rank, connection) = lowest, rank.0 < 2 || ordinary >= limits.connections + limits.spare else { return }
+    guard let (rank, connection) = lowest else { return }
+    let isExpendable = rank.0 == 0 && rank.1 < .busy(since: .min)
+    guard isExpendable || ordinary >= limits.connections + limits.spare else { return }
     noteRefusal()
     remove(connection)
     connection.evict()
@@ -145,9 +177,31 @@ final class ConnectionTable {
     }
     return ranked.max { $0.rank < $1.rank }?.guard
   }
+}
+
+// MARK: Stopping
+
+extension ConnectionTable {
+  /// Keeps a listening socket until the server stops. If the system takes it away, the server fails.
+  func add(listener: any Channel) {
+    guard !isDraining else { return listener.close(promise: nil) }
+    listeners.append(listener)
+    listener.closeFuture.assumeIsolated().whenComplete { [self] _ in
+      if !isDraining { jobs.finish(throwing: ChannelError.alreadyClosed) }
+    }
+  }
+
+  /// Accepts no more connections, ends all waits, and closes each connection after its present response.
+  func drain() {
+    isDraining = true
+    for listener in listeners { listener.close(promise: nil) }
+    for connection in Array(connections.values) { connection.guard.drain() }
+    if connections.isEmpty { jobs.finish() }
+  }
 
   /// Ends all connections, answered or not.
   func closeAll() {
+    drain()
     for connection in Array(connections.values) { connection.guard.abort() }
   }
 }

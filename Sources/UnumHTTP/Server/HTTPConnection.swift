@@ -1,23 +1,18 @@
 // Lets the routes answer a connection's requests on the event loop, and bounds what the connection may cost.
 //
 // It takes one complete request at a time, and reads no further while another one waits. So a request has a deadline,
-// responses keep their order whichever path they take, and a client that pipelines without reading makes us hold one
+// responses keep their order, and a client that pipelines without reading makes us hold one
 // read and one socket buffer of responses. Rejected: NIO's pipelining handler, which cannot take a response as bytes
 // and does not notice that a watcher has gone; and an idle timeout, which a client resets with each byte that it drips.
 
 import HTTPTypes
-import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 import Unum
 
-/// Sits between NIO's decoder and Hummingbird, which gets only requests that wait or stream. Confined to its event
-/// loop.
-final class HTTPConnection: ChannelDuplexHandler {
+/// The last handler of a connection's pipeline. Confined to its event loop.
+final class HTTPConnection: ChannelInboundHandler {
   typealias InboundIn = HTTPServerRequestPart
-  typealias InboundOut = HTTPServerRequestPart
-  typealias OutboundIn = HTTPServerResponsePart
-  typealias OutboundOut = HTTPServerResponsePart
 
   private enum Phase {
     /// Waits for a request, or the rest of one. Can move to: answering, closing.
@@ -49,12 +44,9 @@ final class HTTPConnection: ChannelDuplexHandler {
   }
 
   let client: Client
-  let meter = ByteMeter()
+  private let meter = ByteMeter()
   private let table: ConnectionTable
-  private let handover: Handover
   private var context: ChannelHandlerContext?
-  /// The place in the pipeline from which bytes go straight to the socket, or to its TLS.
-  private var wire: ChannelHandlerContext?
   private var phase = Phase.reading
   /// Whether the request that is being answered speaks HTTP/1.0, and whether the connection ends with its response.
   private var isHTTP10 = false
@@ -65,6 +57,11 @@ final class HTTPConnection: ChannelDuplexHandler {
   /// The channel does not read by itself: we ask for each read, which also saves a trip through all handlers.
   private var isReadDue = false
   private var isWritable = true
+  private var isFlushDue = false
+  /// The buffer of the last response, which the next one reuses once it is sent.
+  private var output = ByteBuffer()
+  /// What a stream waits for while the connection is not writable.
+  private var room: EventLoopPromise<Void>?
   private var inputEnded = false
   /// Whether any request has been complete.
   private var isUsed = false
@@ -77,12 +74,22 @@ final class HTTPConnection: ChannelDuplexHandler {
   /// The sweep after which something last happened.
   private var lastActive: Int
 
-  init(client: Client, table: ConnectionTable, wire: ChannelHandlerContext, handover: Handover) {
+  /// A larger buffer is not kept for the next response. Values and flags fit, and pages do not.
+  private static let keptOutput = 1024
+
+  init(client: Client, table: ConnectionTable) {
     self.client = client
     self.table = table
-    self.wire = wire
-    self.handover = handover
     lastActive = table.tick
+  }
+
+  /// The pipeline that ends in this handler, without TLS.
+  var handlers: [any ChannelHandler] {
+    var limits = NIOHTTPDecoderLimitConfiguration()
+    limits.maxHeaderFieldSize = HTTPLimits.head
+    limits.maxHeaderListSize = HTTPLimits.head
+    limits.maxHeaderFieldCount = HTTPLimits.fieldCount
+    return [meter, ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)), self]
   }
 
   // MARK: From the client
@@ -93,18 +100,15 @@ final class HTTPConnection: ChannelDuplexHandler {
   }
 
   func channelActive(context: ChannelHandlerContext) {
-    context.fireChannelActive()
     isReadDue = true
     readIfThereIsRoom()
   }
 
   func handlerRemoved(context: ChannelHandlerContext) {
     self.context = nil
-    wire = nil
     table.remove(self)
-    client.disconnection.cancel()
-    // A request that no task has taken may hold a watcher's slot.
-    _ = handover.withLockedValue { $0.take() }
+    client.cancellation.cancel()
+    room.take()?.fail(ChannelError.ioOnClosedChannel)
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -147,15 +151,10 @@ final class HTTPConnection: ChannelDuplexHandler {
   }
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-    if event as? ChannelEvent == .inputClosed {
-      // A client that is gone must not keep its slot, and one that has only finished sending still gets its responses.
-      inputEnded = true
-      client.disconnection.cancel()
-    } else if !(event is ChannelShouldQuiesceEvent) {
-      return context.fireUserInboundEventTriggered(event)
-    } else {
-      table.isDraining = true
-    }
+    guard event as? ChannelEvent == .inputClosed else { return }
+    // A client that is gone must not keep its slot, and one that has only finished sending still gets its responses.
+    inputEnded = true
+    client.cancellation.cancel()
     advance()
   }
 
@@ -164,7 +163,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     // While a response is pending we read only to notice that the client has gone, and not to collect its next request.
     if case .answering = phase, requestBegan != nil, meter.takesMore { return }
     isReadDue = false
-    wire?.read()
+    context?.read()
   }
 
   private func enqueue(_ entry: Entry) {
@@ -193,22 +192,14 @@ final class HTTPConnection: ChannelDuplexHandler {
     guard !isAdvancing, let context else { return }
     isAdvancing = true
     defer { isAdvancing = false }
-    repeat {
-      while case .reading = phase, isWritable, let entry = queue.popFirst() {
-        switch entry {
-        case .request(let request): start(request, on: context.eventLoop)
-        case .failure(let problem): refuse(problem)
-        }
+    while case .reading = phase, isWritable, let entry = queue.popFirst() {
+      switch entry {
+      case .request(let request): start(request)
+      case .failure(let problem): refuse(problem)
       }
-      settle(context)
-      wire?.flush()
-    } while isDue
+    }
+    settle(context)
     readIfThereIsRoom()
-  }
-
-  /// Whether the next request can start, as after a flush that made room.
-  private var isDue: Bool {
-    if case .reading = phase { !queue.isEmpty && isWritable } else { false }
   }
 
   /// Closes the connection or sends `100 Continue`, if either is due once the queue is empty.
@@ -221,7 +212,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     send(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n"))
   }
 
-  private func start(_ request: IncomingRequest, on loop: any EventLoop) {
+  private func start(_ request: IncomingRequest) {
     phase = .answering
     isHTTP10 = request.isHTTP10
     isLast = request.isLast
@@ -232,100 +223,108 @@ final class HTTPConnection: ChannelDuplexHandler {
     let request = RouteRequest(
       route, request.method, request.target, argumentCount: request.target.segments.count - route.depth,
       fields: request.fields, body: request.body, client: client)
-    guard request.route.isWrite, table.hasStalled else {
-      return proceed(request, with: table.routes.handle(request), on: loop)
-    }
+    guard request.route.isWrite, table.hasStalled else { return proceed(request, with: table.routes.handle(request)) }
     // The client of a write that we read late may have given up, and written something else on another node. Then the
     // old write would come last and win. Its close is queued behind its request, so give the loop time to see that.
-    loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
+    table.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
       guard context != nil, case .answering = phase else { return }
-      if inputEnded { refuse(.stalled) } else { proceed(request, with: table.routes.handle(request), on: loop) }
+      if inputEnded { refuse(.stalled) } else { proceed(request, with: table.routes.handle(request)) }
       advance()
     }
   }
 
-  private func proceed(_ request: RouteRequest, with result: RouteResult, on loop: any EventLoop) {
+  private func proceed(_ request: RouteRequest, with result: RouteResult) {
     switch result {
-    case .ready(let response) where response.stream == nil:
-      answer(table.routes.finished(response, to: request), isHead: request.isHead)
-    case .callback(let start):
-      let connection = NIOLoopBound(self, eventLoop: loop)
-      start { step in
-        guard !loop.inEventLoop else { return connection.value.resume(request, with: step, on: loop) }
-        loop.execute { connection.value.resume(request, with: step, on: loop) }
+    case .ready(let response): answer(table.routes.finished(response, to: request), isHead: request.isHead)
+    case .operation(let start, let next):
+      start { [handle, routes = table.routes] outcome in
+        handle.run { $0.resume(request, with: routes.resume(request) { () throws(HTTPProblem) in try next(outcome) }) }
       }
-    case .ready, .task:
-      guard let context else { return }
-      handover.withLockedValue { $0 = (request, result) }
-      // Hummingbird needs a request to answer, but not its content.
-      context.fireChannelRead(wrapInboundOut(.head(HTTPRequestHead(version: .http1_1, method: .GET, uri: "/"))))
-      context.fireChannelRead(wrapInboundOut(.end(nil)))
-      context.fireChannelReadComplete()
+    case .task(let work):
+      table.jobs.yield { [handle, routes = table.routes] in
+        let result = await routes.resume(request, after: work)
+        handle.run { $0.resume(request, with: result) }
+      }
     }
   }
 
-  private func resume(_ request: RouteRequest, with step: RouteResult.Step, on loop: any EventLoop) {
-    proceed(request, with: table.routes.resume(request, with: step), on: loop)
+  private func resume(_ request: RouteRequest, with result: RouteResult) {
+    proceed(request, with: result)
     advance()
   }
+
+  /// This connection, for code on other threads.
+  private var handle: NIOLoopBound<HTTPConnection> { NIOLoopBound(self, eventLoop: table.loop) }
 
   // MARK: To the client
 
   private func answer(_ response: consuming RouteResponse, isHead: Bool) {
     guard case .answering = phase else { return }
-    if let connection = connectionField(isStream: false) { response.fields.add("Connection", connection) }
-    send(response.bytes(isHead: isHead))
-    finishResponse()
+    // HTTP/1.0 has no chunks, so there a stream ends with its connection.
+    isLast = isLast || table.isDraining || response.stream != nil && isHTTP10
+    if isLast || isHTTP10 { response.fields.add("Connection", isLast ? "close" : "keep-alive") }
+    if response.stream != nil, !isHTTP10 { response.fields.add("Transfer-Encoding", "chunked") }
+    send(response, isHead: isHead)
+    if let stream = response.stream { begin(stream) } else { finishResponse() }
   }
 
-  /// Takes Hummingbird's responses, which assume HTTP/1.1 and a connection that stays open.
-  func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-    guard case .answering = phase else { return promise?.fail(ChannelError.outputClosed) ?? () }
-    switch unwrapOutboundIn(data) {
-    case .head(var head):
-      let isStream = !head.headers.contains(name: "Content-Length")
-      if isStream { prepareForStream(context) }
-      // This keeps the encoder from making chunks.
-      if isStream, isHTTP10 { head.version = .http1_0 }
-      if let connection = connectionField(isStream: isStream) {
-        head.headers.add(name: "Connection", value: connection)
+  private func begin(_ stream: @escaping RouteResponse.Stream) {
+    // This limits the buffers of a client that does not read to about a hundred events. The usual buffers would grow to
+    // megabytes of values that were replaced long ago.
+    try? context?.channel.syncOptions?.setOption(.socketOption(.so_sndbuf), value: 16_384)
+    try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
+    table.jobs.yield { [handle] in
+      do {
+        try await stream { text in try await handle.eventLoop.flatSubmit { handle.value.send(piece: text) }.get() }
+        handle.run { $0.endStream() }
+      } catch {
+        handle.run { $0.abort() }
       }
-      context.write(wrapOutboundOut(.head(head)), promise: promise)
-    case .body: context.write(data, promise: promise)
-    case .end:
-      context.write(data, promise: promise)
-      finishResponse()
     }
   }
 
-  /// Decides whether the connection ends with the current response.
-  /// - Returns: the value of its Connection field; nil if it needs none.
-  private func connectionField(isStream: Bool) -> String? {
-    isLast = isLast || isStream && isHTTP10 || table.isDraining
-    return isLast ? "close" : isHTTP10 ? "keep-alive" : nil
+  /// - Returns: a future that succeeds once the connection has room for more.
+  private func send(piece text: String) -> EventLoopFuture<Void> {
+    guard context != nil else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
+    // An empty chunk would end the stream (RFC 9112, section 7.1).
+    if !text.isEmpty {
+      send(ByteBuffer(string: isHTTP10 ? text : "\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n"))
+    }
+    if !isWritable { room = table.loop.makePromise() }
+    return room?.futureResult ?? table.loop.makeSucceededVoidFuture()
   }
 
-  func flush(context: ChannelHandlerContext) {
-    context.flush()
+  private func endStream() {
+    if !isHTTP10 { send(ByteBuffer(string: "0\r\n\r\n")) }
+    finishResponse()
     advance()
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
     isWritable = context.channel.isWritable
     lastActive = table.tick
-    context.fireChannelWritabilityChanged()
+    if isWritable { room.take()?.succeed() }
     advance()
   }
 
-  /// Limits the buffers of a client that does not read to about a hundred events. The usual buffers would grow to
-  /// megabytes of values that were replaced long ago.
-  private func prepareForStream(_ context: ChannelHandlerContext) {
-    try? context.channel.syncOptions?.setOption(.socketOption(.so_sndbuf), value: 16_384)
-    try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 512, high: 1024))
+  private func send(_ response: borrowing RouteResponse, isHead: Bool) {
+    table.scratch.removeAll(keepingCapacity: true)
+    response.write(to: &table.scratch, isHead: isHead)
+    guard table.scratch.count <= Self.keptOutput else { return send(ByteBuffer(bytes: table.scratch)) }
+    output.clear()
+    output.writeBytes(table.scratch)
+    send(output)
   }
 
   private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>? = nil) {
-    wire?.write(NIOAny(bytes), promise: promise)
+    context?.write(NIOAny(bytes), promise: promise)
+    if !isFlushDue { table.flushLater(self) }
+    isFlushDue = true
+  }
+
+  func flush() {
+    isFlushDue = false
+    context?.flush()
   }
 
   private func finishResponse() {
@@ -341,7 +340,7 @@ final class HTTPConnection: ChannelDuplexHandler {
   private func refuse(_ problem: HTTPProblem) {
     var response = table.routes.finished(RouteResponse(problem, .text), of: nil, after: nil)
     response.fields.add("Connection", "close")
-    send(response.bytes(isHead: false))
+    send(response, isHead: false)
     closeAfterWrites()
   }
 
@@ -393,10 +392,7 @@ extension HTTPConnection {
 
   /// Closes at once, to make room for another connection. A client in the middle of a request learns why.
   func evict() {
-    if case .reading = phase, requestBegan != nil {
-      refuse(.evicted)
-      context?.flush()
-    }
+    if case .reading = phase, requestBegan != nil { refuse(.evicted) }
     abort()
   }
 
@@ -409,5 +405,23 @@ extension HTTPConnection {
     advance()
   }
 
-  func abort() { context?.close(promise: nil) }
+  /// Ends the client's wait, and closes the connection after its present response.
+  func drain() {
+    client.cancellation.cancel()
+    advance()
+  }
+
+  /// Closes at once. A response that waits for the end of the loop's turn goes out first: its write has taken effect.
+  func abort() {
+    phase = .closing(isFlushed: false)
+    flush()
+    context?.close(promise: nil)
+  }
+}
+
+extension NIOLoopBound<HTTPConnection> {
+  /// Calls the connection on its loop: at once, if this is that loop.
+  fileprivate func run(_ body: @escaping @Sendable (HTTPConnection) -> Void) {
+    if eventLoop.inEventLoop { body(value) } else { eventLoop.execute { body(value) } }
+  }
 }

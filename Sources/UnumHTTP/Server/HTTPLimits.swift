@@ -20,10 +20,8 @@ struct HTTPLimits: Sendable {
   /// Bytes of the body that asks for flags. An application has one context for all of its flags, perhaps with hundreds
   /// of a user's groups.
   static let context = 65_536
-  /// Only flags take a large body. They are answered at once, so no client that waits can make us keep one.
-  static func body(for route: Route?) -> Int { route == .flags ? context : body }
   /// Bytes of memory for all bodies above `body`: one of 8 KiB on every connection, or 128 of the largest. Without
-  /// this bound, clients that never finish theirs would take 64 MiB, which is half of what the manifests allow a node.
+  /// this bound, clients that never finish theirs would take 64 MiB, which is a third of what the manifests allow a node.
   static let largeBodies = 8 << 20
   /// Bytes of a request besides its body, including blanks and the framing of chunks, which no other limit counts.
   static let request = 32_768
@@ -46,7 +44,7 @@ struct HTTPLimits: Sendable {
   /// Open connections, besides those that wait. A cluster of a hundred nodes and its monitors opens a few hundred. With
   /// more, one careless client could take the memory that the machine's other work needs.
   let connections: Int
-  /// More connections, for when all others wait for the node. Health probes must still get through under load.
+  /// More connections, for when no greedy machine has one to give up. Health probes must get through under load.
   let spare: Int
   /// Connections that wait for a change or for copies.
   let watchers: Int

@@ -27,13 +27,8 @@ final class IncomingRequest {
     method = head.method
     isHTTP10 = head.version.minor == 0
     var fields = RequestFields(head.headers)
-    let hosts = fields.values("host")
-    // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
-    guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
-      throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
-    }
-    // Some probes send an empty one, which is a valid value (RFC 9110, section 7.2).
-    if let host = hosts.first, host != knownHost, !host.isEmpty { knownHost = try IncomingRequest.checked(host: host) }
+    // Several fields are joined by commas, so they never equal a known host.
+    if fields["host"] != knownHost { knownHost = try IncomingRequest.host(in: fields, isHTTP10: isHTTP10) }
     let expect = fields["expect"]
     guard expect?.matches("100-continue") ?? true else {
       throw HTTPProblem(.expectationFailed, "bad_request", "The only Expect that is supported is 100-continue.")
@@ -45,7 +40,19 @@ final class IncomingRequest {
     route = Route(matching: target.segments)
     self.fields = fields
     let length = fields["content-length"].map { Int($0) ?? .max } ?? 0
-    guard length <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
+    guard length <= route?.bodyLimit ?? HTTPLimits.body else { throw .bodyTooLong }
+  }
+
+  /// The checked value of the Host field.
+  private static func host(in fields: RequestFields, isHTTP10: Bool) throws(HTTPProblem) -> String {
+    let hosts = fields.values("host")
+    // With several hosts, or none in HTTP/1.1, the target is ambiguous (RFC 9112, section 3.2).
+    guard hosts.count == 1 || hosts.isEmpty && isHTTP10 else {
+      throw .badRequest("A request has exactly one Host field, and this one has \(hosts.count).")
+    }
+    // Some probes send an empty one, which is a valid value (RFC 9110, section 7.2).
+    guard let host = hosts.first, !host.isEmpty else { return "" }
+    return try checked(host: host)
   }
 
   /// The error does not repeat the host, because a token may precede it, as passwords do in a URL.
@@ -80,7 +87,9 @@ final class IncomingRequest {
   }
 
   func add(_ more: ByteBuffer) throws(HTTPProblem) {
-    guard (body?.readableBytes ?? 0) + more.readableBytes <= HTTPLimits.body(for: route) else { throw .bodyTooLong }
+    guard (body?.readableBytes ?? 0) + more.readableBytes <= route?.bodyLimit ?? HTTPLimits.body else {
+      throw .bodyTooLong
+    }
     body.setOrWriteImmutableBuffer(more)
   }
 }

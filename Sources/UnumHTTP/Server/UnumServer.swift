@@ -8,6 +8,7 @@ import Logging
 import NIOConcurrencyHelpers
 public import NIOCore
 public import NIOPosix
+import NIOSSL
 public import ServiceLifecycle
 public import Unum
 
@@ -61,7 +62,7 @@ public final class UnumServer: Service {
   private let certificate: NIOLockedValueBox<ServerCertificate?>
 
   /// The limit for requests in progress at a stop. Two seconds is ample for any request of ours.
-  private static let finishingTime: TimeAmount = .seconds(2)
+  private static let finishingTime: Duration = .seconds(2)
 
   /// Makes a server, without any I/O.
   /// - Parameters:
@@ -126,52 +127,72 @@ public final class UnumServer: Service {
   }
 
   private func serve(at addresses: [StartError.Setting: Address]) async throws {
+    let (jobs, queue) = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self)
     let table = try await loop.submit { [self] in
-      NIOLoopBound(ConnectionTable(routes: routes, limits: limits), eventLoop: loop)
+      NIOLoopBound(ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: queue), eventLoop: loop)
     }.get()
     let sweeps = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in table.value.sweep() }
     defer { sweeps.cancel() }
-    // The node logs what matters, so the libraries log only errors.
-    var quiet = node.logger
-    quiet.logLevel = max(quiet.logLevel, .error)
-    // The listeners are one service, so that they stop at the same time.
-    let server = ClosureService { [self, quiet] in try await listen(at: addresses, table, logger: quiet) }
-    // The first step of a stop, while the server still serves.
-    let drain = ClosureService { [self] in
-      try? await gracefulShutdown()
-      await node.beginDraining(for: configuration.drainTime)
-      loop.scheduleTask(in: UnumServer.finishingTime) { table.value.closeAll() }
-    }
-    // A group stops its services from last to first. Without names, it would describe them by reflection.
-    let services = [(server, "http"), (drain, "drain")].map {
-      ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: $1)
-    }
-    do {
-      try await ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: quiet)).run()
-    } catch is CancellationError {
-      return
-    }
-  }
-
-  private func listen(
-    at addresses: [StartError.Setting: Address], _ table: NIOLoopBound<ConnectionTable>, logger: Logger
-  ) async throws {
     try await withThrowingDiscardingTaskGroup { tasks in
+      tasks.addTask { [self] in await closeAtStop(table) }
+      defer { tasks.cancelAll() }
       var real = addresses
       for (setting, address) in addresses.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-        let connections = ConnectionFactory(
-          routes: routes, table: table, isSecure: setting == .https, certificate: certificate)
-        do {
-          let listener = try await Listener(at: address, for: connections, table: table, limits: limits, logger: logger)
-          real[setting] = listener.address ?? address
-          tasks.addTask { try await listener.serve() }
-        } catch {
+        do { real[setting] = try await listen(at: address, isSecure: setting == .https, table) } catch {
           throw StartError.binding(setting, to: address, error)
         }
       }
       bound.withLockedValue { $0 = real }
       begin()
+      for try await job in jobs { tasks.addTask { await job() } }
     }
+  }
+
+  /// Starts to accept connections, until the table closes the socket.
+  /// - Returns: the bound address, with the real port.
+  private func listen(at address: Address, isSecure: Bool, _ table: NIOLoopBound<ConnectionTable>) async throws
+    -> Address
+  {
+    try await ServerBootstrap(group: loop)
+      .serverChannelOption(.backlog, value: Int32(clamping: limits.connections))
+      .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      .serverChannelInitializer { [limits] channel in
+        channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(ConnectionShedder(table: table.value, limits: limits))
+        }
+      }
+      .childChannelOption(.allowRemoteHalfClosure, value: true)
+      .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: HTTPLimits.read))
+      .childChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(.autoRead, value: false)
+      .childChannelInitializer { [self] channel in
+        loop.makeCompletedFuture { try setUp(channel, isSecure: isSecure, table.value) }
+      }
+      .bind(to: SocketAddress(address))
+      .map { channel in
+        table.value.add(listener: channel)
+        return channel.localAddress.flatMap { Address($0) } ?? address
+      }.get()
+  }
+
+  /// Makes a connection's pipeline, with the certificate that is current now.
+  private func setUp(_ channel: any Channel, isSecure: Bool, _ table: ConnectionTable) throws {
+    let tls = certificate.withLockedValue { $0?.context }
+    let client = Client(
+      address: channel.remoteAddress.flatMap { Address($0) }, of: channel.localAddress.flatMap { Address($0) },
+      isSecure: isSecure, isOfferedTLS: tls != nil)
+    if isSecure, let tls { try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: tls)) }
+    try channel.pipeline.syncOperations.addHandlers(HTTPConnection(client: client, table: table).handlers)
+  }
+
+  /// Closes all sockets: step by step after a graceful shutdown, and at once when the task is cancelled.
+  private func closeAtStop(_ table: NIOLoopBound<ConnectionTable>) async {
+    if (try? await gracefulShutdown()) != nil {
+      await node.beginDraining(for: configuration.drainTime)
+      loop.execute { table.value.drain() }
+      try? await Task.sleep(for: UnumServer.finishingTime)
+    }
+    try? await loop.submit { table.value.closeAll() }.get()
   }
 
   /// Lets the node begin. It waits for all listeners, so that a node that cannot bind its ports never joins.

@@ -6,7 +6,6 @@
 // Every block has data. Popular clients take a block without any for an empty event, so `retry:` and the heartbeat are
 // single lines, which become part of the next block.
 
-import Hummingbird
 import Logging
 import NIOConcurrencyHelpers
 import Unum
@@ -34,7 +33,12 @@ struct EventStream: Sendable {
   private static let heartbeatInterval: Duration = .seconds(3)
 
   /// Writes events until the wait is cancelled, the client disconnects or the node stops.
-  @concurrent func write(to writer: inout any ResponseBodyWriter, until cancellation: Cancellation) async throws {
+  /// - Parameter isAllowed: whether the client may still read. A client that lags may have lost its token long ago.
+  @concurrent func write(
+    with write: RouteResponse.Writer, until cancellation: Cancellation, while isAllowed: () -> Bool
+  )
+    async throws
+  {
     let changes = node.changes(of: topics.union(.readiness))
     cancellation.whenCancelled { [wakeup = changes.wakeup] in wakeup.finish() }
     try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -44,13 +48,13 @@ struct EventStream: Sendable {
       defer { tasks.cancelAll() }
       var stream = self
       // This tells a browser to come back a second after the stream ends. It then sends the id of the last event.
-      try await writer.write(text: "retry: 1000\n")
+      try await write("retry: 1000\n")
       while await changes.next() {
         let events = stream.pendingEvents()
-        try await writer.write(text: events.isEmpty ? ":\n" : events)
+        guard isAllowed() else { return }
+        try await write(events.isEmpty ? ":\n" : events)
       }
     }
-    try await writer.finish(nil)
   }
 
   /// The events that the client does not have yet. Only a value has an id, so the client keeps that of the last one.

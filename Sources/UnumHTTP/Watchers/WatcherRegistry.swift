@@ -1,10 +1,9 @@
 // The clients that wait: for a change, with a long poll or a stream, or for the copies of their write.
 //
 // They have a limit of their own, so that they cannot crowd out ordinary requests. A cancelled wait is answered at
-// once: a poll reports no change, a stream ends, and a write gets the receipt so far.
+// once: a poll gets its answer, a stream ends, and a write gets the receipt so far.
 
 import NIOConcurrencyHelpers
-import ServiceLifecycle
 import Unum
 import UnumCore
 
@@ -48,24 +47,15 @@ final class WatcherRegistry: Sendable {
   final class Slot: Sendable {
     /// Cancelled when the client is to get its response now.
     let cancellation: Cancellation
-    private let client: Client
-    private let leave: @Sendable () -> Void
+    /// Frees the slot.
+    let leave: @Sendable () -> Void
 
-    fileprivate init(of client: Client, cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
-      self.client = client
+    fileprivate init(cancellation: Cancellation, leave: @escaping @Sendable () -> Void) {
       self.cancellation = cancellation
       self.leave = leave
     }
 
     deinit { leave() }
-
-    /// Runs the wait. It is cancelled if the server stops or the client disconnects.
-    @concurrent func wait<Result>(_ body: @concurrent () async throws -> Result) async rethrows -> Result {
-      defer { leave() }
-      return try await client.whileWatched {
-        try await withGracefulShutdownHandler(operation: body) { [cancellation] in cancellation.cancel() }
-      }
-    }
   }
 
   let limit: Int
@@ -98,8 +88,8 @@ final class WatcherRegistry: Sendable {
         "As many clients wait for changes at this node as may (\(limit)); ask another node, or do not wait.")
     }
     displaced?.cancellation.cancel()
-    client.disconnection.whenCancelled { entry.cancellation.cancel() }
-    return Slot(of: client, cancellation: entry.cancellation) { [state] in
+    client.cancellation.whenCancelled { entry.cancellation.cancel() }
+    return Slot(cancellation: entry.cancellation) { [state] in
       state.withLockedValue { _ = $0.remove(number) }
     }
   }

@@ -20,6 +20,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case options
   /// Encrypted datagrams, and what clients send as a token.
   case encryption
+  /// What a client sends to the HTTP server.
+  case server
 
   /// Runs the code under test on these bytes.
   package func run(_ bytes: [UInt8]) throws(BrokenRule) {
@@ -31,6 +33,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .pages: try PagesTarget.run(bytes)
     case .options: try OptionsTarget.run(bytes)
     case .encryption: try EncryptionTarget.run(bytes)
+    case .server: try ServerTarget.run(bytes)
     }
   }
 }

@@ -7,20 +7,32 @@
 import HTTPTypes
 import Hummingbird
 import NIOConcurrencyHelpers
+import ServiceLifecycle
+import Unum
+import UnumHTTP
 
 /// Watches the connection of one request.
-final class DisconnectDetector: Sendable {
+struct DisconnectDetector: Sendable {
   /// Longer than nearly all waits for copies, and short enough that slots of disconnected clients do not pile up.
   private static let delay: Duration = .seconds(1)
 
-  private let request: Request
+  let request: Request
+  let client: Client
   private let hasBegun = NIOLockedValueBox(false)
 
-  init(_ request: Request) { self.request = request }
+  /// Runs the operation, and ends the client's wait if it disconnects, the server stops or the task is cancelled.
+  @concurrent func watch<Result>(during operation: @concurrent () async throws -> Result) async rethrows -> Result {
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+      tasks.addTask { try? await detect() }
+      defer { tasks.cancelAll() }
+      return try await withTaskCancellationOrGracefulShutdownHandler(operation: operation) {
+        client.cancellation.cancel()
+      }
+    }
+  }
 
-  /// Calls `onClose` if the client closes its side, until the task is cancelled.
-  func run(onClose: @escaping @Sendable () -> Void) async throws {
-    try await Task.sleep(for: DisconnectDetector.delay)
+  private func detect() async throws {
+    repeat { try await Task.sleep(for: DisconnectDetector.delay) } while !client.isWaiting
     guard hasConnection else { return }
     hasBegun.withLockedValue { $0 = true }
     try await request.body.consumeWithInboundCloseHandler(
@@ -28,15 +40,14 @@ final class DisconnectDetector: Sendable {
         // Hummingbird sees the close only after the body.
         for try await _ in body {}
         while true { try await Task.sleep(for: WaitTime.longest) }
-      }, onInboundClosed: onClose)
+      }, onInboundClosed: client.cancellation.cancel)
   }
 
-  /// Tells the client not to send another request, if the watch has begun or will do so during this response.
-  func fields(for response: RouteResponse) -> ResponseFields {
-    guard response.stream != nil || hasBegun.withLockedValue({ $0 }) else { return [:] }
+  /// Whether to tell the client not to send another request, because the watch has begun or will do so during a stream.
+  func endsConnection(isStream: Bool) -> Bool {
     // HTTP/2 forbids this field. A request does not say its version, but only HTTP/1 has it, or capitals in names.
     let isHTTP1 = request.headers.contains { $0.name == .connection || $0.name.rawName != $0.name.canonicalName }
-    return isHTTP1 ? ["Connection": "close"] : [:]
+    return isHTTP1 && (isStream || hasBegun.withLockedValue { $0 })
   }
 
   /// Whether the body still leads to a connection. It does not in a test of a router, or if a middleware has made a new
