@@ -84,11 +84,12 @@ def test_the_connection_that_has_been_idle_longest_is_closed_silently_to_make_ro
 
 def test_a_write_that_has_taken_effect_is_answered_although_its_connection_is_evicted_in_the_same_turn(start):
     node = start(files=FEW_FILES).writable()
-    writers = fill(node, machines=[2], spare=0)[1:]
+    writers = fill(node, machines=[2], spare=0)
     node.process.send_signal(signal.SIGSTOP)
     # This state is reached a moment after the signal.
     until(lambda: ") T " in pathlib.Path(f"/proc/{node.process.pid}/stat").read_text())
-    for writer in writers:
+    # The oldest connection is evicted first, so its request must arrive just before the new ones.
+    for writer in reversed(writers):
         writer.send("POST /set/5")
     newcomers = [node.connect(machine=number) for number in range(3, 10)]
     node.process.send_signal(signal.SIGCONT)

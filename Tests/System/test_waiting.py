@@ -135,12 +135,14 @@ def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_conn
 
 def test_a_client_that_reads_slowly_skips_values_and_gets_the_newest(start):
     node = start().writable()
-    stream = node.watch(window=1024)
+    stream, leaving = node.watch(window=1024), node.connect(window=1024).send("GET /watch")
     node.write_often(50_000)
+    leaving.close()
+    node.await_watchers(1)
     values = [next(stream)["data"]["generation"]]
     while values[-1] < 50_001:
         values.append(next(stream)["data"]["generation"])
-    assert values == sorted(set(values)) and len(values) < 50_000
+    assert values == sorted(set(values)) and len(values) < 1000
 
 
 def test_members_and_lines_of_the_log_come_to_those_who_ask(start):
