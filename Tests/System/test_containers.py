@@ -72,8 +72,8 @@ def compose():
 
 def test_the_image_is_small_and_says_what_it_is():
     built = inspect(run("docker build --quiet --build-arg REVISION=abc --build-arg SOURCE=https://example.org/unum ."))
-    # The program may have 40 MB; the C library and the certificates add six.
-    assert built["Size"] < 48_000_000 and built["Config"]["User"] == "10001:10001"
+    # The program may have 34 MB; the C library and the certificates add six.
+    assert built["Size"] < 42_000_000 and built["Config"]["User"] == "10001:10001"
     labels = [built["Config"]["Labels"][f"org.opencontainers.image.{name}"] for name in ("version", "revision", "source")]
     assert labels == [run("docker run --rm unum --version"), "abc", "https://example.org/unum"]
 
