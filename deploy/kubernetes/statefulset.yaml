@@ -146,8 +146,8 @@ spec:
               cpu: 50m
               # A node at rest has some 28 MB; clients and members add to that.
               memory: 48Mi
+            # The largest requests on all connections take less than three quarters of this.
             limits:
-              # The largest requests on all connections take less than three quarters of this.
               memory: 192Mi
           securityContext:
             allowPrivilegeEscalation: false

@@ -16,7 +16,7 @@ struct RequestTarget: Sendable {
     bytes[pathEnd...].dropFirst().forEachPart(between: "&") { parameter in
       let name = parameter.prefix { $0 != UInt8(ascii: "=") }
       // Scripts add names that begin with `_` to get around caches.
-      guard name.first != UInt8(ascii: "_"), !name.isEmpty || parameter.count > 1 else { return }
+      guard name.first != UInt8(ascii: "_") else { return }
       parameters.append((Self.decoded(form: name), Self.decoded(form: parameter.dropFirst(name.count + 1))))
     }
   }
