@@ -13,11 +13,12 @@ import pytest
 import yaml
 
 import clock
-from loopback import ROOT, meanwhile, run, tool, until
+from loopback import ROOT, meanwhile, run, tool, until, write_secret
 
 MONITORING = ROOT / "deploy/monitoring"
 ALERTS = set(re.findall(r"- alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
 VOTERS_ALERTS = {"UnumMajorityLost", "UnumAgreementFailing", "UnumVoterCannotVote"}
+SETTINGS_ALERTS = {"UnumSizeTooSmall", "UnumSecretsRefused"}
 GRAPHS = [target for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"] for target in panel["targets"]]
 
 
@@ -171,7 +172,17 @@ def test_each_alert_fires_for_its_own_fault_and_ends_with_it_and_every_graph_has
     nodes[3].start()
     until(lambda: not prometheus.firing(), within=90)
     # Only a bug in the program can raise the first, and these nodes have no certificate.
-    assert ALERTS - VOTERS_ALERTS - prometheus.expected == {"UnumReplayDiffers", "UnumCertificateExpiring"}
+    assert ALERTS - VOTERS_ALERTS - SETTINGS_ALERTS - prometheus.expected == {"UnumReplayDiffers", "UnumCertificateExpiring"}
+
+
+@pytest.mark.slow
+def test_an_outgrown_size_and_a_refused_file_raise_their_alerts(network, tmp_path):
+    tokens = write_secret(tmp_path / "tokens", f"write {'w' * 24}")
+    nodes = network.cluster(2, "--size", 1, "--token-file", tokens)
+    network.join("10.0.0.100/24")
+    prometheus = Prometheus(network, len(nodes))
+    write_secret(tokens, "write short")
+    prometheus.expect(*SETTINGS_ALERTS)
 
 
 @pytest.mark.slow

@@ -83,15 +83,15 @@ def test_the_notices_have_what_is_linked_in_and_nothing_else(image_files):
     notices = (image_files / "usr/share/doc/unum/NOTICES.txt").read_text()
     sections = dict(re.findall(r"(?ms)^>>> ([^\n]+)\n(.*?)(?=^>>> |\Z)", notices))
     direct = re.findall(r'\.package\(url: ".*/([\w-]+)"', (ROOT / "Package.swift").read_text())
-    expected = {rf"{name} \d+\.\d+\.\d+": "Apache License" for name in [*direct, "swift-collections"]} | {
+    expected = {rf"{name} \d+\.\d+\.\d+": "Apache License" for name in {*direct, "swift-collections"} - {"hummingbird"}} | {
         r"Swift runtime 6\.\d.*": "Runtime Library Exception",
         r"CNIOBoringSSL in swift-nio-ssl: revision \w{40}": "The OpenSSL Project Authors",
         r"CCryptoBoringSSL in swift-crypto: revision \w{40}": "The BoringSSL Authors",
         r"CNIOLLHTTP in swift-nio: \d+\.\d+\.\d+": "MIT License"}
     for heading, words in expected.items():
         assert any(re.fullmatch(heading, title) and words in text for title, text in sections.items()), heading
-    # The package manager resolves it, but no module that we use needs it.
-    assert "swift-certificates" not in "".join(sections)
+    # The package manager resolves these, but no module of the program needs them.
+    assert not re.search("hummingbird|swift-certificates", "".join(sections))
 
 
 def test_a_linked_package_without_a_licence_fails_the_build(tmp_path):
